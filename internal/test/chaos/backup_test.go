@@ -64,7 +64,7 @@ func (r *ring) saveUnderLoad(ctx context.Context, file string) (f *traffic, befo
 		rng := rand.New(rand.NewPCG(r.rng.Uint64(), 0))
 		movers.Go(func() { // it acknowledges nothing, so all messages keep waiting
 			for moving.Err() == nil {
-				if c, _, err := tryDial(moving, s.addrs[rng.IntN(len(s.addrs))], s.id, s.version); err == nil {
+				if c, _, err := r.h.tryDial(moving, s.addrs[rng.IntN(len(s.addrs))], s.id, s.version); err == nil {
 					time.Sleep(time.Duration(rng.IntN(20)) * time.Millisecond)
 					c.nc.Close()
 				}

@@ -32,16 +32,16 @@ func (r *ring) fillQueues(ctx context.Context, mib int) {
 		if err := s.subscribe(ctx); err != nil {
 			r.t.Fatal(err)
 		}
-		filling.Go(func() error { return publishRandom(ctx, n.MQTT, s.filter, mib<<20/len(r.nodes)) })
+		filling.Go(func() error { return r.publishRandom(ctx, n.MQTT, s.filter, mib<<20/len(r.nodes)) })
 	}
 	if err := filling.Wait(); err != nil {
 		r.t.Fatal(err)
 	}
 }
 
-func publishRandom(ctx context.Context, address, topic string, total int) error {
+func (r *ring) publishRandom(ctx context.Context, address, topic string, total int) error {
 	const size, window = 16 << 10, 20
-	c, _, err := tryDial(ctx, address, "filler-"+topic, 5)
+	c, _, err := r.h.tryDial(ctx, address, "filler-"+topic, 5)
 	if err != nil {
 		return err
 	}

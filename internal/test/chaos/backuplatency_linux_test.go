@@ -18,7 +18,7 @@ import (
 
 // measurePubacks publishes to a durable subscriber on another node until ctx ends, and returns the times to PUBACK.
 func (r *ring) measurePubacks(ctx context.Context) (times []time.Duration) {
-	c, _, err := tryDial(r.t.Context(), r.nodes[0].MQTT, "probe", 5)
+	c, _, err := r.h.tryDial(r.t.Context(), r.nodes[0].MQTT, "probe", 5)
 	if err != nil {
 		r.t.Fatal(err)
 	}

@@ -24,7 +24,7 @@ type publisher struct {
 	window   int
 	most     int           // messages in total; 0 sends until stop is set
 	interval time.Duration // between two messages; 0 sends as fast as they are answered
-	h        *history
+	h        *referee
 	progress func()
 	// suffix, if set, returns further bytes for the payload of a message.
 	suffix func(n int) string
@@ -95,7 +95,7 @@ func (p *publisher) sent() int {
 // run publishes until stop is set and everything is acknowledged.
 func (p *publisher) run(ctx context.Context) error {
 	for {
-		c, _, err := p.addrs.dial(ctx, p.id, p.version)
+		c, _, err := p.h.dial(ctx, p.addrs, p.id, p.version)
 		if err != nil {
 			return fmt.Errorf("%s: %w", p.id, err)
 		}
@@ -200,7 +200,7 @@ type subscriber struct {
 	addrs    addresses
 	filter   string
 	version  byte
-	h        *history
+	h        *referee
 	progress func()
 	// mayForget: the broker may answer session present = 0, as it does when two former nodes of the session
 	// cannot be asked. QoS 2 messages that were in flight may then arrive twice.
@@ -222,7 +222,7 @@ type subscriber struct {
 	interrupted interruptions
 }
 
-func newSubscriber(id string, version byte, h *history, progress func(), addrs ...string) *subscriber {
+func newSubscriber(id string, version byte, h *referee, progress func(), addrs ...string) *subscriber {
 	return &subscriber{
 		id: id, addrs: addrs, filter: "k/#", version: version, h: h, progress: progress, connected: make(chan struct{}, 1),
 		have: map[uint16]bool{}, got: map[string][]string{}, repeatable: map[string]bool{}, unreleased: map[uint16]string{},
@@ -231,7 +231,7 @@ func newSubscriber(id string, version byte, h *history, progress func(), addrs .
 
 // subscribe makes the session, and leaves.
 func (s *subscriber) subscribe(ctx context.Context) error {
-	c, _, err := s.addrs.dial(ctx, s.id, s.version)
+	c, _, err := s.h.dial(ctx, s.addrs, s.id, s.version)
 	if err != nil {
 		return err
 	}
@@ -254,7 +254,7 @@ func (s *subscriber) subscribe(ctx context.Context) error {
 // have come.
 func (s *subscriber) run(ctx context.Context, limit int) error {
 	for end := 0; ; {
-		c, present, _ := s.addrs.dial(ctx, s.id, s.version)
+		c, present, _ := s.h.dial(ctx, s.addrs, s.id, s.version)
 		if c == nil {
 			return nil // ctx has ended the attempt
 		}

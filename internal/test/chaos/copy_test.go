@@ -112,7 +112,7 @@ func loseDisk(ctx context.Context, t *testing.T, seed uint64) outcome {
 
 // loseDiskOfTwo destroys one of two nodes that may serve alone.
 func loseDiskOfTwo(ctx context.Context, t *testing.T, seed uint64) outcome {
-	r := newRing(ctx, t, seed, 2, servesAlone...)
+	r := newRing(ctx, t, seed, 2)
 	victim := r.chooseVictim(ctx, seed)
 	survivor := r.others(victim)[0]
 	queue := r.queueBacklog(ctx, 1000, victim, survivor)
@@ -200,7 +200,7 @@ func (r *ring) awaitSettled(ctx context.Context) {
 // cutApart cuts the link between two nodes that may serve alone. Each node has publishers and a subscriber that stay, and an
 // offline session whose client comes to the other side. One more subscriber changes sides while it receives.
 func cutApart(ctx context.Context, t *testing.T, seed uint64) outcome {
-	r, relays := newRelayedRing(ctx, t, seed, 2, servesAlone...)
+	r, relays := newRelayedRing(ctx, t, seed, 2)
 	a := r.chooseVictim(ctx, seed)
 	b := r.others(a)[0]
 	queues := []backlog{r.queueBacklog(ctx, 200, a, b), r.queueBacklog(ctx, 200, b, a)}
@@ -215,7 +215,7 @@ func cutApart(ctx context.Context, t *testing.T, seed uint64) outcome {
 	f.advance(ctx, 15)
 
 	r.h.add("FAULT the nodes are cut apart")
-	restore := cutAll(relays)
+	restore := r.cutAll(relays)
 	defer restore()
 	due := time.After(*cutTime)
 	r.awaitApart(ctx)

@@ -23,7 +23,7 @@ var (
 )
 
 func newDelayingPair(t *testing.T) *growthCell {
-	settings := append(clustertest.PairSettings(), "delayed_publish = on", fmt.Sprintf("memory_budget = %dMB", growthBudget>>20))
+	settings := append(clustertest.PairTuning(), "delayed_publish = on", fmt.Sprintf("memory_budget = %dMB", growthBudget>>20))
 	c := &growthCell{ring: newRing(t.Context(), t, chooseSeed(t), 2, settings...), peaks: map[string]int{}}
 	c.first, c.second = c.nodes[0], c.nodes[1]
 	c.awaitSecondCopies(t.Context())
@@ -32,9 +32,9 @@ func newDelayingPair(t *testing.T) *growthCell {
 
 // publishDelayed sends messages in rounds, and completes the exchanges of each round. A payload begins with the message's number and
 // the earliest time at which it may arrive.
-func publishDelayed(ctx context.Context, n *clustertest.Node, qos byte, count int, delayOf func(i int) time.Duration) error {
+func (r *ring) publishDelayed(ctx context.Context, n *clustertest.Node, qos byte, count int, delayOf func(i int) time.Duration) error {
 	const round = 500
-	c, _, err := tryDial(ctx, n.MQTT, "publisher", packet.V311)
+	c, _, err := r.h.tryDial(ctx, n.MQTT, "publisher", packet.V311)
 	if err != nil {
 		return err
 	}
@@ -101,7 +101,7 @@ func TestDelayedMessagesWaitCheaply(t *testing.T) {
 	const day, period = 24 * time.Hour, 20 * time.Second
 	ctx, c := t.Context(), newDelayingPair(t)
 	idle, step := c.measureCPU(period), 30*day/time.Duration(count)
-	if err := publishDelayed(ctx, c.second, 1, count, func(i int) time.Duration {
+	if err := c.publishDelayed(ctx, c.second, 1, count, func(i int) time.Duration {
 		return day + step*time.Duration([...]int{i, count - i, c.rng.IntN(count)}[i*3/count])
 	}); err != nil {
 		t.Fatal(err)
@@ -148,7 +148,7 @@ func TestDelayedLateness(t *testing.T) {
 		t.Skip("compares real time with a limit; run make soak STEPS=delayed")
 	}
 	ctx, c := t.Context(), newDelayingPair(t)
-	worker, _, err := tryDial(ctx, c.first.MQTT, "worker", packet.V311)
+	worker, _, err := c.h.tryDial(ctx, c.first.MQTT, "worker", packet.V311)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -159,7 +159,7 @@ func TestDelayedLateness(t *testing.T) {
 	}
 	published := make(chan error, 1)
 	go func() {
-		published <- publishDelayed(ctx, c.second, 2, count, func(int) time.Duration { return time.Duration(1+c.rng.IntN(30)) * time.Second })
+		published <- c.publishDelayed(ctx, c.second, 2, count, func(int) time.Duration { return time.Duration(1+c.rng.IntN(30)) * time.Second })
 	}()
 	var lateness []time.Duration
 	hasArrived := make([]bool, count)

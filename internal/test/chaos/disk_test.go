@@ -17,7 +17,6 @@ func TestNearlyFullDisk(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	w := newWorld(t, "message_store.min_free_space = 1000000GB")
-	w.start(ctx)
 	durable := newSubscriber("durable", packet.V5, w.h, func() {}, w.node.MQTT)
 	if err := durable.subscribe(ctx); err != nil {
 		t.Fatal(err)
@@ -32,7 +31,7 @@ func TestNearlyFullDisk(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, _, err := connect(ctx, w.node.MQTT, &packet.Connect{Version: packet.V5, ClientID: "clean", CleanStart: true, ReceiveMaximum: 20})
+	c, _, err := w.h.connect(ctx, w.node.MQTT, &packet.Connect{Version: packet.V5, ClientID: "clean", CleanStart: true, ReceiveMaximum: 20})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -65,6 +65,7 @@ func TestFaults(t *testing.T) {
 	for _, f := range faults() {
 		var sum outcome
 		for i := range repeat(*runs) {
+			r.changesAccounts = i%2 == 1
 			o := f.inject(ctx, r)
 			sum.add(o)
 			if o.Lost > 0 || o.Twice > 0 || o.Disordered > 0 && !f.parts {
@@ -85,6 +86,7 @@ func (f *traffic) under(ctx context.Context, victim *clustertest.Node) outcome {
 	f.kill(victim)
 	f.beat.wait(ctx, f.rng.IntN(1000))
 	f.start(ctx, victim)
+	f.changeAccounts(ctx)
 	f.beat.wait(ctx, 500)
 	o := f.end(ctx)
 	o.Faults = 1

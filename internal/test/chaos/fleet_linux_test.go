@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"encoding/binary"
 	"fmt"
-	"net"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -23,6 +22,7 @@ import (
 // fleet has the consumers of a shape. They keep no payloads, so a thousand of them need little memory and time.
 type fleet struct {
 	t         *testing.T
+	h         *referee
 	shape     shape
 	offline   []*consumer
 	ctx       context.Context
@@ -46,17 +46,17 @@ const (
 )
 
 // newFleet creates the sessions on a node, and leaves them offline.
-func newFleet(ctx context.Context, t *testing.T, s shape, n *clustertest.Node) *fleet {
-	f := &fleet{t: t, shape: s}
+func newFleet(ctx context.Context, r *ring, s shape, n *clustertest.Node) *fleet {
+	f := &fleet{t: r.t, h: r.h, shape: s}
 	var subscribing errgroup.Group
 	subscribing.SetLimit(fleetWindow)
 	for i := range s.consumers {
 		c := &consumer{id: fmt.Sprint("consumer-", i), received: map[uint32]bool{}, open: map[uint16]bool{}}
 		f.offline = append(f.offline, c)
-		subscribing.Go(func() error { return c.subscribe(ctx, n, s.prefix) })
+		subscribing.Go(func() error { return c.subscribe(ctx, r.h, n, s.prefix) })
 	}
 	if err := subscribing.Wait(); err != nil {
-		t.Fatal(err)
+		r.t.Fatal(err)
 	}
 	f.ctx, f.cancel = context.WithCancel(ctx)
 	return f
@@ -67,8 +67,8 @@ func (f *fleet) stop() {
 	f.running.Wait()
 }
 
-func (c *consumer) subscribe(ctx context.Context, n *clustertest.Node, prefix string) error {
-	l, err := dialLean(ctx, n, c.id, true)
+func (c *consumer) subscribe(ctx context.Context, h *referee, n *clustertest.Node, prefix string) error {
+	l, err := h.dialLean(ctx, n, c.id, true)
 	if err != nil {
 		return err
 	}
@@ -90,7 +90,7 @@ func (f *fleet) publish(ctx context.Context, n *clustertest.Node) {
 		}
 	}
 	must(poll.Await(ctx, func() (err error) {
-		l, err = dialLean(ctx, n, "publisher", false)
+		l, err = f.h.dialLean(ctx, n, "publisher", false)
 		return err
 	}))
 	defer l.close()
@@ -168,7 +168,7 @@ func (f *fleet) findLastError() error {
 
 // consume serves one connection until it fails.
 func (f *fleet) consume(c *consumer, n *clustertest.Node, onConnected func()) error {
-	l, err := dialLean(f.ctx, n, c.id, true)
+	l, err := f.h.dialLean(f.ctx, n, c.id, true)
 	if err != nil {
 		return err
 	}
@@ -206,42 +206,41 @@ func parsePublish(body []byte) (id uint16, number uint32) {
 
 // leanConn is an MQTT 5 connection that reads only the beginning of each packet.
 type leanConn struct {
-	conn  net.Conn
+	*conn
 	in    *bufio.Reader
 	out   []byte
 	close func()
 }
 
-func dialLean(ctx context.Context, n *clustertest.Node, id string, isDurable bool) (*leanConn, error) {
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", n.MQTT)
-	if err != nil {
-		return nil, err
-	}
-	stop := context.AfterFunc(ctx, func() { conn.Close() })
-	l := &leanConn{conn: conn, in: bufio.NewReaderSize(conn, 64<<10), close: func() {
-		stop()
-		conn.Close()
-	}}
+func (h *referee) dialLean(ctx context.Context, n *clustertest.Node, id string, isDurable bool) (*leanConn, error) {
 	hello := &packet.Connect{Version: packet.V5, ClientID: id, CleanStart: !isDurable, ReceiveMaximum: 1000}
 	if isDurable {
 		hello.SessionExpiry, hello.HasSessionExpiry = 3600, true
 	}
-	l.send(hello)
-	if kind, body, err := l.receive(); err != nil || kind != packet.TypeConnack || body[1] != 0 {
-		l.close()
-		return nil, fmt.Errorf("%s got %v %x for its CONNECT (%w)", id, kind, body, err)
+	c, _, err := h.connect(ctx, n.MQTT, hello)
+	if err != nil {
+		return nil, err
 	}
-	return l, nil
+	stop := context.AfterFunc(ctx, func() { c.nc.Close() })
+	return &leanConn{conn: c, in: bufio.NewReaderSize(c.nc, 64<<10), close: func() {
+		stop()
+		c.nc.Close()
+	}}, nil
 }
 
 // send leaves errors to the next receive.
 func (l *leanConn) send(p packet.Packet) {
 	l.out = packet.Append(l.out[:0], packet.V5, p)
-	l.conn.Write(l.out)
+	l.nc.Write(l.out)
 }
 
 // receive returns the first bytes of the next packet's body.
-func (l *leanConn) receive() (packet.Type, []byte, error) {
+func (l *leanConn) receive() (_ packet.Type, _ []byte, err error) {
+	defer func() {
+		if err != nil {
+			l.checkEnd(err)
+		}
+	}()
 	first, err := l.in.ReadByte()
 	if err != nil {
 		return 0, nil, err
@@ -253,6 +252,9 @@ func (l *leanConn) receive() (packet.Type, []byte, error) {
 	start, _ := l.in.Peek(min(int(size), 256)) // Discard reports the error
 	start = append([]byte(nil), start...)
 	_, err = l.in.Discard(int(size))
+	if kind := packet.Type(first >> 4); err == nil && kind == packet.TypeDisconnect {
+		err = fmt.Errorf("the broker has sent DISCONNECT %x", start)
+	}
 	return packet.Type(first >> 4), start, err
 }
 

@@ -35,11 +35,12 @@ func TestGroupSurvivesAKill(t *testing.T) {
 }
 
 // resumesExchanges is the setting for workers that keep their state across connections, and must get each QoS 2 job exactly once.
+// The tests that crash a node or cut it off are about this option, because the default makes a dead letter of each interrupted job.
 const resumesExchanges = "unconfirmed=complete"
 
 func killUnderGroup(t *testing.T, victim int, keepsDisk, isDeclared bool) {
 	ctx := t.Context()
-	r := newRing(ctx, t, chooseSeed(t), 2, clustertest.PairSettings()...)
+	r := newRing(ctx, t, chooseSeed(t), 2, clustertest.PairTuning()...)
 	f := r.ownTraffic(true)
 	if isDeclared {
 		mustRun(ctx, t, r.nodes[0], "group", "add", "name="+f.name, "topic="+f.root+"/+", resumesExchanges)
@@ -64,6 +65,7 @@ func killUnderGroup(t *testing.T, victim int, keepsDisk, isDeclared bool) {
 	}
 	if f.advance(ctx, 100); keepsDisk {
 		r.start(ctx, r.nodes[victim])
+		r.changeAccounts(ctx)
 		f.advance(ctx, 100)
 		f.stopSending()
 		r.awaitGroup(f.name, func(g *pb.Group) bool {
@@ -85,7 +87,7 @@ func TestGroupShowCostsTheSameWithAnyBacklog(t *testing.T) {
 	n, waiting, costs := r.nodes[0], 0, []int{}
 	mustRun(ctx, t, n, "group", "add", "name=g", "topic=#")
 	for _, jobs := range []int{5000, *backlogJobs} {
-		fillGroup(ctx, t, n, jobs-waiting)
+		r.fillGroup(ctx, n, jobs-waiting)
 		waiting = jobs
 		least := math.MaxInt // the store may be compacting
 		for range 4 {
@@ -103,8 +105,9 @@ func TestGroupShowCostsTheSameWithAnyBacklog(t *testing.T) {
 	}
 }
 
-func fillGroup(ctx context.Context, t *testing.T, n *clustertest.Node, jobs int) {
-	c, _, err := addresses{n.MQTT}.dial(ctx, "filler", packet.V311)
+func (r *ring) fillGroup(ctx context.Context, n *clustertest.Node, jobs int) {
+	t := r.t
+	c, _, err := r.h.dial(ctx, addresses{n.MQTT}, "filler", packet.V311)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -102,10 +102,10 @@ func runGrowthCell(t *testing.T, s shape, e event) {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*patience)
 	defer cancel()
 	c := &growthCell{shape: s, peaks: map[string]int{}}
-	c.ring, c.relays = newRelayedRing(ctx, t, 1, 2, append(clustertest.PairSettings(), fmt.Sprintf("memory_budget = %dMB", growthBudget>>20))...)
+	c.ring, c.relays = newRelayedRing(ctx, t, 1, 2, append(clustertest.PairTuning(), fmt.Sprintf("memory_budget = %dMB", growthBudget>>20))...)
 	c.first, c.second = c.nodes[0], c.nodes[1]
 	c.awaitSecondCopies(ctx)
-	c.fleet = newFleet(ctx, t, s, c.second)
+	c.fleet = newFleet(ctx, c.ring, s, c.second)
 	defer c.fleet.stop()
 	defer c.checkCosts() // they often explain why the backlog has not drained
 	if !s.isSpooled {
@@ -147,7 +147,7 @@ func (c *growthCell) move(ctx context.Context) {
 }
 
 func (c *growthCell) cut(ctx context.Context) {
-	restore := cutAll(c.relays)
+	restore := c.cutAll(c.relays)
 	defer restore()
 	c.connectHalfAlone(ctx)
 	if c.prefix == "" { // jobs wait for a silent node, because it may still be dispatching them

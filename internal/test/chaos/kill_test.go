@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"path/filepath"
 	"sync"
 	"testing"
 	"time"
@@ -46,28 +45,18 @@ func (p *pulse) wait(ctx context.Context, n int) {
 type world struct {
 	t    *testing.T
 	node *clustertest.Node
-	h    *history
+	h    *referee
 	beat pulse
 	pubs []*publisher
 	subs []*subscriber // the first half is online
 }
 
+// newWorld starts the broker.
 func newWorld(t *testing.T, settings ...string) *world {
-	node, err := clustertest.New(clustertest.Config{
-		Bin: clustertest.Bin(), Dir: filepath.Join(t.TempDir(), "n1"), Name: "n1@127.0.0.1",
-		Settings: append([]string{"max_offline_messages = -1", "max_online_messages = -1"}, settings...),
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	w := &world{t: t, node: node, h: &history{start: time.Now()}}
+	cluster := clustertest.Install(t, clustertest.Config{Bin: clustertest.Bin(), Name: "n1@127.0.0.1", Settings: settings})
+	node := cluster.Nodes()[0]
+	w := &world{t: t, node: node, h: newReferee(cluster)}
 	w.beat.more.L = &w.beat.mu
-	t.Cleanup(func() {
-		node.Kill()
-		if t.Failed() {
-			t.Logf("the broker printed last:\n%s", node.Tail())
-		}
-	})
 	for _, version := range []byte{4, 5} {
 		for _, qos := range []byte{1, 2} {
 			w.pubs = append(w.pubs, &publisher{
@@ -110,7 +99,6 @@ func TestKillLoop(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), patience+time.Duration(*kills)*10*time.Second)
 	defer cancel()
 	w := newWorld(t)
-	w.start(ctx)
 	for _, s := range w.subs {
 		if err := s.subscribe(ctx); err != nil {
 			t.Fatal(err)
@@ -130,6 +118,9 @@ func TestKillLoop(t *testing.T) {
 		w.h.add("KILL %d", i+1)
 		w.node.Kill()
 		w.start(ctx)
+		if rng.IntN(2) == 0 {
+			w.report(w.h.cluster.ChangeAccounts(ctx, w.node))
+		}
 		if seldom := w.subs[len(w.subs)/2+rng.IntN(len(w.subs)/2)]; rng.IntN(3) == 0 {
 			w.report(seldom.run(ctx, rng.IntN(300)+1))
 		}

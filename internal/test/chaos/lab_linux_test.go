@@ -113,7 +113,7 @@ func (l *lab) addHost(t *testing.T, programs string, settings []string) clustert
 	h.install(t, programs)
 	l.hosts = append(l.hosts, h)
 	return clustertest.Config{
-		Bin: h.bin, Name: h.name + "@" + h.address, MQTT: h.address + ":1883", Cluster: h.address + ":44053", HTTP: "127.0.0.1:8888", Settings: settings,
+		Bin: h.bin, Name: h.name + "@" + h.address, MQTT: h.address + ":8883", Cluster: h.address + ":44053", HTTP: "127.0.0.1:8888", Settings: settings,
 	}
 }
 
@@ -139,14 +139,20 @@ func (l *lab) dropPackets(n *clustertest.Node, match string) (restore func()) {
 	l.t.Helper()
 	enter := l.hostOf(n).enter()
 	l.h.add("FAULT %s drops %s", n.Name, match)
+	endDisturbance := n.Disturb()
 	shell(l.t, "%s nft 'add table inet fault; add chain inet fault in { type filter hook input priority 0; }'", enter)
 	shell(l.t, "%s nft 'add rule inet fault in %s counter drop'", enter, match)
 	return func() {
+		defer endDisturbance()
 		shell(l.t, "%[1]s nft list table inet fault | grep -q 'counter packets [1-9]'; %[1]s nft delete table inet fault", enter)
 	}
 }
 
 // cut drops all packets from one node to another.
 func (l *lab) cut(from, to *clustertest.Node) (restore func()) {
-	return l.dropPackets(to, "ip saddr "+l.hostOf(from).address)
+	endDisturbance, stopDropping := from.Disturb(), l.dropPackets(to, "ip saddr "+l.hostOf(from).address)
+	return func() {
+		stopDropping()
+		endDisturbance()
+	}
 }

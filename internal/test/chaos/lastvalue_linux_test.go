@@ -68,6 +68,7 @@ func TestSystemLastValues(t *testing.T) {
 }
 
 func (p *plant) drain(ctx context.Context, n *clustertest.Node) {
+	defer n.Disturb()()
 	p.sendDuring(ctx, func() { mustRun(ctx, p.t, n, "node", "drain") })
 	p.sendDuring(ctx, func() { mustRun(ctx, p.t, n, "node", "uncordon") })
 }

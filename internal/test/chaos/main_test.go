@@ -29,10 +29,4 @@ func chooseSeed(t *testing.T) uint64 {
 	return s
 }
 
-// servesAlone are the settings that let a node continue without a majority.
-var servesAlone = []string{
-	"allow_register_during_netsplit = on", "allow_publish_during_netsplit = on",
-	"allow_subscribe_during_netsplit = on", "allow_unsubscribe_during_netsplit = on",
-}
-
 func TestMain(m *testing.M) { os.Exit(clustertest.Main(m)) }

@@ -48,7 +48,7 @@ func (l *lab) injectFault(ctx context.Context, fault networkFault) (restore []fu
 }
 
 // TestNetworkFaults injects each fault into clusters of each size. The cluster of two serves without a
-// majority; the others have the default settings.
+// majority.
 func TestNetworkFaults(t *testing.T) {
 	requireLab(t)
 	if !isInLab() {
@@ -59,11 +59,7 @@ func TestNetworkFaults(t *testing.T) {
 	s, results := chooseSeed(t), map[string]outcome{}
 	for _, size := range labSizes {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
-			var settings []string
-			if size == 2 {
-				settings = servesAlone
-			}
-			l := newLab(t, s, size, clustertest.Bin(), settings...)
+			l := newLab(t, s, size, clustertest.Bin())
 			for _, fault := range networkFaults {
 				name, sum := fault.rowName(size), outcome{}
 				for range repeat(*labRuns) {

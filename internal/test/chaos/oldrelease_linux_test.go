@@ -4,6 +4,7 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"math/rand/v2"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -23,7 +24,7 @@ var refusedBin = flag.String("refused-bin", "", "directory with the programs of 
 // upgrades it as the messages advise.
 func TestUpgradeFromARefusedRelease(t *testing.T) {
 	old := findRelease(t, refusedRelease, *refusedBin)
-	ctx, r := t.Context(), formMixedRing(t, 1, old, old)
+	ctx, r := t.Context(), formPlainRing(t, 1, 2, old, clustertest.PairSettings()...)
 	first, second := r.nodes[0], r.nodes[1]
 	loads := r.queueOnEachNode(ctx)
 
@@ -63,7 +64,7 @@ func TestUpgradeFromARefusedRelease(t *testing.T) {
 // The metadata keeps its old level while a member never starts. The others serve its sessions from its second copy nevertheless.
 func TestUpgradeFromARefusedReleaseWithALostMember(t *testing.T) {
 	old := findRelease(t, refusedRelease, *refusedBin)
-	ctx, r := t.Context(), formMixedRing(t, 1, old, old, old)
+	ctx, r := t.Context(), formPlainRing(t, 1, 3, old, spreadsJobs)
 	loads := r.queueOnEachNode(ctx)
 	r.awaitCopies(ctx)
 	for _, n := range slices.Backward(r.nodes) {
@@ -84,7 +85,7 @@ func TestUpgradeFromARefusedReleaseWithALostMember(t *testing.T) {
 // A pair that runs the former release with the formats of the one before changes its level in the middle of the rolling upgrade.
 func TestUpgradeOfAClusterThatWasNeverFinalized(t *testing.T) {
 	old, former := findRelease(t, refusedRelease, *refusedBin), findFormerRelease(t)
-	ctx, r := t.Context(), plainPair.form(t, chooseSeed(t), old)
+	ctx, r := t.Context(), formPlainRing(t, chooseSeed(t), 2, old, clustertest.PairSettings()...)
 	for _, n := range r.nodes {
 		r.install(ctx, n, former)
 	}
@@ -92,6 +93,37 @@ func TestUpgradeOfAClusterThatWasNeverFinalized(t *testing.T) {
 		t.Fatalf("want a cluster that is not finalized, got %+v", result)
 	}
 	r.upgradeUnderLoad(ctx)
+}
+
+// formPlainRing joins nodes that have anonymous clients and no TLS. It is for the tests that cannot start from an installation: a
+// refused release need not understand today's files and commands, and a node under Wine needs files with the paths of Windows.
+func formPlainRing(t *testing.T, seed uint64, nodes int, programs string, settings ...string) *ring {
+	t.Helper()
+	ctx, r := t.Context(), &ring{t: t, h: newReferee(nil), rng: rand.New(rand.NewPCG(seed, 0))}
+	for i := range nodes {
+		n, err := clustertest.New(clustertest.Config{
+			Bin: programs, Dir: t.TempDir(), Name: fmt.Sprintf("n%d@127.0.0.1", i+1),
+			Settings: append([]string{"max_offline_messages = -1", "max_online_messages = -1"}, settings...),
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() {
+			if n.Kill(); t.Failed() {
+				t.Logf("%s printed last:\n%s", n.Name, n.Tail())
+			}
+		})
+		r.nodes = append(r.nodes, n)
+		if r.start(ctx, n); i > 0 {
+			if err := n.Join(ctx, r.nodes[0]); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	if r.whole(ctx); nodes > 1 {
+		r.awaitCopies(ctx)
+	}
+	return r
 }
 
 // queueOnEachNode leaves messages for an offline subscriber and for an offline member of a group on each node.

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os/exec"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -39,6 +40,7 @@ type pahoClient struct {
 type pahoLoad struct {
 	t       *testing.T
 	python  string
+	cluster *clustertest.Installation
 	clients []*pahoClient
 
 	mu        sync.Mutex
@@ -69,7 +71,7 @@ func (l *pahoLoad) startClient(consumer string, spec pahoSpec, nodes ...*cluster
 	}
 	argument, _ := json.Marshal(spec) // cannot fail for this type
 	cmd, c := exec.Command(l.python, "testdata/client.py", string(argument)), &pahoClient{pahoSpec: spec}
-	cmd.Stderr = l.t.Output()
+	cmd.Stderr, cmd.Env = l.t.Output(), l.cluster.Environ()
 	out, err := cmd.StdoutPipe()
 	if err == nil {
 		c.commands, err = cmd.StdinPipe()
@@ -104,6 +106,7 @@ func (l *pahoLoad) recordLine(c *pahoClient, consumer, line string) {
 	if len(words) < 4 { // cut off by the end of the process
 		return
 	}
+	checkEvent(l.cluster, c.ID, words[3], words[4:])
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	event := pahoEvent{client: c.ID, line: line}
@@ -121,6 +124,21 @@ func (l *pahoLoad) recordLine(c *pahoClient, consumer, line string) {
 		c.state = kind
 	}
 	l.events = append(l.events, event)
+}
+
+// checkEvent judges the events "denied REASON" and "dropped ADDRESS TIME" of a client program. TIME is when the client began to connect,
+// in Unix milliseconds.
+func checkEvent(cluster *clustertest.Installation, client, kind string, details []string) {
+	switch {
+	case kind == "denied":
+		cluster.Report("%s was told that it lacks a permission: %v", client, details)
+	case kind == "dropped" && len(details) == 2:
+		millis, err := strconv.ParseInt(details[1], 10, 64)
+		if err != nil {
+			cluster.Report("%s has printed an invalid time: %v", client, err)
+		}
+		cluster.CheckDisconnect(client, details[0], time.UnixMilli(millis), io.EOF)
+	}
 }
 
 // recordStep adds a step of the test to the events.

@@ -27,7 +27,7 @@ const (
 	slowWork = 50 * time.Millisecond
 
 	// HAProxy listens on these addresses. The nodes could not reach the database on its loopback address.
-	balancedMQTT    = bridgeAddress + ":1883"
+	balancedMQTT    = bridgeAddress + ":8883"
 	proxiedDatabase = bridgeAddress + ":5432"
 )
 
@@ -133,7 +133,7 @@ listen mqtt
 	}
 	p.t.Cleanup(func() { cmd.Wait() })
 	p.await(ctx, func(ctx context.Context) error {
-		c, _, err := connect(ctx, balancedMQTT, &packet.Connect{Version: packet.V5, ClientID: "first", CleanStart: true})
+		c, _, err := p.h.connect(ctx, balancedMQTT, &packet.Connect{Version: packet.V5, ClientID: "first", CleanStart: true})
 		if err != nil {
 			return err
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/installation"
 )
 
 var powerCuts = flag.Bool("power-cuts", false, "kill all nodes of a pair, with and without a witness, and start them in each order")
@@ -44,7 +45,7 @@ func (r *ring) cutPower(ctx context.Context, gap time.Duration, startOrder strin
 	deaths := r.others(nil)
 	data := slices.DeleteFunc(slices.Clone(deaths), isWitness)
 	nodes := map[rune]*clustertest.Node{'a': data[0], 'b': data[1], 'w': r.nodes[len(r.nodes)-1]}
-	steady, backlog := r.declareWorkQueue(ctx), r.declareWorkQueue(ctx)
+	steady, backlog := r.declareWorkQueue(ctx, resumesExchanges), r.declareWorkQueue(ctx, resumesExchanges)
 	for _, p := range backlog.pubs {
 		p.most = 100
 		backlog.report(p.run(ctx))
@@ -90,7 +91,7 @@ func (r *ring) cutPower(ctx context.Context, gap time.Duration, startOrder strin
 // declareWorkQueue returns a declared group with a QoS 2 publisher and a worker on each data node. They use another node when theirs is down.
 func (r *ring) declareWorkQueue(ctx context.Context, settings ...string) *traffic {
 	f := r.ownTraffic(true)
-	mustRun(ctx, r.t, r.nodes[0], append([]string{"group", "add", "name=" + f.name, "topic=" + f.root + "/+", resumesExchanges}, settings...)...)
+	mustRun(ctx, r.t, r.nodes[0], installation.AddGroup(f.name, f.root+"/+", settings...).Args...)
 	for _, n := range r.listDataNodes() {
 		f.subscriber(ctx, n)
 		f.addJobPublisher(r.from(n)...)

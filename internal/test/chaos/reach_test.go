@@ -57,7 +57,7 @@ func TestSubscribedMeansReached(t *testing.T) {
 			for i, a := range r.nodes {
 				b := r.nodes[(i+1)%len(r.nodes)]
 				wg.Go(func() {
-					n, err := reach(ctx, a, b, f.filter, f.topic, fmt.Sprint(load, i), each)
+					n, err := r.reach(ctx, a, b, f.filter, f.topic, fmt.Sprint(load, i), each)
 					missed.Add(int64(n))
 					if err != nil {
 						t.Errorf("%s, %s, from %s to %s: %v", f.name, load, b.Name, a.Name, err)
@@ -106,10 +106,10 @@ func (c *conn) arrives() (p packet.Packet, err error) {
 
 // reach subscribes n times on a and publishes on b. It returns how many
 // messages did not come.
-func reach(ctx context.Context, a, b *clustertest.Node, filter, topic, name string, n int) (missed int, err error) {
+func (r *ring) reach(ctx context.Context, a, b *clustertest.Node, filter, topic, name string, n int) (missed int, err error) {
 	var conns [2]*conn
 	for i, node := range []*clustertest.Node{a, b} {
-		c, _, err := connect(ctx, node.MQTT, &packet.Connect{Version: packet.V5, ClientID: fmt.Sprint("reach-", name, "-", i), CleanStart: true, ReceiveMaximum: 20})
+		c, _, err := r.h.connect(ctx, node.MQTT, &packet.Connect{Version: packet.V5, ClientID: fmt.Sprint("reach-", name, "-", i), CleanStart: true, ReceiveMaximum: 20})
 		if err != nil {
 			return 0, err
 		}

@@ -98,13 +98,15 @@ func (r *relay) awaitUncut() {
 }
 
 // cutAll cuts all links until the first call of restore.
-func cutAll(relays []*relay) (restore func()) {
-	for _, r := range relays {
-		r.cut.Lock()
+func (r *ring) cutAll(relays []*relay) (restore func()) {
+	endDisturbance := disturb(r.nodes...)
+	for _, each := range relays {
+		each.cut.Lock()
 	}
 	return sync.OnceFunc(func() {
-		for _, r := range relays {
-			r.cut.Unlock()
+		for _, each := range relays {
+			each.cut.Unlock()
 		}
+		endDisturbance()
 	})
 }

@@ -41,6 +41,7 @@ func TestSystemRollingRestarts(t *testing.T) {
 			defer r.reportFailure(ctx)
 			r.startClients(ctx)
 			for round := range *restarts {
+				r.changesAccounts = (round+size)%2 == 0 // the first round of three nodes has no change
 				for _, n := range r.nodes {
 					r.restartNode(ctx, n, round+1)
 				}
@@ -82,9 +83,11 @@ func newRollingRing(ctx context.Context, t *testing.T, size int) *rollingRing {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { log.Close() })
-		configs[i] = clustertest.Config{Bin: clustertest.Bin(), Name: fmt.Sprintf("n%d@127.0.0.1", i+1), Settings: clustertest.PairSettings(), Output: log}
+		configs[i] = clustertest.Config{Bin: clustertest.Bin(), Name: fmt.Sprintf("n%d@127.0.0.1", i+1), Settings: clustertest.PairTuning(), Output: log}
 	}
-	return &rollingRing{ring: formRing(ctx, t, chooseSeed(t), configs), load: load, evidence: evidence}
+	r := formRing(ctx, t, chooseSeed(t), configs)
+	load.cluster = r.h.cluster
+	return &rollingRing{ring: r, load: load, evidence: evidence}
 }
 
 // startClients starts clients that wait for their node to return, and clients that move to the next node.
@@ -155,6 +158,7 @@ func (r *rollingRing) restartNode(ctx context.Context, n *clustertest.Node, roun
 	defer cancel()
 	r.start(starting, n)
 	r.load.recordStep("round %d: %s serves", round, n.Name)
+	r.changeAccounts(ctx)
 }
 
 // finishLoad stops the publishers, and waits until all messages have arrived and no queue has a duplicate left.

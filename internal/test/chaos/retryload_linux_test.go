@@ -29,7 +29,7 @@ func (r *ring) startRetryLoad(ctx context.Context) *retryLoad {
 	target := httptest.NewServer(l)
 	r.t.Cleanup(target.Close)
 	topic := "topic=" + l.root + "/+"
-	mustRun(ctx, r.t, r.nodes[0], "group", "add", "name="+l.name, topic, "retry-delay=3s", "on-reject=retry", resumesExchanges)
+	mustRun(ctx, r.t, r.nodes[0], "group", "add", "name="+l.name, topic, "retry-delay=3s", "on-reject=retry")
 	mustRun(ctx, r.t, r.nodes[0], "sink", "add", "name=web", topic, "retry-delay=3s", "type=http", "url="+target.URL)
 	for _, n := range r.listDataNodes() {
 		s := l.subscriber(ctx, n)

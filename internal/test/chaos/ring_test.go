@@ -6,13 +6,14 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
-	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
-	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
@@ -21,9 +22,12 @@ import (
 type ring struct {
 	t     *testing.T
 	nodes []*clustertest.Node
-	h     *history
+	h     *referee
 	rng   *rand.Rand
 	runs  int // so far; each has client ids and topics of its own
+	// changesAccounts: a user or a rule is added when a load begins, and when the cluster has recovered. Other runs do without, because
+	// such a change repairs a node that has not noticed that its rules are current.
+	changesAccounts bool
 }
 
 // skipRace skips tests that flood three processes. clustertest looks for their races, with less
@@ -44,38 +48,45 @@ func newRing(ctx context.Context, t *testing.T, seed uint64, nodes int, settings
 	return formRing(ctx, t, seed, configs)
 }
 
-// formRing starts brokers with unlimited queues in directories of the test, and joins them.
+// formRing installs a cluster. The seed also decides whether its users and rules change under load.
 func formRing(ctx context.Context, t *testing.T, seed uint64, configs []clustertest.Config) *ring {
 	t.Helper()
-	r := &ring{t: t, h: &history{start: time.Now()}, rng: rand.New(rand.NewPCG(seed, 0))}
-	for _, config := range configs {
-		r.addNode(ctx, config)
-	}
+	cluster := clustertest.Install(t, configs...)
+	r := &ring{t: t, nodes: cluster.Nodes(), h: newReferee(cluster), rng: rand.New(rand.NewPCG(seed, 0))}
 	r.whole(ctx)
+	r.changesAccounts = r.rng.IntN(2) == 0
 	return r
 }
 
-// addNode starts a further broker, and joins it to the first.
-func (r *ring) addNode(ctx context.Context, config clustertest.Config) {
-	t, i := r.t, len(r.nodes)
-	t.Helper()
-	config.Dir = filepath.Join(t.TempDir(), fmt.Sprint("n", i+1))
-	config.Settings = append([]string{"max_offline_messages = -1", "max_online_messages = -1"}, config.Settings...)
-	n, err := clustertest.New(config)
-	if err != nil {
-		t.Fatal(err)
+// addNode starts a further broker, which joins the others.
+func (r *ring) addNode(config clustertest.Config) {
+	r.t.Helper()
+	r.nodes = append(r.nodes, r.h.cluster.Add(config))
+}
+
+// changeAccounts adds a user or a rule in the runs that do so. It needs a majority.
+func (r *ring) changeAccounts(ctx context.Context) {
+	r.t.Helper()
+	if !r.changesAccounts {
+		return
 	}
-	t.Cleanup(func() {
-		n.Kill()
-		if t.Failed() && n.Output == nil {
-			t.Logf("%s printed last:\n%s", n.Name, n.Tail())
-		}
-	})
-	r.nodes = append(r.nodes, n)
-	r.start(ctx, n)
-	if i > 0 {
-		if err := n.Join(ctx, r.nodes[0]); err != nil {
-			t.Fatal(err)
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	r.h.add("FAULT a user or a rule is added")
+	if err := r.h.cluster.ChangeAccounts(ctx, r.nodes[0]); err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+// disturb allows the nodes to disconnect their clients until end is called.
+func disturb(nodes ...*clustertest.Node) (end func()) {
+	var ends []func()
+	for _, n := range nodes {
+		ends = append(ends, n.Disturb())
+	}
+	return func() {
+		for _, end := range ends {
+			end()
 		}
 	}
 }
@@ -93,7 +104,7 @@ func (r *ring) kill(n *clustertest.Node) {
 	n.Kill()
 }
 
-// whole waits until every node sees all of them.
+// whole waits until every node sees all of them, and then calls changeAccounts.
 func (r *ring) whole(ctx context.Context) {
 	r.t.Helper()
 	r.await(ctx, func(ctx context.Context) error {
@@ -104,6 +115,7 @@ func (r *ring) whole(ctx context.Context) {
 		}
 		return nil
 	})
+	r.changeAccounts(ctx)
 }
 
 // await waits until check returns nil, and ends the test if that takes too long.
@@ -206,6 +218,7 @@ func (f *traffic) begin(ctx context.Context) {
 		f.receiving.Go(func() { f.report(s.run(online, 0)) })
 	}
 	f.send(ctx)
+	f.changeAccounts(ctx)
 }
 
 func (f *traffic) send(ctx context.Context) {
@@ -293,9 +306,15 @@ func (f *traffic) remove(ctx context.Context) {
 	for _, p := range f.pubs {
 		ids = append(ids, p.id)
 	}
+	admin, err := f.nodes[0].DialAdmin() // starting mqadmin for each session would take longer than many runs
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	defer admin.Close()
 	for _, id := range ids {
-		if r := f.nodes[0].Admin(ctx, "session", "disconnect", "client-id="+id, "-c"); r.Code != 0 && !strings.Contains(r.Stderr, "no session") {
-			f.t.Logf("removing %s: %+v", id, r)
+		_, err := pb.NewSessionServiceClient(admin).DisconnectSession(ctx, &pb.DisconnectSessionRequest{ClientId: id, Cleanup: true})
+		if err != nil && status.Code(err) != codes.NotFound {
+			f.t.Logf("removing %s: %v", id, err)
 		}
 	}
 }

@@ -87,7 +87,7 @@ func TestSystemSinksThroughFaults(t *testing.T) {
 func startSinkRun(t *testing.T) *sinkRun {
 	ctx, pooler := t.Context(), databasetest.PgBouncer(t)
 	r := &sinkRun{database: databasetest.Postgres(t), service: newWebService(t)}
-	r.traffic = newRing(ctx, t, chooseSeed(t), 2, clustertest.PairSettings()...).traffic(false)
+	r.traffic = newRing(ctx, t, chooseSeed(t), 2).traffic(false)
 	r.awaitCopies(ctx)
 	r.database.Query(t, "CREATE TABLE strict (id text PRIMARY KEY, payload text CHECK (payload NOT LIKE '%DROP%'))")
 	// The delivery limit is low, so that an outage would make dead letters if it used up attempts.

@@ -40,7 +40,7 @@ func TestLostMajority(t *testing.T) {
 	s := chooseSeed(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Duration(*runs*len(losses())+1)*patience)
 	defer cancel()
-	r := newRing(ctx, t, s, 2, servesAlone...)
+	r := newRing(ctx, t, s, 2)
 	results := map[string]outcome{}
 	for _, l := range losses() {
 		var sum outcome
@@ -178,7 +178,7 @@ func returned(ctx context.Context, p *pair) outcome {
 	p.refuses(ctx, p.dead)
 	o := waiting.end(ctx)
 	p.join(ctx, p.dead, p.alive)
-	if c, _, err := (addresses{p.dead.MQTT}).dial(ctx, "back", 5); err != nil {
+	if c, _, err := p.h.dial(ctx, addresses{p.dead.MQTT}, "back", 5); err != nil {
 		p.t.Errorf("%s takes no clients after its join: %v", p.dead.Name, err)
 	} else {
 		c.nc.Close()
@@ -193,7 +193,7 @@ func returned(ctx context.Context, p *pair) outcome {
 func (p *pair) refuses(ctx context.Context, n *clustertest.Node) {
 	p.t.Helper()
 	p.warns(ctx, n, "refuses clients")
-	if c, _, err := tryDial(ctx, n.MQTT, "stranger", 5); err == nil {
+	if c, _, err := p.h.tryDial(ctx, n.MQTT, "stranger", 5); err == nil {
 		c.nc.Close()
 		p.t.Errorf("%s was given up and takes clients", n.Name)
 	}

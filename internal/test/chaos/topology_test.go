@@ -20,18 +20,18 @@ const (
 	threeNodes      topology = "three nodes"
 )
 
-const witnessRole = "cluster.role = witness"
+// spreadsJobs makes a group that is not declared send its jobs across the link. By default, a node prefers its own members.
+const spreadsJobs = "shared_subscription_policy = random"
 
-// listSettings returns the settings of each node. A pair has those of a production cluster, and its witness comes last.
+// listSettings returns the settings of each node. A witness comes last.
 func (top topology) listSettings() [][]string {
-	pair := clustertest.PairSettings
 	switch top {
 	case plainPair:
-		return [][]string{pair(), pair()}
+		return [][]string{{spreadsJobs}, {spreadsJobs}}
 	case pairWithWitness:
-		return [][]string{pair(), pair(), append(pair(), witnessRole)}
+		return [][]string{{spreadsJobs}, {spreadsJobs}, {clustertest.WitnessRole}}
 	default:
-		return slices.Repeat([][]string{{"shared_subscription_policy = random"}}, 3)
+		return slices.Repeat([][]string{{spreadsJobs}}, 3)
 	}
 }
 
@@ -47,7 +47,7 @@ func (top topology) form(t *testing.T, seed uint64, programs string) *ring {
 	return r
 }
 
-func isWitness(n *clustertest.Node) bool { return slices.Contains(n.Settings, witnessRole) }
+func isWitness(n *clustertest.Node) bool { return n.IsWitness() }
 
 // listDataNodes returns the nodes that serve clients.
 func (r *ring) listDataNodes() []*clustertest.Node {
@@ -69,7 +69,9 @@ func (r *ring) awaitEmpty(ctx context.Context, name string) (last *pb.Group) {
 			last = g
 			return nil
 		})
-		time.Sleep(300 * time.Millisecond) // each command is a process
+		if last.GetUnfinished() > 0 {
+			time.Sleep(300 * time.Millisecond) // each command is a process
+		}
 	}
 	return last
 }

@@ -34,15 +34,12 @@ func TestRollingUpgrade(t *testing.T) {
 	upgradeTable(results).write(t)
 }
 
-// formMixedRing starts a node for each directory with programs. A cluster of two serves without a majority.
+// formMixedRing starts a node for each directory with programs.
 func formMixedRing(t *testing.T, seed uint64, programs ...string) *ring {
 	t.Helper()
 	configs := make([]clustertest.Config, len(programs))
 	for i, bin := range programs {
-		configs[i] = clustertest.Config{Bin: bin, Name: fmt.Sprintf("n%d@127.0.0.1", i+1), Settings: []string{"shared_subscription_policy = random"}}
-		if len(programs) == 2 {
-			configs[i].Settings = append(configs[i].Settings, servesAlone...)
-		}
+		configs[i] = clustertest.Config{Bin: bin, Name: fmt.Sprintf("n%d@127.0.0.1", i+1), Settings: []string{spreadsJobs}}
 	}
 	r := formRing(t.Context(), t, seed, configs)
 	r.awaitCopies(t.Context())
@@ -141,7 +138,7 @@ func TestMixedClusterWithCleanWorkers(t *testing.T) {
 
 func (f *traffic) startCleanWorker(ctx context.Context, n *clustertest.Node) {
 	s := newSubscriber(f.name+"-clean", packet.V5, f.h, f.beat.beat)
-	c, _, err := connect(ctx, n.MQTT, &packet.Connect{Version: packet.V5, ClientID: s.id, CleanStart: true, ReceiveMaximum: maxInFlight})
+	c, _, err := f.h.connect(ctx, n.MQTT, &packet.Connect{Version: packet.V5, ClientID: s.id, CleanStart: true, ReceiveMaximum: maxInFlight})
 	if err != nil {
 		f.t.Fatal(err)
 	}

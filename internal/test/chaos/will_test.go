@@ -16,7 +16,6 @@ func TestWillAfterKill(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	w := newWorld(t)
-	w.start(ctx)
 	watch := newSubscriber("watch", packet.V5, w.h, func() {}, w.node.MQTT)
 	if err := watch.subscribe(ctx); err != nil {
 		t.Fatal(err)
@@ -33,7 +32,7 @@ func TestWillAfterKill(t *testing.T) {
 		}
 		c.ReceiveMaximum = 20
 		c.Will.Topic, c.Will.QoS, c.Will.Payload = "k/will", 2, []byte("will of "+c.ClientID)
-		nc, _, err := connect(ctx, w.node.MQTT, c)
+		nc, _, err := w.h.connect(ctx, w.node.MQTT, c)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -19,7 +19,8 @@ import (
 )
 
 // TestWindows runs the programs for Windows under Wine. Wine has a single user, and does not apply the access lists of pipes. It
-// also renames a directory with open files, which Windows refuses.
+// also renames a directory with open files, which Windows refuses. The nodes do not start from an installation, because the
+// test is about their files: those have the paths, the encoding and the line ends of Windows.
 func TestWindows(t *testing.T) {
 	if !isInLab() {
 		requireWine(t)
@@ -105,7 +106,7 @@ func (w *wine) testFiles(t *testing.T) {
 		"log.audit.rotation.compress_on_rotate = on", "log.console.rotation.keep = 100", "admin.socket.group = Guests",
 		"plugins.vmq_passwd = on", `vmq_passwd.password_file = C:\work files\users`,
 		"plugins.vmq_diversity = on", `vmq_diversity.hello.file = C:\work files\hello.lua`)
-	r := &ring{t: t, h: &history{start: time.Now()}, nodes: []*clustertest.Node{n}}
+	r := &ring{t: t, h: newReferee(nil), nodes: []*clustertest.Node{n}}
 	r.start(ctx, n)
 	if text, err := os.ReadFile("hello.txt"); string(text) != "hello\r\n" {
 		t.Errorf("the command of the script has written %q: %v", text, err)
@@ -136,7 +137,7 @@ func (w *wine) testFiles(t *testing.T) {
 
 	const jobs = 5
 	mustRun(ctx, t, n, "group", "add", "name=jobs", "topic=jobs")
-	fillGroup(ctx, t, n, jobs)
+	r.fillGroup(ctx, n, jobs)
 	mustRun(ctx, t, n, "backup", `C:\work files\saved.backup`)
 	mustRun(ctx, t, n, "node", "report", `file=C:\work files\report.tar.gz`, "--for=0")
 	w.expect(t, 0, "", "broker", "init", "127.0.0.1", "--dir", "cluster")
@@ -176,7 +177,7 @@ func (w *wine) testFiles(t *testing.T) {
 // testPair sends QoS 2 into a shared group of a Linux node and a Windows node. Each fault begins with a backlog.
 func (w *wine) testPair(t *testing.T) {
 	ctx := t.Context()
-	r := newRing(ctx, t, chooseSeed(t), 1, clustertest.PairSettings()...)
+	r := formPlainRing(t, chooseSeed(t), 1, clustertest.Bin(), clustertest.PairSettings()...)
 	linux, win := r.nodes[0], w.newNode(t, "windows", clustertest.PairSettings()...)
 	r.nodes = append(r.nodes, win)
 	r.start(ctx, win)
@@ -300,10 +301,11 @@ func (w *wine) testService(t *testing.T) {
 	if t.Failed() {
 		return
 	}
-	fillGroup(ctx, t, &clustertest.Node{Config: clustertest.Config{MQTT: "127.0.0.1:1883"}}, 100)
+	r := &ring{t: t, h: newReferee(nil)}
+	r.fillGroup(ctx, &clustertest.Node{Config: clustertest.Config{MQTT: "127.0.0.1:1883"}}, 100)
 
 	other := w.newNode(t, "other")
-	(&ring{t: t, h: &history{}}).start(ctx, other)
+	r.start(ctx, other)
 	w.expect(t, 0, "ok", "broker", other.Args("stop")...)
 	w.expect(t, 1, "not running", "broker", other.Args("stop")...)
 	w.expect(t, 0, "pong", "mqadmin", "node", "ping")

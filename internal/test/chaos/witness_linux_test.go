@@ -44,11 +44,11 @@ func TestWitnessFaults(t *testing.T) {
 	if !enterWitnessLab(t) {
 		return
 	}
-	l := witnessLab{newLab(t, chooseSeed(t), 2, clustertest.Bin(), clustertest.PairSettings()...)}
+	l := witnessLab{newLab(t, chooseSeed(t), 2, clustertest.Bin())}
 	results := table{columns: []string{"fault", "acked", "lost", "twice", "backlog handed out", "clients disconnected"}}
 	defer func() { t.Log(results.text("")) }()
-	results.rows = append(results.rows, l.runWithJobs("the witness joins", func(ctx context.Context) []string {
-		l.addNode(ctx, l.addHost(t, clustertest.Bin(), append(clustertest.PairSettings(), witnessRole)))
+	results.rows = append(results.rows, l.runWithJobs("the witness joins", func(context.Context) []string {
+		l.addNode(l.addHost(t, clustertest.Bin(), []string{clustertest.WitnessRole}))
 		return []string{"–", "–"}
 	}))
 	selected := regexp.MustCompile(*witnessCases)
@@ -180,7 +180,7 @@ func (l witnessLab) checkWait(what string, waited, limit time.Duration) string {
 
 // watchConnection connects an idle client until ctx ends. The channel gets the time at which its connection ends.
 func (l witnessLab) watchConnection(ctx context.Context, n *clustertest.Node) <-chan time.Time {
-	c, _, err := connect(ctx, n.MQTT, &packet.Connect{Version: packet.V311, ClientID: "idle on " + n.Name, CleanStart: true})
+	c, _, err := l.h.connect(ctx, n.MQTT, &packet.Connect{Version: packet.V311, ClientID: "idle on " + n.Name, CleanStart: true})
 	if err != nil {
 		l.t.Fatal(err)
 	}

@@ -26,14 +26,14 @@ func TestWitnessCost(t *testing.T) {
 	ctx, l := t.Context(), witnessLab{&lab{}}
 	var configs []clustertest.Config
 	for _, role := range []string{"data", "data", "witness"} {
-		configs = append(configs, l.addHost(t, clustertest.Bin(), append(clustertest.PairSettings(), "cluster.role = "+role)))
+		configs = append(configs, l.addHost(t, clustertest.Bin(), []string{"cluster.role = " + role}))
 	}
 	for i, c := range configs {
 		configs[i].Settings = append(configs[i].Settings, "cluster.announced_address = "+startDistanceRelay(t, c.Cluster, l.hosts[2].address))
 	}
 	l.ring = formRing(ctx, t, chooseSeed(t), configs[:2])
 	plain := l.measureSteps(ctx)
-	l.addNode(ctx, configs[2])
+	l.addNode(configs[2])
 	l.whole(ctx)
 	witnessed := l.measureSteps(ctx)
 	for _, step := range slices.Sorted(maps.Keys(plain)) {
@@ -64,7 +64,7 @@ func (l witnessLab) measureSteps(ctx context.Context) map[string]time.Duration {
 	for i := range 100 {
 		began := time.Now()
 		record := func(step string) { times[step], began = append(times[step], time.Since(began)), time.Now() }
-		c, _, err := tryDial(ctx, l.nodes[i%2].MQTT, f.name+"-mover", packet.V311)
+		c, _, err := l.h.tryDial(ctx, l.nodes[i%2].MQTT, f.name+"-mover", packet.V311)
 		l.must(err)
 		record("CONNECT")
 		exchange := func(p packet.Packet) {

@@ -89,9 +89,13 @@ func (l witnessLab) listFaults() (list []witnessFault) {
 func (l witnessLab) addFirewall(n *clustertest.Node, input, output string) (remove func()) {
 	enter := l.hostOf(n).enter()
 	l.h.add("FAULT %s: %s", n.Name, input)
+	endDisturbance := n.Disturb()
 	shell(l.t, "%s nft 'add table inet fault; add chain inet fault in { type filter hook input priority 0; }; add rule inet fault in %s; "+
 		"add chain inet fault out { type filter hook output priority 0; }; add rule inet fault out %s'", enter, input, output)
-	return func() { shell(l.t, "%s nft delete table inet fault", enter) }
+	return func() {
+		shell(l.t, "%s nft delete table inet fault", enter)
+		endDisturbance()
+	}
 }
 
 func (l witnessLab) must(err error) {
@@ -166,7 +170,7 @@ func (l witnessLab) loseDisk(ctx context.Context, n *clustertest.Node) func() {
 	l.kill(n)
 	l.must(os.RemoveAll(n.DataDir()))
 	return func() {
-		defer l.addFirewall(n, "tcp dport 1883 reject with tcp reset", "accept")()
+		defer l.addFirewall(n, "tcp dport 8883 reject with tcp reset", "accept")()
 		l.start(ctx, n)
 		mustRun(ctx, l.t, l.others(n)[0], "cluster", "replace", "node="+n.Name, "--yes")
 	}

@@ -9,7 +9,6 @@ import (
 	"io"
 	"maps"
 	"math"
-	"os"
 	"os/exec"
 	"slices"
 	"strings"
@@ -21,6 +20,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/installation"
 )
 
 var steady = flag.Duration("steady", 0, "how long a work queue runs undisturbed before its rates are checked; 0 skips that check")
@@ -48,14 +48,14 @@ func newWorkshop(t *testing.T, settings ...string) *workshop {
 		t.Skip(err)
 	}
 	w := &workshop{python: newPahoLoad(t).python, modules: modules, events: map[string]map[string][]time.Time{}}
-	w.ring = newRing(t.Context(), t, chooseSeed(t), 2, append(clustertest.PairSettings(), settings...)...)
+	w.ring = newRing(t.Context(), t, chooseSeed(t), 2, append(clustertest.PairTuning(), settings...)...)
 	w.awaitCopies(t.Context())
 	return w
 }
 
 func (w *workshop) startProgram(name string, args ...string) *program {
 	cmd := exec.Command(name, args...)
-	cmd.Stderr, cmd.Env = w.t.Output(), append(os.Environ(), "NODE_PATH="+w.modules)
+	cmd.Stderr, cmd.Env = w.t.Output(), append(w.h.cluster.Environ(), "NODE_PATH="+w.modules)
 	out, outErr := cmd.StdoutPipe()
 	in, inErr := cmd.StdinPipe()
 	if err := errors.Join(outErr, inErr, cmd.Start()); err != nil {
@@ -66,6 +66,9 @@ func (w *workshop) startProgram(name string, args ...string) *program {
 		defer close(p.exited)
 		for lines := bufio.NewScanner(out); lines.Scan(); {
 			event, subject, _ := strings.Cut(lines.Text(), " ")
+			if details := strings.Fields(subject); len(details) > 0 {
+				checkEvent(w.h.cluster, details[0], event, details[1:])
+			}
 			w.mu.Lock()
 			if w.events[event] == nil {
 				w.events[event] = map[string][]time.Time{}
@@ -137,7 +140,10 @@ func (w *workshop) runAdmin(command string) {
 
 func (w *workshop) publishPoison(name string) {
 	host, port, _ := strings.Cut(w.nodes[0].MQTT, ":")
-	<-w.startProgram(w.python, "-c", fmt.Sprintf("import paho.mqtt.publish as p; p.single(%q, 'poison', 1, hostname=%q, port=%s); print('acked poison')", name, host, port)).exited
+	const script = `import paho.mqtt.publish as p
+p.single(%q, "poison", 1, hostname=%q, port=%s, auth={"username": %q, "password": %q}, tls={"ca_certs": %q})
+print("acked poison")`
+	<-w.startProgram(w.python, "-c", fmt.Sprintf(script, name, host, port, installation.User, installation.Password, w.h.cluster.CAFile())).exited
 }
 
 // TestSystemWorkQueue has producers that are three times as fast as the workers. One worker hangs, one job is poison, all workers are
@@ -182,6 +188,7 @@ func TestSystemWorkQueue(t *testing.T) {
 			w.awaitEvents("done", len(w.listEvents("done"))+20)
 			w.start(ctx, n)
 			w.awaitCopies(ctx)
+			w.changeAccounts(ctx)
 			watch(func(g *pb.Group) bool { return g.GetOnlineMembers() == 4 })
 		}
 	}

@@ -21,6 +21,7 @@ from paho.mqtt.properties import Properties
 WINDOW = 20  # Paho's default
 BURST = 150
 INTERVAL = 0.1
+DENIALS = 4, 5, 0x86, 0x87
 
 
 class Client:
@@ -38,6 +39,8 @@ class Client:
         if hasattr(paho, "CallbackAPIVersion"):
             options["callback_api_version"] = paho.CallbackAPIVersion.VERSION1
         self.paho = paho.Client(client_id=spec["ID"], protocol=spec["Version"], **options)
+        self.paho.tls_set(os.environ["MQTT_CA_FILE"])
+        self.paho.username_pw_set(os.environ["MQTT_USER"], os.environ["MQTT_PASSWORD"])
         for name in "on_log", "on_connect", "on_subscribe", "on_message", "on_publish":
             setattr(self.paho, name, getattr(self, name))
 
@@ -54,6 +57,8 @@ class Client:
             self.report("log", text)
 
     def on_connect(self, _client, _data, _flags, code, _properties=None):
+        if code in DENIALS:
+            self.report("denied", "CONNACK", code)
         if code != 0:
             return
         self.online = True
@@ -64,7 +69,7 @@ class Client:
 
     def on_subscribe(self, _client, _data, _id, codes, _properties=None):
         self.subscribed = codes[0] == 2
-        self.report("ready" if self.subscribed else "refused", codes[0])
+        self.report("ready" if self.subscribed else "denied", codes[0])
 
     def on_message(self, _client, _data, message):
         self.report("received", message.topic)
@@ -98,6 +103,7 @@ class Client:
         for node in itertools.cycle(self.spec["Nodes"]):
             self.node = node["Name"]
             host, port = node["Address"].split(":")
+            began = time.time_ns() // 1_000_000
             try:
                 self.paho.connect(host, int(port), **self.connect_options)
             except OSError:
@@ -107,6 +113,8 @@ class Client:
                     if not self.spec["Filter"]:
                         self.publish()
                     sys.stdout.flush()
+                if self.online:
+                    self.report("dropped", node["Address"], began)
                 self.online = False
                 self.report("offline")
                 sys.stdout.flush()

@@ -1,8 +1,10 @@
 """A producer or worker of TestSystemWorkQueue. Usage: jobs.py ROLE ID VERSION ADDRESS...
 
 It prints "ready ID", "acked JOB" and "done JOB". At the end of its input it stops publishing or unsubscribes, and prints "left ID".
+It also prints "denied ID REASON", and "dropped ID ADDRESS TIME" when a node ends a connection.
 """
 import itertools
+import os
 import sys
 import threading
 import time
@@ -21,11 +23,15 @@ if version == 5:
 if hasattr(paho, "CallbackAPIVersion"):
     options["callback_api_version"] = paho.CallbackAPIVersion.VERSION1
 client = paho.Client(client_id=name, protocol=version, **options)
+client.tls_set(os.environ["MQTT_CA_FILE"])
+client.username_pw_set(os.environ["MQTT_USER"], os.environ["MQTT_PASSWORD"])
 ending, leaving, online = threading.Event(), threading.Event(), threading.Event()
 unanswered, numbers, due = {}, itertools.count(), time.monotonic()
 
 
 def on_connect(_client, _data, _flags, code, _properties=None):
+    if code in (4, 5, 0x86, 0x87):
+        print("denied", name, code, flush=True)
     if code == 0:
         online.set()
         if role != "producer" and not leaving.is_set():
@@ -60,11 +66,14 @@ threading.Thread(target=lambda: (sys.stdin.read(), ending.set()), daemon=True).s
 for address in itertools.cycle(sys.argv[4:]):
     host, port = address.split(":")
     online.clear()
+    began = time.time_ns() // 1_000_000
     try:
         client.connect(host, int(port), **connect_options)
         while client.loop(WORK / 3) == paho.MQTT_ERR_SUCCESS:
             if online.is_set():
                 step()
+        if online.is_set():
+            print("dropped", name, address, began, flush=True)
     except OSError:
         if client.socket():
             client.socket().close()
