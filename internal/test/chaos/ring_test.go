@@ -67,9 +67,13 @@ func (r *ring) addNode(config clustertest.Config) {
 // changeAccounts adds a user or a rule in the runs that do so. It needs a majority.
 func (r *ring) changeAccounts(ctx context.Context) {
 	r.t.Helper()
-	if !r.changesAccounts {
-		return
+	if r.changesAccounts {
+		r.addAccount(ctx)
 	}
+}
+
+func (r *ring) addAccount(ctx context.Context) {
+	r.t.Helper()
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	r.h.add("FAULT a user or a rule is added")

@@ -21,7 +21,7 @@ func TestRollBackOfASingleNode(t *testing.T) {
 	r.stopToInstall(n, clustertest.Bin())
 	r.start(ctx, n)
 	loads := r.queueOnEachNode(ctx)
-	mustRun(ctx, t, n, "set", "delayed_publish=on", "max_session_expiry=30d", "--all") // the former release lacks the second one
+	mustRun(ctx, t, n, "set", "delayed_publish=on", "max_session_expiry=30d", "--all")
 	mustRun(ctx, t, n, "pub", "topic=$delayed/3600/later", "message=x")
 	mustRun(ctx, t, n, "pub", "topic=kept", "message=x", "--retain")
 	mustRun(ctx, t, n, "backup", backup)

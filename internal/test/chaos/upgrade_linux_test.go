@@ -92,6 +92,10 @@ func (r *ring) install(ctx context.Context, n *clustertest.Node, programs string
 	time.Sleep(calmTime) // its clients continue from its second copy
 	r.start(ctx, n)
 	r.whole(ctx)
+	if programs != clustertest.Bin() && len(r.nodes) > 2 {
+		// A restarted node of 0.7.0 denies publishes during an election. This is the remedy that docs/reference/upgrades.md gives.
+		r.addAccount(ctx)
+	}
 	r.awaitCopies(ctx)
 	time.Sleep(2 * calmTime)
 }
