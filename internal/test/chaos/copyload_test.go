@@ -204,11 +204,13 @@ func (r *ring) holderOf(ctx context.Context, owner *clustertest.Node) *clusterte
 func (r *ring) sumCounter(ctx context.Context, name string, nodes ...*clustertest.Node) (sum int) {
 	r.t.Helper()
 	for _, n := range nodes {
-		counters, err := n.Counters(ctx)
+		metrics, err := n.ReadMetrics(ctx, name)
 		if err != nil {
 			r.t.Fatal(err)
 		}
-		sum += int(counters[name])
+		for _, m := range metrics {
+			sum += int(m.GetValue())
+		}
 	}
 	return sum
 }

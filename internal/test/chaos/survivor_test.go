@@ -86,6 +86,9 @@ func (p *pair) clients(ctx context.Context) *traffic {
 	f.publishers(p.alive)
 	for _, s := range f.pubs {
 		s.addrs = addresses{p.alive.MQTT}
+		if *budget == 0 { // only make chaos has the time for a flood that lasts through all commands
+			s.interval = paceInterval / 2
+		}
 	}
 	f.begin(ctx)
 	f.beat.wait(ctx, 200+f.rng.IntN(600))

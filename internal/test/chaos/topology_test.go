@@ -59,7 +59,7 @@ func (r *ring) awaitEmpty(ctx context.Context, name string) (last *pb.Group) {
 	r.t.Helper()
 	for last == nil || last.GetUnfinished() > 0 {
 		r.await(ctx, func(context.Context) error {
-			g, err := r.nodes[0].Group(ctx, name)
+			g, err := r.nodes[0].ReadGroup(ctx, name)
 			if err != nil {
 				return err
 			}
@@ -70,7 +70,7 @@ func (r *ring) awaitEmpty(ctx context.Context, name string) (last *pb.Group) {
 			return nil
 		})
 		if last.GetUnfinished() > 0 {
-			time.Sleep(300 * time.Millisecond) // each command is a process
+			time.Sleep(100 * time.Millisecond) // each call asks all nodes
 		}
 	}
 	return last

@@ -124,8 +124,12 @@ func (w *workshop) dismiss(team []*program) {
 
 func (r *ring) awaitGroup(name string, isReached func(*pb.Group) bool) (g *pb.Group) {
 	r.t.Helper()
+	read := r.nodes[0].ReadGroup
+	if r.h.cluster == nil { // under Wine, only mqadmin can reach the node
+		read = r.nodes[0].Group
+	}
 	r.await(r.t.Context(), func(ctx context.Context) (err error) {
-		if g, err = r.nodes[0].Group(ctx, name); err == nil && !isReached(g) {
+		if g, err = read(ctx, name); err == nil && !isReached(g) {
 			err = fmt.Errorf("unexpected figures: %v", g)
 		}
 		return err

@@ -16,7 +16,7 @@ import (
 const (
 	// maxFindings limits the output of a fault that affects every message.
 	maxFindings = 10
-	// probeTime limits the wait for the metrics of a node.
+	// probeTime is the time after which a node that does not answer counts as not ready.
 	probeTime = 10 * time.Second * Slowdown
 )
 
@@ -77,7 +77,9 @@ func (in *Installation) CheckDisconnect(client, address string, since time.Time,
 }
 
 func (n *Node) isReady(ctx context.Context) bool {
-	metrics, err := n.readMetrics(ctx, "node_ready")
+	ctx, cancel := context.WithTimeout(ctx, probeTime)
+	defer cancel()
+	metrics, err := n.ReadMetrics(ctx, "node_ready")
 	return err == nil && len(metrics) == 1 && metrics[0].GetValue() == 1
 }
 
@@ -87,7 +89,9 @@ func (in *Installation) checkDenials(n *Node) {
 	if !n.Running() {
 		return
 	}
-	metrics, err := n.readMetrics(context.Background(), "mqtt_publish_auth_error", "mqtt_subscribe_auth_error", "mqtt_connack_sent")
+	ctx, cancel := context.WithTimeout(context.Background(), probeTime)
+	defer cancel()
+	metrics, err := n.ReadMetrics(ctx, "mqtt_publish_auth_error", "mqtt_subscribe_auth_error", "mqtt_connack_sent")
 	if err != nil {
 		in.t.Logf("the denials of %s are unknown: %v", n.Name, err)
 	}
@@ -101,14 +105,15 @@ func (in *Installation) checkDenials(n *Node) {
 	}
 }
 
-// readMetrics calls the API directly, because starting mqadmin would take longer than some states last.
-func (n *Node) readMetrics(ctx context.Context, names ...string) ([]*pb.Metric, error) {
+// ReadMetrics returns the metrics with these names. It calls the API directly, because starting mqadmin would take longer than some
+// states last.
+func (n *Node) ReadMetrics(ctx context.Context, names ...string) ([]*pb.Metric, error) {
 	conn, err := n.DialAdmin()
 	if err != nil {
 		return nil, err
 	}
 	defer conn.Close()
-	ctx, cancel := context.WithTimeout(ctx, probeTime)
+	ctx, cancel := context.WithTimeout(ctx, showTimeout)
 	defer cancel()
 	shown, err := pb.NewMetricsServiceClient(conn).ShowMetrics(ctx, &pb.ShowMetricsRequest{Names: names})
 	return shown.GetMetrics(), err
