@@ -1,6 +1,7 @@
 package workers
 
 import (
+	"fmt"
 	"os"
 	"strconv"
 	"testing"
@@ -10,7 +11,9 @@ import (
 )
 
 const (
-	outageTime = 30 * time.Second
+	// An outage lasts until a job has been refused minRefusals times, which includes two of the longest pauses. With -all, it also
+	// lasts for outageTime.
+	minRefusals, outageTime = 5, 30 * time.Second
 	// With these pauses, the 20 attempts of the default delivery limit last for 71 seconds.
 	retryDelay, maxRetryDelay = time.Second, 4 * time.Second
 )
@@ -27,7 +30,17 @@ func testOutage(t *testing.T, c testCase) {
 	end := time.After(outageTime)
 	m.publishJobs(m.chooseCount(4, 50))
 	m.pair.awaitGroup(t, m.group, func(g *pb.Group) bool { return g.GetRetrying() > 0 })
-	<-end
+	await(t, callInterval, func() error {
+		for _, refusals := range m.listRecordsByJob(eventRefused) {
+			if len(refusals) >= minRefusals {
+				return nil
+			}
+		}
+		return fmt.Errorf("no job has been refused %d times", minRefusals)
+	})
+	if *runsAll {
+		<-end
+	}
 	must(t, os.Remove(m.outageFile))
 
 	m.checkDoneOnce(m.finishWork())
