@@ -11,6 +11,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/mqadmin/mqadmin/internal/broker/setup"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 )
@@ -24,7 +25,7 @@ var refusedBin = flag.String("refused-bin", "", "directory with the programs of 
 // upgrades it as the messages advise.
 func TestUpgradeFromARefusedRelease(t *testing.T) {
 	old := findRelease(t, refusedRelease, *refusedBin)
-	ctx, r := t.Context(), formPlainRing(t, 1, 2, old, clustertest.PairSettings()...)
+	ctx, r := t.Context(), formPlainRing(t, 1, 2, old, spreadsJobs)
 	first, second := r.nodes[0], r.nodes[1]
 	loads := r.queueOnEachNode(ctx)
 
@@ -85,7 +86,7 @@ func TestUpgradeFromARefusedReleaseWithALostMember(t *testing.T) {
 // A pair that runs the former release with the formats of the one before changes its level in the middle of the rolling upgrade.
 func TestUpgradeOfAClusterThatWasNeverFinalized(t *testing.T) {
 	old, former := findRelease(t, refusedRelease, *refusedBin), findFormerRelease(t)
-	ctx, r := t.Context(), formPlainRing(t, chooseSeed(t), 2, old, clustertest.PairSettings()...)
+	ctx, r := t.Context(), formPlainRing(t, chooseSeed(t), 2, old, spreadsJobs)
 	for _, n := range r.nodes {
 		r.install(ctx, n, former)
 	}
@@ -100,6 +101,11 @@ func TestUpgradeOfAClusterThatWasNeverFinalized(t *testing.T) {
 func formPlainRing(t *testing.T, seed uint64, nodes int, programs string, settings ...string) *ring {
 	t.Helper()
 	ctx, r := t.Context(), &ring{t: t, h: newReferee(nil), rng: rand.New(rand.NewPCG(seed, 0))}
+	if nodes == setup.PairSize {
+		for _, key := range setup.NetsplitSettings() {
+			settings = append(settings, key+" = on")
+		}
+	}
 	for i := range nodes {
 		n, err := clustertest.New(clustertest.Config{
 			Bin: programs, Dir: t.TempDir(), Name: fmt.Sprintf("n%d@127.0.0.1", i+1),

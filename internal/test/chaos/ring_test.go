@@ -97,6 +97,8 @@ func disturb(nodes ...*clustertest.Node) (end func()) {
 
 func (r *ring) start(ctx context.Context, n *clustertest.Node) {
 	r.t.Helper()
+	ctx, cancel := context.WithTimeout(ctx, 5*patience)
+	defer cancel()
 	if err := n.Start(ctx); err != nil {
 		r.t.Fatal(err)
 	}
@@ -198,6 +200,15 @@ func (f *traffic) publishers(n *clustertest.Node) {
 			root: f.root, window: 10, h: f.h, progress: f.beat.beat,
 		})
 	}
+}
+
+// addJobPublisher adds a publisher of QoS 2, which moves between the given addresses.
+func (f *traffic) addJobPublisher(addrs ...string) *publisher {
+	p := &publisher{
+		id: fmt.Sprint(f.name, "-pub", len(f.pubs)), root: f.root, addrs: addrs, version: byte(4 + len(f.pubs)%2), qos: 2, window: 10, h: f.h, progress: f.beat.beat,
+	}
+	f.pubs = append(f.pubs, p)
+	return p
 }
 
 // subscriber adds a durable session on a node.

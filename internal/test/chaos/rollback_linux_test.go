@@ -63,8 +63,12 @@ func TestRollBackOfNewNodes(t *testing.T) {
 	if err := os.RemoveAll(replaced.DataDir()); err != nil {
 		t.Fatal(err)
 	}
-	r.start(ctx, replaced)
+	started := make(chan error, 1)
+	go func() { started <- replaced.Start(ctx) }() // with seeds, an empty node serves only when it is a member again
 	r.awaitText(ctx, joined, "Replaced", "cluster", "replace", "node="+replaced.Name, "--yes")
+	if err := <-started; err != nil {
+		t.Fatal(err)
+	}
 	for _, n := range r.nodes {
 		r.install(ctx, n, old)
 	}

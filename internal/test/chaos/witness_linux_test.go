@@ -67,15 +67,6 @@ func (l witnessLab) declareJobs(ctx context.Context) *traffic {
 	return f
 }
 
-// addJobPublisher adds a publisher of QoS 2, which moves between the given addresses.
-func (f *traffic) addJobPublisher(addrs ...string) *publisher {
-	p := &publisher{
-		id: fmt.Sprint(f.name, "-pub", len(f.pubs)), root: f.root, addrs: addrs, version: byte(4 + len(f.pubs)%2), qos: 2, window: 10, h: f.h, progress: f.beat.beat,
-	}
-	f.pubs = append(f.pubs, p)
-	return p
-}
-
 // storeBacklog returns a group whose jobs wait on a node.
 func (l witnessLab) storeBacklog(ctx context.Context, n *clustertest.Node, jobs, padding int) *traffic {
 	f := l.declareJobs(ctx)
