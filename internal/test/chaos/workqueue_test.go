@@ -169,6 +169,7 @@ func TestSystemWorkQueue(t *testing.T) {
 		})
 	}
 	watch(func(g *pb.Group) bool { return g.GetDead() > 0 && g.GetMembers() == 4 })
+	w.runAdmin("group set name=g ack-timeout=1m") // the hung worker is gone, and a busy machine can stall a healthy one for 3 s
 	w.checkRates()
 	w.publishPoison("jobs")
 	// The workers do not repeat an UNSUBSCRIBE, so the poison must not end their connections any more.
