@@ -4,6 +4,7 @@ package installation
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/broker/setup"
@@ -27,7 +28,7 @@ func WriteFiles(dir string, hosts []setup.Host, witness setup.Host, names ...set
 	if witness != "" {
 		o.Witnesses = []setup.Host{witness}
 	}
-	all := append(hosts[:len(hosts):len(hosts)], o.Witnesses...)
+	all := slices.Concat(hosts, o.Witnesses)
 	if _, err := setup.Dir(dir).Create(all, setup.Certificates{Names: names, Lifetime: lifetime}, o); err != nil {
 		return "", fmt.Errorf("writing the files of the cluster: %w", err)
 	}
