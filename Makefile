@@ -15,7 +15,7 @@ export GOFLAGS += -trimpath -tags=grpcnotrace
 MINUTES ?= 20
 
 .DEFAULT_GOAL := help
-.PHONY: help build demo test test-long test-system test-short race lint fmt proto generated released pictures man cross cross-tests fuzz nightly bench latency microbench chaos soak replay shrink sabotage check clean packages image release install
+.PHONY: help build demo test test-long test-system test-slow test-short race lint fmt proto generated released pictures man cross cross-tests fuzz nightly bench latency microbench chaos soak replay shrink sabotage check clean packages image release install
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  %-12s %s\n", $$1, $$2}' Makefile
@@ -38,6 +38,9 @@ test-long: ## Run the simulations, the other clusters and the slow tests
 
 test-system: ## Run the tests that need root or other programs, such as mosquitto, Paho, databases and Chromium
 	GO="$(GO)" scripts/test.sh system $(MODULES)
+
+test-slow: ## Run test-long and test-system together, which is quicker than one after the other
+	GO="$(GO)" scripts/test.sh long+system $(MODULES)
 
 test-short: test
 
@@ -143,7 +146,7 @@ shrink: ## Find the smallest plan with which a seed still fails; takes the varia
 sabotage: ## Check that the simulation catches the patches that break the broker on purpose (PATCHES)
 	GO="$(GO)" scripts/sabotage.sh $(PATCHES)
 
-check: test test-long test-system race lint generated cross cross-tests fuzz ## Run the tests, the race detector, the linters, the cross builds and a short fuzz run
+check: test test-slow race lint generated cross cross-tests fuzz ## Run the tests, the race detector, the linters, the cross builds and a short fuzz run
 
 clean: ## Remove the build output and ./data
 	rm -rf bin dist data

@@ -1,66 +1,114 @@
 #!/usr/bin/env bash
-# Runs one kind of tests in some modules, and lists the 20 slowest: test.sh {short|long|system} MODULE...
+# Runs some kinds of tests in some modules, and ends with their result: test.sh {short|long|system|long+system} MODULE...
 #   short   the product's packages, the main job, the manual and the rules of the checker, with -short
-#   long    the simulations, the other folders of internal/test and scripts, and each package that asks for testing.Short
+#   long    the tests that -short skips there, the simulations, and the other folders of internal/test and scripts
 #   system  the tests that need other programs or root; their names begin with TestSystem
 set -euo pipefail
 cd "$(dirname "$0")/.."
 go=${GO:-go} kind=$1
 shift
-[[ $kind =~ ^(short|long|system)$ ]] || { echo "unknown kind $kind; the kinds are short, long and system" >&2 && exit 2; }
-results=bin/test/$kind.json system='TestSystem[A-Z]'
+[[ $kind =~ ^(short|long|system|long\+system)$ ]] || { echo "unknown kind $kind; the kinds are short, long, system and long+system" >&2 && exit 2; }
 export RAPID_SEED=${RAPID_SEED:-1} # the property tests try the same cases in every run
+system='TestSystem[A-Z].*'
+# These tests measure the memory of a broker's process, which grows when its garbage collector has to wait for a processor.
+measures_memory='TestMemoryBudget|TestBacklogsKeepToTheBudget|TestGrowth|TestFloods'
+
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+results=bin/test/$kind.json
 gotestsum=$($go tool -n -modfile=scripts/tools/test.mod gotestsum)
 
 # All packages share one build of the programs.
 export MQADMIN_CLUSTERTEST_BIN=$PWD/bin/test
-$go build -buildvcs=false -ldflags=-w -tags grpcnotrace,testdisk -o bin/test/ ./cmd/broker ./cmd/mqadmin
+$go build -buildvcs=false -ldflags=-w -tags grpcnotrace,testdisk -o bin/test/ ./cmd/broker ./cmd/mqadmin ./scripts/testreport
 
-# Many tests mostly wait, so more of them run at a time than there are processors.
 # make lint runs go vet, and the linker is faster without symbols and debugging information.
+flags="-json -vet=off -ldflags=-s -timeout 30m ${TEST_FLAGS:-}"
 cores=$(getconf _NPROCESSORS_ONLN)
-read -ra flags <<<"-json -vet=off -ldflags=-s -timeout 30m -p $((cores + 1)) -parallel 4 ${TEST_FLAGS:-}"
 
-# These functions take the import path and the directory of a package.
+# These functions take the import path of a package.
 is_short() { [[ ! $1 =~ /(internal/test|scripts)/ || $1 =~ /internal/test/(kit/.*|mainjob|manual|simulation/check)$ ]]; }
-is_simulation() { [[ $1 =~ /internal/test/(bridgesim|replay|simulation)$ ]]; }
-is_long() { ! is_simulation "$@" && { ! is_short "$@" || grep -qs 'testing\.Short()' "$2"/*_test.go; }; }
-is_system() { grep -Eqs "^func $system" "$2"/*_test.go; }
+is_replayed() { [[ $1 =~ /internal/test/(bridgesim|replay|simulation)$ ]]; }
+is_virtual() { is_replayed "$1" || [[ $1 =~ /internal/(test/scale|cluster/(failover/phase|reach|replica/protocol))$ ]]; }
 
-# Prints the packages of a module that a function selects. Those with many test files come first, so that none of the slowest runs
-# alone at the end.
+# Prints the module, import path and directory of each package with tests. Those with many test files come first, so that none of the
+# slowest runs alone at the end.
 list_packages() {
-	$go -C "$1" list -f '{{len .TestGoFiles}} {{len .XTestGoFiles}} {{.ImportPath}} {{.Dir}}' ./... |
-		while read -r inside outside package dir; do
-			if ((inside + outside > 0)) && "$2" "$package" "$dir"; then echo "$((inside + outside)) $package"; fi
-		done | sort -rn | cut -d ' ' -f 2
-}
-
-# run_tests MODULE FUNCTION FLAG...
-run_tests() {
-	local packages
-	packages=$(list_packages "$1" "$2") || return
-	# shellcheck disable=SC2086 # a list of words
-	[ -z "$packages" ] || $go -C "$1" test "${flags[@]}" "${@:3}" $packages
-}
-
-test_modules() {
-	local status=0
 	for module; do
-		case $kind in
-		short) run_tests "$module" is_short -short -skip "^$system" ;;
-		long) run_tests "$module" is_long -skip "^$system" ;;
-		system) run_tests "$module" is_system -run "^$system" ;;
-		esac || status=1
-	done
-	if [ "$kind" = long ]; then
-		$go run ./scripts/replay -go "$go" && run_tests . is_simulation -overlay bin/replay/overlay.json -skip "^$system" || status=1
-	fi
+		$go -C "$module" list -f "{{len .TestGoFiles}} {{len .XTestGoFiles}} $module {{.ImportPath}} {{.Dir}}" ./...
+	done | awk '$1 + $2 > 0 { $2 += $1; $1 = ""; print }' | sort -rn | cut -d ' ' -f 3-
+}
+
+# list_tests IMPORT_PATH DIRECTORY prints the tests of a package that belong to $kind. A short package has already run all tests but those
+# that ask for testing.Short, so a helper must not ask for them.
+list_tests() {
+	awk -v kind="$kind" -v isShort="$(is_short "$1" && echo 1)" -v systemName="^$system\$" '
+		/^func / { name = $2; sub(/\(.*/, "", name); isTest = name ~ /^(Test|Fuzz|Example)/ && name != "TestMain" }
+		/^func / && isTest && (name ~ systemName ? kind ~ /system/ : kind ~ /long/ && !isShort) { print name }
+		/testing\.Short\(\)|skipShort\(t\)/ && isShort && kind ~ /long/ && name !~ systemName && name != "skipShort" {
+			if (!isTest) { print FILENAME ":" FNR ": call testing.Short or skipShort in the test itself" >"/dev/stderr"; exit 2 }
+			print name
+		}' "$2"/*_test.go | sort -u
+}
+
+# Writes a line "MODULE IMPORT_PATH PATTERN" for each package into the files virtual, real and alone.
+plan_tests() {
+	local module package dir tests lane
+	touch "$work"/{virtual,real,alone}
+	while read -r module package dir; do
+		tests=$(list_tests "$package" "$dir") lane=real
+		if is_virtual "$package"; then lane=virtual; fi
+		add_to_plan $lane "$module" "$package" "$(grep -vxE "$measures_memory" <<<"$tests" || true)"
+		add_to_plan alone "$module" "$package" "$(grep -xE "$measures_memory" <<<"$tests" || true)"
+	done <"$work/packages"
+}
+add_to_plan() { [ -z "$4" ] || echo "$2 $3 ^(${4//$'\n'/|})\$" >>"$work/$1"; }
+
+# run_lane LANE PACKAGES TESTS NICENESS runs that many packages of the plan at a time, and that many tests in each.
+run_lane() {
+	[ ! -s "$work/$1" ] || nice -n "$4" xargs -L 1 -P "$2" bash -c 'run_package "$@"' bash "$3" <"$work/$1"
+}
+
+# run_package TESTS MODULE IMPORT_PATH PATTERN prints its output in one piece, so that it does not mix with that of another package.
+run_package() {
+	local output overlay='' status=0
+	output=$(mktemp "$work/output.XXXXXX")
+	if is_replayed "$3"; then overlay=bin/replay/overlay.json; fi
+	# shellcheck disable=SC2086 # a list of words
+	$go -C "$2" test $flags -overlay="$overlay" -parallel "$1" -run "$4" "$3" >"$output" || status=1
+	until mkdir "$work/printing" 2>/dev/null; do sleep 0.1; done
+	cat "$output"
+	rmdir "$work/printing"
 	return $status
 }
 
+run_short_tests() {
+	local packages=() package
+	while read -r _ package _; do
+		if is_short "$package"; then packages+=("$package"); fi
+	done <"$work/packages"
+	# Many of these tests mostly wait, so more of them run at a time than there are processors.
+	# shellcheck disable=SC2086 # a list of words
+	$go test $flags -p $((cores + 1)) -parallel 4 -short -skip "^$system" "${packages[@]}"
+}
+
+# A test in real time fails if it waits too long for a processor, so only two of them run at a time. A test in virtual time does not
+# notice such a wait, and gets the processor time that the others leave.
+run_other_tests() {
+	local status=0
+	$go run ./scripts/replay -go "$go" || return
+	export go flags work
+	export -f run_package is_replayed
+	# The pipe only starts both lanes together. Tests in a background job would ignore Ctrl-C.
+	{ run_lane virtual 2 "$cores" 19 >&3 | run_lane real 2 1 0; } 3>&1 || status=1
+	run_lane alone 1 1 0 && return $status
+}
+
+run_tests() { if [ "$kind" = short ]; then run_short_tests; else run_other_tests; fi; }
+
+list_packages "$@" >"$work/packages"
+[ "$kind" = short ] || plan_tests
 status=0
-test_modules "$@" | "$gotestsum" --format pkgname --format-hide-empty-pkg --jsonfile "$results" --raw-command -- cat || status=1
-echo "The 20 slowest tests:"
-grep -v '"Test":"[^"]*/' "$results" | "$gotestsum" tool slowest --num 20 | sed 's|^github.com/mqadmin/mqadmin/|  |'
+run_tests | "$gotestsum" --format pkgname --format-hide-empty-pkg --hide-summary skipped --jsonfile "$results" --raw-command -- cat || status=1
+bin/test/testreport <"$results" || status=1
 exit $status

@@ -20,9 +20,6 @@ type queueMigration struct {
 
 func startQueueMigration(t *testing.T, old *vernemqtest.VerneMQ, settings ...string) queueMigration {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("slow; not with -short")
-	}
 	for i := range old.Sessions {
 		s := &old.Sessions[i]
 		s.Waiting, s.Subscriptions = s.Messages+s.Pubrels+s.Expired, []message.Subscription{{Filter: "$share/g/jobs", QoS: 2}}
@@ -44,6 +41,7 @@ func (m queueMigration) expect(code int, flag string, texts ...string) {
 }
 
 func TestMigrationReadsEachQueueOnItsNode(t *testing.T) {
+	skipShort(t)
 	m := startQueueMigration(t, &vernemqtest.VerneMQ{Sessions: []vernemqtest.Session{
 		{ClientID: "near", Messages: 3}, {ClientID: "far", Node: 1, Messages: 5, Pubrels: 2},
 	}}, "max_offline_messages = 4")
@@ -59,11 +57,13 @@ func TestMigrationReadsEachQueueOnItsNode(t *testing.T) {
 }
 
 func TestMigrationFailsIfMessagesVanish(t *testing.T) {
+	skipShort(t)
 	m := startQueueMigration(t, &vernemqtest.VerneMQ{Sessions: []vernemqtest.Session{{ClientID: "worker", Messages: 3, Expired: 2}}})
 	m.expect(command.ExitPartial, "--yes", "5 found, 3 moved, 0 remain, 2 vanished", `of "worker" have vanished`)
 }
 
 func TestMigrationFromVerneMQ13(t *testing.T) {
+	skipShort(t)
 	m := startQueueMigration(t, &vernemqtest.VerneMQ{
 		Old: true, Is13: true, RetryInterval: 10, Retained: map[string]string{"a": "x"},
 		Sessions: []vernemqtest.Session{{ClientID: "worker", Messages: 30, Pubrels: 4}},
@@ -76,6 +76,7 @@ func TestMigrationFromVerneMQ13(t *testing.T) {
 }
 
 func TestMigrationOfLargeRetainedMessage(t *testing.T) {
+	skipShort(t)
 	old := &vernemqtest.VerneMQ{Retained: map[string]string{"large": strings.Repeat("x", 2<<20)}}
 	startQueueMigration(t, old, "max_retained_message_size = 8MB").expect(0, "--yes", "retained messages: 1 of 1")
 }

@@ -9,22 +9,44 @@ import (
 )
 
 // TestSurvivorScript operates a cluster of two real brokers, of which one stops.
-func TestSurvivorScript(t *testing.T) { runPairScript(t, "survivor.txtar") }
+func TestSurvivorScript(t *testing.T) {
+	skipShort(t)
+	runPairScript(t, "survivor.txtar")
+}
 
-func TestGroupScript(t *testing.T) { runPairScript(t, "group.txtar") }
+func TestGroupScript(t *testing.T) {
+	skipShort(t)
+	runPairScript(t, "group.txtar")
+}
 
-func TestJobsScript(t *testing.T) { runPairScript(t, "jobs.txtar") }
+func TestJobsScript(t *testing.T) {
+	skipShort(t)
+	runPairScript(t, "jobs.txtar")
+}
 
-func TestPipelineScript(t *testing.T) { runPairScript(t, "pipeline.txtar") }
+func TestPipelineScript(t *testing.T) {
+	skipShort(t)
+	runPairScript(t, "pipeline.txtar")
+}
 
-func TestDelayedScript(t *testing.T) { runPairScript(t, "delayed.txtar") }
+func TestDelayedScript(t *testing.T) {
+	skipShort(t)
+	runPairScript(t, "delayed.txtar")
+}
 
-func TestGuessesScript(t *testing.T) { runPairScript(t, "guesses.txtar") }
+func TestGuessesScript(t *testing.T) {
+	skipShort(t)
+	runPairScript(t, "guesses.txtar")
+}
 
-func runPairScript(t *testing.T, file string) {
+func skipShort(t *testing.T) {
+	t.Helper()
 	if testing.Short() {
 		t.Skip("slow; not with -short")
 	}
+}
+
+func runPairScript(t *testing.T, file string) {
 	settings := []string{"netsplit_grace = 500ms"}
 	for _, operation := range []string{"register", "publish", "subscribe", "unsubscribe"} {
 		settings = append(settings, "allow_"+operation+"_during_netsplit = on")

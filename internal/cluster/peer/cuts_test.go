@@ -12,12 +12,17 @@ import (
 // TestRandomCuts sends frames while connections fail at random, with random delays and answers.
 // Every frame arrives once and in order, and its reply is called once, with the answer of the
 // receiver. A frame of QoS 1 or 2 that waits for a connection counts as accepted.
-func TestRandomCuts(t *testing.T) {
-	seeds := 40
+func TestRandomCuts(t *testing.T) { runRandomCuts(t, 0, 5) }
+
+func TestMoreRandomCuts(t *testing.T) {
 	if testing.Short() {
-		seeds = 5
+		t.Skip("slow; not with -short")
 	}
-	for seed := range seeds {
+	runRandomCuts(t, 5, 40)
+}
+
+func runRandomCuts(t *testing.T, firstSeed, endSeed int) {
+	for seed := firstSeed; seed < endSeed; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			bubble(t, func(t *testing.T) { randomCuts(t, uint64(seed)) })
 		})

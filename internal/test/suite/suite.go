@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// scripts/test.sh selects the system tests with the same expression.
+// scripts/test.sh selects the system tests with the same prefix.
 var systemName = regexp.MustCompile(`^TestSystem[A-Z]`)
 
 // RequireSystemName fails a test that `make test` would run. A helper calls it before it starts a
