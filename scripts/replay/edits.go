@@ -34,6 +34,9 @@ func listEdits() []edit {
 	return []edit{
 		replace("runtime/proc.go", "\tgoenvs()", "$0; replayInit()", 1),
 
+		// Each test is a new process that rarely collects garbage. With small pages, page faults take up to a third of its time.
+		replace("runtime/mem_linux.go", "\t// Disable huge pages if the GODEBUG", "\tsysHugePageOS(v, n); $0", 1),
+
 		// The order of goroutines.
 		prepend("runtime/synctest.go", "changegstatus", "replayTrackTurn(gp, oldval, newval)"),
 		prepend("runtime/proc.go", "runqput", "if replayEnqueue(gp, next) { return }"),
