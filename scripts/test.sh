@@ -110,5 +110,4 @@ list_packages "$@" >"$work/packages"
 [ "$kind" = short ] || plan_tests
 status=0
 run_tests | "$gotestsum" --format pkgname --format-hide-empty-pkg --hide-summary skipped --jsonfile "$results" --raw-command -- cat || status=1
-bin/test/testreport <"$results" || status=1
-exit $status
+bin/test/testreport -status $status <"$results"

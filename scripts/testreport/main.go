@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"maps"
@@ -21,10 +22,15 @@ const (
 )
 
 func main() {
+	status := flag.Int("status", 0, "the exit code of go test, which can fail before it reports any package")
+	flag.Parse()
 	r, err := readReport(os.Stdin)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "testreport:", err)
 		os.Exit(2)
+	}
+	if *status != 0 && len(r.failed) == 0 {
+		r.failed = []string{"go test; its error is above"}
 	}
 	fmt.Print(r)
 	if len(r.failed) > 0 {
