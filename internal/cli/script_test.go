@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"net/netip"
@@ -39,7 +40,30 @@ func TestMain(m *testing.M) {
 		defer stop()
 		os.Exit(Run(ctx, os.Args, Process()))
 	}
-	testscript.Main(machine.Isolate(m), map[string]func(){"mqadmin": run, "vmq-admin": run})
+	testscript.Main(machine.Isolate(withBuiltProgram{m}), map[string]func(){"mqadmin": run, "vmq-admin": run})
+}
+
+// withBuiltProgram lets the scripts run the mqadmin that scripts/test.sh has built, if there is one. It starts three times as fast as the
+// test program, which contains a whole broker.
+type withBuiltProgram struct{ tests machine.Tests }
+
+func (w withBuiltProgram) Run() int {
+	bin := os.Getenv("MQADMIN_CLUSTERTEST_BIN")
+	if bin == "" {
+		return w.tests.Run()
+	}
+	dir, err := os.MkdirTemp("", "mqadmin-names")
+	defer os.RemoveAll(dir)
+	for _, name := range []string{"mqadmin", "vmq-admin"} {
+		if err == nil {
+			err = os.Symlink(filepath.Join(bin, "mqadmin"), filepath.Join(dir, name))
+		}
+	}
+	if err := errors.Join(err, os.Setenv("PATH", dir+string(os.PathListSeparator)+os.Getenv("PATH"))); err != nil {
+		fmt.Fprintln(os.Stderr, "linking to the built program:", err)
+		return 1
+	}
+	return w.tests.Run()
 }
 
 // quickEnd is for GORACE: with the race detector each command would rest a
