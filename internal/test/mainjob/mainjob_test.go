@@ -19,7 +19,9 @@ func TestPairDoesEachJobOnce(t *testing.T) { runMainJob(t, clustertest.Bin()) }
 // runMainJob sends QoS 2 jobs to a declared group while an operator restarts both nodes and disconnects a client. A user and a rule are
 // added only after the restarts, because such a change would repair a node that has not noticed that its rules are current.
 func runMainJob(t *testing.T, bin string) {
-	cluster := clustertest.Install(t, clustertest.Config{Bin: bin, Name: "n1@127.0.0.1"}, clustertest.Config{Bin: bin, Name: "n2@127.0.0.1"})
+	cluster := clustertest.Install(t,
+		clustertest.Config{Bin: bin, Name: "n1@127.0.0.1", Settings: clustertest.PairTuning()},
+		clustertest.Config{Bin: bin, Name: "n2@127.0.0.1", Settings: clustertest.PairTuning()})
 	ctx, pair := t.Context(), cluster.Nodes()
 	run(t, pair[0], installation.AddGroup("workers", "jobs/+").Args...)
 
