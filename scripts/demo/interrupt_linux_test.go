@@ -42,7 +42,9 @@ func TestInterruptedMakeSucceeds(t *testing.T) {
 		t.Skip("make is not installed")
 	}
 	demo := filepath.Join(t.TempDir(), "go") // in place of "go run ./scripts/demo"
-	if err := os.WriteFile(demo, []byte("#!/bin/bash\ntrap 'exit 0' INT\necho running\nsleep 60\n"), 0o700); err != nil {
+	// A sleep in the foreground would delay the trap if the signal came just before it.
+	const script = "#!/bin/bash\nsleep 60 &\ntrap 'kill $!; exit 0' INT\necho running\nwait\n"
+	if err := os.WriteFile(demo, []byte(script), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	master, terminal := openTerminal(t)
