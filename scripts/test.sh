@@ -30,6 +30,7 @@ cores=$(getconf _NPROCESSORS_ONLN)
 is_short() { [[ ! $1 =~ /(internal/test|scripts)/ || $1 =~ /internal/test/(kit/.*|mainjob|manual|simulation/check)$ ]]; }
 is_replayed() { [[ $1 =~ /internal/test/(bridgesim|replay|simulation)$ ]]; }
 is_virtual() { is_replayed "$1" || [[ $1 =~ /internal/(test/scale|cluster/(failover/phase|reach|replica/protocol))$ ]]; }
+is_in_process() { is_short "$1" || [[ $1 =~ /internal/test/(advice|conformance|hostile)$ ]]; } # its brokers, except in system tests
 
 # Prints the module, import path and directory of each package with tests. Those with many test files come first, so that none of the
 # slowest runs alone at the end.
@@ -51,18 +52,32 @@ list_tests() {
 		}' "$2"/*_test.go | sort -u
 }
 
-# Writes a line "MODULE IMPORT_PATH PATTERN" for each package into the files virtual, real and alone.
+# choose_lane IMPORT_PATH TEST
+choose_lane() {
+	if [[ $2 =~ ^($measures_memory)$ ]]; then
+		lane=alone
+	elif is_virtual "$1"; then
+		lane=virtual
+	elif is_in_process "$1" && [[ ! $2 =~ ^$system ]]; then
+		lane=in-process
+	else
+		lane=processes
+	fi
+}
+
+# Writes a file for each lane, with a line "MODULE IMPORT_PATH PATTERN" for each package that has tests in it.
 plan_tests() {
-	local module package dir tests lane
-	touch "$work"/{virtual,real,alone}
+	local module package dir tests test lane
 	while read -r module package dir; do
-		tests=$(list_tests "$package" "$dir") lane=real
-		if is_virtual "$package"; then lane=virtual; fi
-		add_to_plan $lane "$module" "$package" "$(grep -vxE "$measures_memory" <<<"$tests" || true)"
-		add_to_plan alone "$module" "$package" "$(grep -xE "$measures_memory" <<<"$tests" || true)"
+		tests=$(list_tests "$package" "$dir")
+		for test in $tests; do
+			choose_lane "$package" "$test"
+			echo "$lane $test"
+		done | awk -v work="$work" -v prefix="$module $package" '
+			{ tests[$1] = tests[$1] "|" $2 }
+			END { for (lane in tests) print prefix " ^(" substr(tests[lane], 2) ")$" >>(work "/" lane) }'
 	done <"$work/packages"
 }
-add_to_plan() { [ -z "$4" ] || echo "$2 $3 ^(${4//$'\n'/|})\$" >>"$work/$1"; }
 
 # run_lane LANE PACKAGES TESTS NICENESS runs that many packages of the plan at a time, and that many tests in each.
 run_lane() {
@@ -92,15 +107,15 @@ run_short_tests() {
 	$go test $flags -p $((cores + 1)) -parallel 4 -short -skip "^$system" "${packages[@]}"
 }
 
-# A test in real time fails if it waits too long for a processor, so only two of them run at a time. A test in virtual time does not
-# notice such a wait, and gets the processor time that the others leave.
+# A test in real time fails if it waits too long for a processor. Only two tests with real processes run at a time, and one whose brokers
+# are in its own process. A test in virtual time does not notice such a wait, and gets the processor time that the others leave.
 run_other_tests() {
 	local status=0
 	$go run ./scripts/replay -go "$go" || return
 	export go flags work
 	export -f run_package is_replayed
-	# The pipe only starts both lanes together. Tests in a background job would ignore Ctrl-C.
-	{ run_lane virtual 2 "$cores" 19 >&3 | run_lane real 2 1 0; } 3>&1 || status=1
+	# The pipes only start the lanes together. Tests in a background job would ignore Ctrl-C.
+	{ run_lane virtual 2 "$cores" 19 >&3 | run_lane in-process 1 1 0 >&3 | run_lane processes 2 1 0; } 3>&1 || status=1
 	run_lane alone 1 1 0 && return $status
 }
 
