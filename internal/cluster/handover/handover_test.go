@@ -97,6 +97,31 @@ func TestClientGivesUp(t *testing.T) {
 	}
 }
 
+// A leave moves an offline session. If its client connects meanwhile, a new transfer replaces that of the leave, which has not failed.
+func TestClientConnectsWhileItsOfflineSessionMoves(t *testing.T) {
+	w := newWorld(t)
+	a, b := w.nodes[1], w.nodes[2]
+	a.connect()
+	a.deliver("1", "2", "3")
+	w.register(b)
+	w.change(func(s *state.Session) { s.OfflineSince = 1 })
+	hasReturned := make(chan struct{})
+	a.onHandOver.Store(new(func() {
+		a.cannotRead.Store(true)
+		w.register(b)
+		close(hasReturned)
+	}))
+	if err := b.receiver.FetchOffline(t.Context(), sid); err != nil {
+		t.Error(err)
+	}
+	<-hasReturned
+	a.cannotRead.Store(false)
+	_, att, c := b.connect()
+	if diff := cmp.Diff([]string{"1", "2", "3"}, c.receive(t, att, 3)); diff != "" {
+		t.Error(diff)
+	}
+}
+
 // The client is told to discard its messages in flight if missing nodes have used both halves of the
 // packet identifiers.
 func TestMissingNodesUsedAllPacketIDs(t *testing.T) {

@@ -73,6 +73,9 @@ func (r *Receiver) FetchOffline(ctx context.Context, id message.SessionID) error
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+	if now, ok := r.cfg.Metadata.Session(id); !ok || !now.HasEpoch(s.Epoch) { // its client has connected, and another transfer fetches the rest
+		return nil
+	}
 	if i := slices.IndexFunc(answers.missing, r.cfg.isReachable); i >= 0 {
 		return fmt.Errorf("node %s has not handed over all messages of session %s", r.cfg.Metadata.NameOf(answers.missing[i]), id)
 	}
