@@ -23,13 +23,12 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 // SessionCloser ends sessions of this node. DisconnectIf and DeleteIf skip a session that
 // has been registered again since the given epoch. *cluster.Cluster implements it.
 type SessionCloser interface {
-	DisconnectIf(id message.SessionID, epoch message.Epoch, reason packet.Reason, serverReference string) bool
+	DisconnectIf(id message.SessionID, epoch message.Epoch) bool
 	DeleteIf(ctx context.Context, ids []message.SessionID, epochs []message.Epoch, report func(i int, isGone bool)) error
 	// AwaitRecordedEnds waits until the cluster knows of all connections that have ended.
 	AwaitRecordedEnds(ctx context.Context)
@@ -285,7 +284,7 @@ func (b bulkService) closeHere(ctx context.Context, req *pb.CloseSessionsRequest
 	}
 	offline := slices.DeleteFunc(list, func(s selected) bool { return s.isOnline })
 	err := forEachPaced(ctx, online, rate, func(s selected) (err error) { // one by one, so that the clients do not all reconnect at once
-		isDisconnected, isDeleted := closer.DisconnectIf(s.id, s.epoch, packet.AdministrativeAction, ""), false
+		isDisconnected, isDeleted := closer.DisconnectIf(s.id, s.epoch), false
 		if isDeleting(req) {
 			err = b.deleteGroup(ctx, []selected{s}, func(_ selected, isGone bool) { isDeleted = isGone })
 		}

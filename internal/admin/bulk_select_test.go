@@ -16,7 +16,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
@@ -47,7 +46,7 @@ func newSelectionLab(t *testing.T) *selectionLab {
 	return l
 }
 
-func (l *selectionLab) DisconnectIf(id message.SessionID, _ message.Epoch, _ packet.Reason, _ string) bool {
+func (l *selectionLab) DisconnectIf(id message.SessionID, _ message.Epoch) bool {
 	l.touched.Store(id.ClientID, true)
 	return true
 }

@@ -7,6 +7,8 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/readiness"
+	"github.com/mqadmin/mqadmin/internal/engine/session"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 // Jobs has the parts of the broker that routine jobs need. All fields are required.
@@ -20,6 +22,8 @@ type Jobs struct {
 	Messages Messages
 	Cookie   CookieRotator
 	Reserver *readiness.Reserver
+	// BeginFinish begins a planned end of connections on this node.
+	BeginFinish func(reason packet.Reason, serverReference string) *session.Finisher
 	// CheckRestart returns why this node could not start again with its present files, or could not rejoin its cluster.
 	CheckRestart func(context.Context) []string
 	// CheckCluster runs the checks of package doctor, which is itself a client of this API.

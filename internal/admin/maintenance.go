@@ -194,15 +194,18 @@ func (m maintenanceService) listClients(ctx context.Context, minAge time.Duratio
 	return list, err
 }
 
-// moveClients asks clients to use another server, until check fails. It returns how many it has disconnected.
+// moveClients lets clients finish their open exchanges and then asks them to use another server, until check fails. It returns how many
+// it has disconnected.
 func (m maintenanceService) moveClients(ctx context.Context, list []selected, rate uint32, redirect string, t *tally, check func() error) (uint64, error) {
 	var moved atomic.Uint64
 	t.add(0, uint64(len(list)))
+	finisher := m.s.cfg.Jobs.BeginFinish(packet.UseAnotherServer, redirect)
+	defer finisher.Wait()
 	err := forEachPaced(ctx, list, cmp.Or(rate, defaultMoveRate), func(s selected) error {
 		if err := check(); err != nil {
 			return err
 		}
-		if m.s.cfg.Jobs.Sessions.DisconnectIf(s.id, s.epoch, packet.UseAnotherServer, redirect) {
+		if finisher.AddSession(s.id, s.epoch) {
 			moved.Add(1)
 		}
 		t.add(1, 0)

@@ -40,6 +40,7 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 			Sessions: b.cluster, Cordon: cordon{b}, Remover: b.members.Leaver, Replacer: b.members.Replacer,
 			Config: configFile{b}, Messages: adminMessages{b}, CheckCluster: b.checkCluster, Held: b.cluster.Failover,
 			Verify: b.verifyNode, Cookie: b.newRotator(), CheckRestart: b.checkRestart, Reserver: b.reserver,
+			BeginFinish: b.sessions.BeginFinish,
 		},
 		Listeners: adapter.Listeners{
 			Manager: b.listeners, Configure: b.configureListener, OnChange: b.refreshWatch, ClusterPorts: b.clusterListeners(),

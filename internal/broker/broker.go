@@ -384,6 +384,7 @@ func (b *Broker) openEngine() (err error) {
 		DiscardWill: func(id message.SessionID, w *queue.Will) { b.cluster.Wills.Discard(id, w) },
 		Banned:      b.banned.findReason, Events: b.events, Losses: b.losses, Metrics: b.metrics, Logger: b.log.With("part", "session"),
 		ExplainUnavailable: b.explainUnavailable, IsForSink: b.router.IsForSink, Quotas: b.quotas,
+		FinishTimeout: b.finishTimeout(), AnnounceClosing: func(ctx context.Context) { b.cluster.Failover.AnnounceClosing(ctx) },
 		Verifier: func() session.Verifier { return b.cluster.Verifier },
 		CheckReservation: func(ctx context.Context, id message.SessionID, u message.User) error {
 			return b.cluster.CheckReservation(ctx, id, u)

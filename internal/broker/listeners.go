@@ -37,6 +37,7 @@ func (b *Broker) openListeners() {
 		MaxClients: b.limits.clients, MaxRequests: b.limits.requests, MaxRefusals: b.limits.refusals,
 		MaxHandshakes: b.cfg.Int("listener.max_tls_handshakes"), HandshakePatience: b.cfg.Duration("listener.max_tls_handshake_wait"),
 		Listen: b.sys.Listen, Serve: b.serveConn, Refuse: b.refuseConn, Handler: b.newHTTPHandler, ReadFile: os.ReadFile,
+		Finish: func(c *listener.Config) { b.sessions.FinishListener(b.sessionListeners.find(c)) },
 		OnPanic: func(value any, stack []byte, info *listener.Info) {
 			b.log.Crash("connection from "+info.Peer.String(), value, stack)
 		},

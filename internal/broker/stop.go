@@ -21,7 +21,7 @@ func (b *Broker) drain(isPlanned bool) {
 	b.listeners.SuspendAll()
 	b.stopSinks(ctx, timeout/6)
 	if isPlanned {
-		b.finishExchanges(ctx, timeout/3)
+		b.finishExchanges(ctx)
 	}
 	if err := b.sessions.Shutdown(ctx, shutdownReason, ""); err != nil {
 		b.log.Warn("some connections did not close before the shutdown timeout", "error", err)
@@ -48,14 +48,14 @@ func (b *Broker) drain(isPlanned bool) {
 	b.httpAdmin.Shutdown(ctx)
 }
 
-func (b *Broker) finishExchanges(ctx context.Context, limit time.Duration) {
-	ctx, cancel := context.WithTimeout(ctx, limit)
+// finishTimeout is the time that clients get for their open exchanges, at a stop and at every other planned end of their connections.
+func (b *Broker) finishTimeout() time.Duration { return b.cfg.Duration("shutdown_timeout") / 3 }
+
+// finishExchanges counts the announcement to the other nodes against the time limit, so that enough time is left for the seal.
+func (b *Broker) finishExchanges(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, b.finishTimeout())
 	defer cancel()
-	b.cluster.Failover.AnnounceClosing(ctx)
-	if n := b.sessions.Finish(ctx, shutdownReason); n > 0 {
-		b.log.Warn("some clients did not finish their messages in flight within a third of shutdown_timeout; "+
-			"raise it, or lower max_inflight_messages", "clients", n)
-	}
+	b.sessions.Finish(ctx, shutdownReason)
 }
 
 // sealStore brings the links to rest and seals the store. The waits before the seal each get the time limit, so that

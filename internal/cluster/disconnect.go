@@ -11,14 +11,11 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 // DisconnectIf closes the connections of a session on this node if they have the given epoch, and reports whether there were any.
-func (c *Cluster) DisconnectIf(id message.SessionID, epoch message.Epoch, reason packet.Reason, serverReference string) bool {
-	return c.cfg.Sessions.Disconnect(id, session.DisconnectOptions{
-		Reason: reason, ServerReference: serverReference, Only: func(e message.Epoch) bool { return e == epoch },
-	})
+func (c *Cluster) DisconnectIf(id message.SessionID, epoch message.Epoch) bool {
+	return c.cfg.Sessions.Disconnect(id, session.DisconnectOptions{Reason: administrative, Only: func(e message.Epoch) bool { return e == epoch }})
 }
 
 // DeleteIf deletes sessions of this node, except those that have been registered again since their epoch in epochs. It calls

@@ -43,7 +43,8 @@ func nodeSettings() []Setting {
 		},
 		{
 			Key: "shutdown_timeout", Type: TypeDuration, Unit: Seconds, Default: "30s",
-			Doc: "How long the broker waits during shutdown for connections to close and for queues to be written to disk.",
+			Doc: "How long the broker waits during shutdown for connections to close and for queues to be written to disk. " +
+				"Clients get a third of it to finish their messages in flight, also at a drain, a rebalance, a leave and the stop of a listener.",
 		},
 	}
 }

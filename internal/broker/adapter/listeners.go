@@ -147,6 +147,8 @@ func listenerError(err error, address string) error {
 		reason = pb.ErrorReason_ERROR_REASON_LISTENER_UNKNOWN
 	case errors.Is(err, listener.ErrConfig):
 		reason = pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT
+	case errors.Is(err, listener.ErrStopping):
+		reason = pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING
 	case errors.Is(err, listener.ErrClosed):
 		reason = pb.ErrorReason_ERROR_REASON_SHUTTING_DOWN
 	}

@@ -124,8 +124,8 @@ func newStop(f *command.Factory) *cobra.Command {
 	return on{
 		use: "stop", short: "Stop accepting new connections on a listener",
 		long: "Suspends a listener, so that it accepts no new connections. Existing connections stay open. With -k,\n" +
-			"the command also disconnects the clients and stops the listener. Use \"listener restart\" to resume\n" +
-			"the listener.",
+			"the command also stops the listener, and disconnects each client when it has finished its messages\n" +
+			"in flight. Use \"listener restart\" to resume the listener.",
 		example:  "  mqadmin listener stop address=127.0.0.1 port=1883\n  mqadmin listener stop address=127.0.0.1 port=1883 -k",
 		question: "All connections of the listener on %s will be closed. Continue?", kill: true,
 		call: func(ctx context.Context, f *command.Factory, o options) error {
@@ -150,9 +150,9 @@ func newRestart(f *command.Factory) *cobra.Command {
 func newDelete(f *command.Factory) *cobra.Command {
 	return on{
 		use: "delete", short: "Stop and remove a listener",
-		long: "Closes a listener and its connections, and removes the listener. You can then start another listener\n" +
-			"on the same address. A listener that is defined in the configuration file comes back when the broker\n" +
-			"restarts.",
+		long: "Closes a listener and its connections, as \"listener stop -k\" does, and removes the listener. You can\n" +
+			"then start another listener on the same address. A listener that is defined in the configuration\n" +
+			"file comes back when the broker restarts.",
 		example:  "  mqadmin listener delete address=127.0.0.1 port=1883",
 		question: "The listener on %s and all its connections will be closed. Continue?",
 		call: func(ctx context.Context, f *command.Factory, o options) error {

@@ -87,7 +87,8 @@ func newDrain(f *command.Factory) *cobra.Command {
 		Use:   "drain",
 		Short: "Cordon a node and disconnect its clients gradually",
 		Long: "Makes the node refuse new clients, like \"node cordon\", and disconnects its clients so that they\n" +
-			"reconnect to other nodes. Each session moves to the node that its client reconnects to. The broker\n" +
+			"reconnect to other nodes. Each client first finishes its messages in flight, as it does when the\n" +
+			"node stops. Each session moves to the node that its client reconnects to. The broker\n" +
 			"publishes the will messages of the disconnected clients. MQTT 5 clients get the reason code 0x9C\n" +
 			"(use another server). Offline sessions and bridges stay on the node, and the node stays in the\n" +
 			"cluster. If none of the other nodes accepts clients, the command fails unless you add --yes.\n\n" +

@@ -17,7 +17,7 @@ import (
 // would serve this node's clients without waiting for their queues.
 const lastAnnouncement = 500 * time.Millisecond
 
-// AnnounceClosing tells the members that this node is about to close its connections. A member that misses this counts the
+// AnnounceClosing tells the members that this node is about to close connections as planned. A member that misses this counts the
 // jobs of the clean workers as lost.
 func (f *Failover) AnnounceClosing(ctx context.Context) {
 	f.ExpectWorkers()

@@ -69,7 +69,9 @@ type Listeners interface {
 
 // Sessions closes the connections of this node. Implemented by session.Manager.
 type Sessions interface {
-	// CloseAll closes all connections and waits for their end.
+	// FinishAll closes each connection when it has finished its open exchanges.
+	FinishAll(reason packet.Reason, serverReference string)
+	// CloseAll closes all connections at once, and waits for their end.
 	CloseAll(ctx context.Context, reason packet.Reason, serverReference string) error
 	Connections() int
 }
@@ -78,8 +80,6 @@ type Sessions interface {
 type Groups interface {
 	CountWaiting() int64
 	CountDelayed() int64
-	// DrainMembers gives the clean members on this node no further jobs until resume is called, and waits for those that they have.
-	DrainMembers(ctx context.Context) (resume func())
 }
 
 // Registry keeps the connections and queues of this node in line with the metadata. Implemented by cluster.Cluster.
@@ -135,8 +135,6 @@ type Failover interface {
 	OnJoinBegun()
 	// DeleteFinishedJobs deletes the jobs from the queues of this node that the members have finished from its replica.
 	DeleteFinishedJobs(ctx context.Context) error
-	// AnnounceClosing tells the members that this node is about to close its connections.
-	AnnounceClosing(ctx context.Context)
 	// PassOnEverything waits until other members have the jobs and the outboxes of this node.
 	PassOnEverything(ctx context.Context) error
 	// IsStopping reports whether this node has announced its stop.

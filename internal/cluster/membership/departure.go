@@ -62,7 +62,6 @@ func (d *departure) emptyAndRemove(ctx context.Context, interval, timeout time.D
 	if err := d.awaitLastWrite(ctx, timeout); err != nil {
 		return err
 	}
-	d.cfg.Failover.AnnounceClosing(ctx)
 	if err := d.closeConnections(ctx, interval, timeout, progress); err != nil {
 		return err
 	}
@@ -104,20 +103,18 @@ func (d *departure) awaitLastWrite(ctx context.Context, timeout time.Duration) e
 		"has not compared it with the store after %v; run mqadmin doctor, and then repeat the command", d.node.Name, timeout))
 }
 
-// maxDrainTime is how long a leave waits for workers with clean sessions, whose unfinished QoS 2 jobs become dead letters.
-const maxDrainTime = 10 * time.Second
-
-// closeConnections closes all connections of this node, with the other members as server
+// closeConnections finishes all connections of this node, with the other members as server
 // reference, and waits for their end.
 func (d *departure) closeConnections(ctx context.Context, interval, timeout time.Duration, progress func(*pb.LeaveProgress)) error {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	draining, stop := context.WithTimeout(ctx, min(timeout/3, maxDrainTime))
-	defer stop()
-	resume := d.cfg.Groups.DrainMembers(draining)
-	defer resume()
 	done := make(chan error, 1)
-	go func() { done <- d.cfg.Sessions.CloseAll(ctx, useAnotherServer, serverReference(d.node)) }()
+	go func() {
+		d.cfg.Sessions.FinishAll(useAnotherServer, serverReference(d.node))
+		ctx, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
+		err := d.cfg.Sessions.CloseAll(ctx, useAnotherServer, serverReference(d.node)) // the broker may have opened some of its own meanwhile
+		d.cfg.Registry.AwaitRecordedEnds(ctx)                                          // other members cannot take over a session before the end of its connection is recorded
+		done <- err
+	}()
 	report := func() (online int) {
 		online = d.cfg.Sessions.Connections()
 		progress(&pb.LeaveProgress{Phase: pb.LeavePhase_LEAVE_PHASE_DRAIN, SessionsOnline: int64(online)})
@@ -129,7 +126,6 @@ func (d *departure) closeConnections(ctx context.Context, interval, timeout time
 			if online := report(); err != nil || online > 0 {
 				return apierror.New(pb.ErrorReason_ERROR_REASON_SESSIONS_ONLINE, fmt.Sprintf("%d sessions are still online after %v; repeat the command, with a longer --timeout if necessary", online, timeout))
 			}
-			d.cfg.Registry.AwaitRecordedEnds(ctx) // other members cannot take over a session before the end of its connection is recorded
 			return nil
 		case <-time.After(interval):
 			report()

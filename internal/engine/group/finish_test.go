@@ -106,6 +106,7 @@ func TestStopWaitsForAJobThatWouldBecomeADeadLetter(t *testing.T) {
 		"unconfirmed=complete": {durable2, false, true, false},
 		"QoS 1":                {durable1, true, false, false},
 		"clean session":        {clean2, false, false, true},
+		"clean session, QoS 1": {clean1, false, false, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withPair(t, func(c *testCluster, a, b *node) {

@@ -108,7 +108,6 @@ type Manager struct {
 	peers      *peers
 	readBytes  int // see mayRead
 	isRunning  bool
-	isDraining bool // see DrainMembers
 
 	// The work for the end of the transaction.
 	duePartitions       []*partition

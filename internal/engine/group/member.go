@@ -138,10 +138,8 @@ func (m *Manager) EnqueueJob(tx *txn.Tx, dispatcher message.NodeID, id message.S
 	if isSurplus && a.IsSlow() && dispatched.Topic == 0 {
 		m.findPartition(a.key).watchSurplus(a)
 	}
-	err := queue.ErrNoSession
-	if isOverloaded {
-		err = queue.ErrFull
-	} else if !m.isDraining || !d.Clean {
+	err := queue.ErrFull
+	if !isOverloaded {
 		err = m.enqueueAndCount(tx, a, d)
 	}
 	if err == nil {

@@ -104,21 +104,6 @@ func (m *Manager) PassOn(ctx context.Context, to message.NodeID, onlyWanted bool
 	return nil
 }
 
-// DrainMembers gives the clean members on this node no further jobs until resume is called. It waits until they have finished theirs,
-// or ctx ends.
-func (m *Manager) DrainMembers(ctx context.Context) (resume func()) {
-	m.cfg.Txns.Do(func(*txn.Tx) { m.isDraining = true })
-	cadence.Await(ctx, movePoll, func() bool {
-		var members []message.SessionID
-		m.cfg.Queues.CountJobs(func(id message.SessionID, _, _ string, _ bool) { members = append(members, id) })
-		return !slices.ContainsFunc(slices.Compact(members), func(id message.SessionID) bool {
-			q, ok := m.cfg.Queues.Info(id)
-			return ok && !q.Durable
-		})
-	})
-	return func() { m.cfg.Txns.Do(func(*txn.Tx) { m.isDraining = false }) }
-}
-
 // Stop ends the dispatch of jobs.
 func (m *Manager) Stop() {
 	m.cfg.Queues.ReturnJobs()

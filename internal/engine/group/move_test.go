@@ -71,30 +71,6 @@ func TestJobsReturnIfTheirNewNodeIsRemoved(t *testing.T) {
 	})
 }
 
-func TestDrainWaitsOnlyForCleanMembers(t *testing.T) {
-	withNode(t, func(c *testCluster, a *node) {
-		c.declare(groupinfo.Declaration{Window: 1})
-		durable := a.join("durable", durable2)
-		a.publish("1")
-		clean := a.join("clean", clean2)
-		a.publish("2")
-		durable.expect("1")
-		clean.expect("2")
-		drained := make(chan func(), 1)
-		go func() { drained <- a.DrainMembers(c.t.Context()) }()
-		a.publish("3")
-		expectEqual(c.t, "drains that have ended", len(drained), 0)
-		clean.acknowledge("2")
-		clean.expect()
-		durable.acknowledge("1")
-		durable.expect("3")
-		(<-drained)()
-		a.publish("4")
-		awaitTicks(1)
-		clean.expect("4")
-	})
-}
-
 func TestSaveStoresTheJobsInMemory(t *testing.T) {
 	withNode(t, func(c *testCluster, a *node) {
 		a.join("w", profile{qos: 1, receiveMax: 1})

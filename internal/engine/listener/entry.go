@@ -29,6 +29,7 @@ type entry struct {
 	log     *slog.Logger
 	secrets *secrets // nil without TLS
 	wg      sync.WaitGroup
+	stops   int // number of running calls of Manager.stop; guarded by Manager.mu
 
 	handler http.Handler  // http and https
 	slots   chan struct{} // one for each refusal that is being answered
@@ -160,10 +161,9 @@ func (e *entry) webListener(ln net.Listener) net.Listener {
 	return ln
 }
 
-// shut closes the listening socket, waits for the accept loop and, with kill,
-// closes the connections. The lock is not held while waiting: the loop may be
-// about to admit a last connection.
-func (e *entry) shut(kill bool) {
+// shut closes the listening socket, waits for the accept loop, and enters the state Suspended or Stopped. A stopped listener
+// stays stopped. The lock is not held while waiting: the loop may be about to admit a last connection.
+func (e *entry) shut(next State) {
 	e.mu.Lock()
 	acc, web := e.acc, e.web
 	e.acc, e.web = nil, nil
@@ -179,16 +179,18 @@ func (e *entry) shut(kill bool) {
 		<-acc.ended
 	}
 	e.mu.Lock()
-	if e.st == Running {
-		e.st = Suspended
+	defer e.mu.Unlock()
+	if e.st != Stopped {
+		e.st = next
 	}
-	var victims []net.Conn
-	if kill {
-		e.st = Stopped
-		victims = slices.Collect(maps.Keys(e.conns))
-	}
+}
+
+// closeSockets closes the sockets of all connections.
+func (e *entry) closeSockets() {
+	e.mu.Lock()
+	sockets := slices.Collect(maps.Keys(e.conns))
 	e.mu.Unlock()
-	for _, c := range victims {
+	for _, c := range sockets {
 		c.Close()
 	}
 }

@@ -171,6 +171,8 @@ var (
 	ErrExists = errors.New("listener already exists")
 	// ErrConfig: options contradict each other.
 	ErrConfig = errors.New("invalid listener configuration")
+	// ErrStopping: the connections of a stopped listener are finishing their exchanges.
+	ErrStopping = errors.New("the listener is still closing its connections; try again in a few seconds")
 	// ErrClosed: the manager is closed.
 	ErrClosed = errors.New("listeners are closed")
 )

@@ -27,6 +27,9 @@ type Options struct {
 	// called in the accept loop and must return at once. Other connections have ended when it
 	// returns.
 	Serve func(conn net.Conn, info *Info, ended func())
+	// Finish ends the connections that Serve has from a listener that was stopped, and waits for their end. Closing a
+	// socket is not enough, because nothing reads from an idle one. Without Finish, only the sockets are closed.
+	Finish func(c *Config)
 	// Refuse answers the CONNECT of a client beyond MaxConnections within the deadline of its
 	// connection, and names it in the log. It reports false if none has come. Without Refuse
 	// such connections are closed.
@@ -69,6 +72,9 @@ func New(o Options) *Manager {
 	}
 	if o.OnPanic == nil {
 		o.OnPanic = func(any, []byte, *Info) {}
+	}
+	if o.Finish == nil {
+		o.Finish = func(*Config) {}
 	}
 	return &Manager{o: o, shared: newShared(&o), all: map[Key]*entry{}}
 }
@@ -114,24 +120,55 @@ func (m *Manager) Suspend(k Key) error { return m.Stop(k, false) }
 // Stop closes the listening socket and, with kill, the connections: the state
 // becomes suspended or stopped. The listener is kept for Resume.
 func (m *Manager) Stop(k Key, kill bool) error {
+	if kill {
+		return m.stop(k, "stopping", func(*entry) {})
+	}
 	return m.with(k, "stopping", func(e *entry) error {
-		e.shut(kill)
+		e.shut(Suspended)
 		return nil
 	})
 }
 
+// stop stops a listener, ends its connections, and then calls then under m.mu. Clients can take seconds to finish, during
+// which other operations go on.
+func (m *Manager) stop(k Key, doing string, then func(*entry)) error {
+	var stopped *entry
+	err := m.with(k, doing, func(e *entry) error {
+		e.shut(Stopped)
+		e.stops++
+		stopped = e
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	m.o.Finish(&stopped.cfg)
+	stopped.closeSockets()
+	m.o.Finish(&stopped.cfg) // a handshake may have ended just before its socket was closed
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	stopped.stops--
+	if m.all[k] == stopped {
+		then(stopped)
+	}
+	return nil
+}
+
 // Resume opens a suspended or stopped listener again.
 func (m *Manager) Resume(k Key) error {
-	return m.with(k, "resuming", (*entry).open)
+	return m.with(k, "resuming", func(e *entry) error {
+		if e.stops > 0 {
+			return fmt.Errorf("resuming %s: %w", k, ErrStopping)
+		}
+		return e.open()
+	})
 }
 
 // Delete stops a listener, closes its connections and forgets it.
 func (m *Manager) Delete(k Key) error {
-	return m.with(k, "deleting", func(e *entry) error {
-		e.shut(true)
+	return m.stop(k, "deleting", func(e *entry) {
 		m.o.Metrics.Remove(tlsError, e.label())
 		delete(m.all, k)
-		return nil
 	})
 }
 
@@ -156,7 +193,7 @@ func (m *Manager) SuspendAll() {
 	defer m.mu.Unlock()
 	for _, e := range m.all {
 		if e.cfg.Type.MQTT() {
-			e.shut(false)
+			e.shut(Suspended)
 		}
 	}
 }
@@ -240,7 +277,7 @@ func (m *Manager) entries() []*entry {
 	return out
 }
 
-// Close stops all listeners for good, closes their connections and waits for
+// Close stops all listeners for good, closes the sockets of their connections and waits for
 // Serve to return from each, but not longer than ctx.
 func (m *Manager) Close(ctx context.Context) error {
 	m.mu.Lock()
@@ -248,7 +285,8 @@ func (m *Manager) Close(ctx context.Context) error {
 	m.mu.Unlock()
 	entries := m.entries()
 	for _, e := range entries {
-		e.shut(true)
+		e.shut(Stopped)
+		e.closeSockets()
 	}
 	done := make(chan struct{})
 	go func() { // ends with the last connection, whether ctx has ended or not

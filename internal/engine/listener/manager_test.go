@@ -318,3 +318,28 @@ func TestTypeShown(t *testing.T) {
 		}
 	}
 }
+
+func TestOperationsGoOnWhileConnectionsFinish(t *testing.T) {
+	e, finishing, finished := newEcho(), make(chan struct{}, 2), make(chan struct{})
+	m, addr := start(t, Options{Serve: e.serve, Finish: func(*Config) {
+		finishing <- struct{}{}
+		<-finished
+	}}, Config{Key: tcpKey})
+	c := dial(t, "tcp", addr)
+	roundTrip(t, c)
+	stopped := make(chan error)
+	go func() { stopped <- m.Stop(tcpKey, true) }()
+	<-finishing
+	roundTrip(t, c)
+	if s := m.List()[0]; s.State != Stopped {
+		t.Errorf("the state is %s", s.State)
+	}
+	if err := m.Resume(tcpKey); !errors.Is(err, ErrStopping) {
+		t.Errorf("resuming too early: %v", err)
+	}
+	close(finished)
+	if err := errors.Join(<-stopped, m.Resume(tcpKey)); err != nil {
+		t.Error(err)
+	}
+	wantClosed(t, c)
+}

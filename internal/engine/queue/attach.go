@@ -17,6 +17,7 @@ type Attachment struct {
 	ownsInbound   bool // see takeInbound
 	defersJobs    bool
 	isDrained     bool // see Drain
+	isFinishing   bool // see StopSending
 	timesOwnJobs  bool // see DisableAckTimeout
 	isPublishing  bool
 	willRetryRead bool

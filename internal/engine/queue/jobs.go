@@ -138,7 +138,7 @@ func (a *Attachment) HoldsJobs() bool {
 	return a.q.att == a && a.q.inflight.turns.begun > 0
 }
 
-func (q *Queue) isReceiving() bool { return q.att != nil && !q.m.isStopping.Load() }
+func (q *Queue) isReceiving() bool { return q.att != nil && q.att.isSending() }
 
 func (q *Queue) reportCapacity() {
 	if groups := q.m.groups; groups != nil {

@@ -34,7 +34,7 @@ func (a *Attachment) pull(dst []Out, limit int, mayRead bool) (packets []Out, is
 			q.mu.Unlock()
 			return p.packets, true
 		}
-		isStopping := q.m.isStopping.Load()
+		isStopping := !a.isSending()
 		if isStopping {
 			q.inflight.unpark()
 			q.inflight.sendPubrels(&p)

@@ -1,16 +1,32 @@
 package queue
 
-// This file has the steps of a planned stop.
+// This file has the steps of a planned stop, and of the planned end of one connection.
 
 // StopSending makes all queues send nothing but PUBREL, and take no further jobs.
 func (m *Manager) StopSending() { m.isStopping.Store(true) }
+
+// StopSending does the same for one connection, until its end.
+func (a *Attachment) StopSending() {
+	q := a.q
+	q.mu.Lock()
+	hasChanged := q.att == a && a.isSending()
+	a.isFinishing = true
+	q.mu.Unlock()
+	if hasChanged {
+		q.reportCapacity()
+		a.wake()
+	}
+}
+
+// isSending reports whether the connection gets new messages. q.mu is held.
+func (a *Attachment) isSending() bool { return !a.isFinishing && !a.q.m.isStopping.Load() }
 
 // Exchanges counts the unfinished exchanges of a connection.
 type Exchanges struct {
 	// Outbound is the number of acknowledgements that the client owes, and Inbound that of its PUBREL packets.
 	Outbound, Inbound int
-	// IsFragile: an outbound QoS 2 exchange is open, and no later connection can finish it. Either the session ends with this connection,
-	// or the job would become a dead letter.
+	// IsFragile: an outbound exchange is open that no later connection can finish. Either the session ends with this connection and has
+	// a job or a QoS 2 message, or the job would become a dead letter.
 	IsFragile bool
 }
 
@@ -25,16 +41,22 @@ func (a *Attachment) CountExchanges() (x Exchanges) {
 	x.Inbound = q.inbound.len()
 	endsWithConnection := !q.stored || q.expiry == 0
 	for _, e := range q.inflight.byID.all() {
-		isQoS2 := false
 		switch {
 		case e.isRetired():
+			continue
 		case e.state == entryReceived:
-			x.Outbound, isQoS2 = x.Outbound+1, true
+			x.Outbound++
 		case e.sentHere:
-			x.Outbound, isQoS2 = x.Outbound+int(e.qos), e.qos == 2
+			x.Outbound += int(e.qos)
+		default:
+			continue
 		}
-		if isQoS2 && !x.IsFragile {
-			x.IsFragile = endsWithConnection || q.buriesIfInterrupted(e)
+		switch {
+		case x.IsFragile:
+		case endsWithConnection:
+			x.IsFragile = e.qos == 2 || e.isJob()
+		default:
+			x.IsFragile = e.qos == 2 && q.buriesIfInterrupted(e)
 		}
 	}
 	return x

@@ -7,7 +7,7 @@ import (
 )
 
 // EvictClients tells all clients to use another server. Their sockets are closed even if the end of their sessions waits for the disk.
-func (m *Manager) EvictClients(cause string) { m.evict(cause, func(*conn) bool { return true }) }
+func (m *Manager) EvictClients(cause string) { m.evict(cause, isAnyConn) }
 
 // EvictMovableClients is EvictClients for network clients and built-in members of groups. It spares bridges and the
 // other connections of the broker itself, which cannot choose another server.
@@ -16,14 +16,7 @@ func (m *Manager) EvictMovableClients(cause string) {
 }
 
 func (m *Manager) evict(cause string, matches func(*conn) bool) {
-	m.mu.Lock()
-	conns := make([]*conn, 0, len(m.conns))
-	for c := range m.conns {
-		if matches(c) {
-			conns = append(conns, c)
-		}
-	}
-	m.mu.Unlock()
+	conns := m.listConns(matches)
 	for _, c := range conns {
 		c.terminate(closeReason{code: packet.UseAnotherServer, notify: true, cause: cause})
 	}

@@ -1,24 +1,19 @@
 package session
 
 import (
-	"context"
 	"slices"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
-// This file finishes the open exchanges of all connections before a planned stop. A connection first gets no new
+// This file finishes the open exchanges of one connection for a Finisher. The connection first gets no new
 // messages. It may publish until it has acknowledged the old ones, because a worker may acknowledge a job only after
 // it has published the result. Its further PUBLISH packets get no answer, so the client sends them again on its next
 // connection. The connection is closed when no exchange is open.
 
-const (
-	finishPoll = 10 * time.Millisecond
-	// finishPatience is how long a stop waits for a silent subscriber whose next connection can finish the exchanges too.
-	finishPatience = time.Second
-)
+// finishPatience is how long a silent subscriber is awaited if its next connection can finish the exchanges too.
+const finishPatience = time.Second
 
 // Values of conn.intake.
 const (
@@ -31,29 +26,7 @@ const (
 type finishing struct {
 	outbound  int // see queue.Exchanges
 	changedAt time.Time
-}
-
-// Finish refuses new connections, and closes each of the others with reason when it has no open exchange. It returns the
-// number of connections that are left when ctx ends. Shutdown has to follow.
-func (m *Manager) Finish(ctx context.Context, reason packet.Reason) (unfinished int) {
-	m.cfg.Queues.StopSending()
-	m.mu.Lock()
-	m.shuttingDown.Store(true)
-	left := make(map[*conn]*finishing, len(m.conns))
-	for c := range m.conns {
-		left[c] = &finishing{changedAt: time.Now()}
-	}
-	m.mu.Unlock()
-	cadence.Await(ctx, finishPoll, func() bool {
-		for c, f := range left {
-			if c.closed.Load() || c.advanceFinish(f) {
-				c.Close(reason)
-				delete(left, c)
-			}
-		}
-		return len(left) == 0
-	})
-	return len(left)
+	deadline  time.Time // of the exchanges, and then of the end of the connection
 }
 
 // advanceFinish takes the next step, and reports whether the connection can be closed.
@@ -66,6 +39,7 @@ func (c *conn) advanceFinish(f *finishing) bool {
 	if att == nil {
 		return !isConnecting || time.Since(f.changedAt) >= finishPatience
 	}
+	att.StopSending()
 	open := att.CountExchanges()
 	if open.Outbound != f.outbound {
 		f.outbound, f.changedAt = open.Outbound, time.Now()

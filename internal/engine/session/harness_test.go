@@ -437,7 +437,7 @@ func (n *node) start() {
 			return message.ID{Origin: 1, Incarnation: incarnation, Sequence: seq.Add(uint64(n)) - uint64(n) + 1}
 		},
 		Chain:  n.chain,
-		Banned: n.banned, Events: n.events,
+		Banned: n.banned, Events: n.events, FinishTimeout: testFinishTimeout,
 		OnPanic: func(any, []byte) { n.crashes.Add(1) },
 		Losses:  n.losses, Metrics: n.registry, Logger: n.log,
 	})

@@ -111,6 +111,10 @@ type Config struct {
 	// AcceptDelay is the time for which the operating system withholds a TCP connection without
 	// data from the listener; 0 if it does not.
 	AcceptDelay time.Duration
+	// FinishTimeout is the time that a connection gets for its open exchanges when it ends as planned.
+	FinishTimeout time.Duration
+	// AnnounceClosing is called before connections end as planned. It may be nil.
+	AnnounceClosing func(ctx context.Context)
 	// Banned returns the reason of a ban, for the log, or "" if the client is not banned. The address is invalid for
 	// clients on a unix socket. A nil Banned bans no client.
 	Banned func(id message.SessionID, user string, address netip.Addr) string
@@ -265,6 +269,35 @@ func (m *Manager) removeConn(c *conn) {
 	m.wg.Done()
 }
 
+// refuseConns makes addConn refuse all further connections.
+func (m *Manager) refuseConns() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.shuttingDown.Store(true)
+}
+
+// listConns returns the connections that match. matches is called under m.mu.
+func (m *Manager) listConns(matches func(*conn) bool) (conns []*conn) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for c := range m.conns {
+		if matches(c) {
+			conns = append(conns, c)
+		}
+	}
+	return conns
+}
+
+func isAnyConn(*conn) bool { return true }
+
+// hasConn reports whether removeConn is still to come.
+func (m *Manager) hasConn(c *conn) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	_, ok := m.conns[c]
+	return ok
+}
+
 // runGuarded runs fn. A panic in fn closes c and no other connection.
 func (m *Manager) runGuarded(c *conn, fn func()) {
 	defer func() {
@@ -381,9 +414,7 @@ func (m *Manager) publishFor(id message.SessionID, msg *message.Message, o Publi
 // Shutdown refuses new connections, ends all others with reason, and waits for their end or for the
 // end of ctx. serverReference, if not empty, names another server to MQTT 5 clients.
 func (m *Manager) Shutdown(ctx context.Context, reason packet.Reason, serverReference string) error {
-	m.mu.Lock()
-	m.shuttingDown.Store(true)
-	m.mu.Unlock()
+	m.refuseConns()
 	defer m.journal.flush()
 	defer m.group.Close()
 	return m.CloseAll(ctx, reason, serverReference)
@@ -392,13 +423,7 @@ func (m *Manager) Shutdown(ctx context.Context, reason packet.Reason, serverRefe
 // CloseAll ends all connections like Shutdown, but the manager accepts new ones afterwards. Meanwhile
 // the listeners must be closed.
 func (m *Manager) CloseAll(ctx context.Context, reason packet.Reason, serverReference string) error {
-	m.mu.Lock()
-	conns := make([]*conn, 0, len(m.conns))
-	for c := range m.conns {
-		conns = append(conns, c)
-	}
-	m.mu.Unlock()
-	for _, c := range conns {
+	for _, c := range m.listConns(isAnyConn) {
 		c.terminate(closeReason{code: reason, notify: true, serverReference: serverReference})
 	}
 	done := make(chan struct{})
