@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -83,6 +84,9 @@ type on struct {
 	call                                func(context.Context, *command.Factory, options) error
 }
 
+// closeTimeout replaces the default of --timeout for a command that waits while clients finish their messages in flight.
+const closeTimeout = 2 * time.Minute
+
 // options are the arguments of such a command.
 type options struct {
 	at   *pb.ListenerAddress
@@ -101,6 +105,9 @@ func (c on) command(f *command.Factory) *cobra.Command {
 			if c.question != "" && (o.kill || !c.kill) {
 				if err := f.Confirm(fmt.Sprintf(c.question, p.address+":"+p.port)); err != nil {
 					return err
+				}
+				if !f.TimeoutSet {
+					f.Timeout = closeTimeout
 				}
 			}
 			return c.call(cmd.Context(), f, o)

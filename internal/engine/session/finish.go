@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
@@ -24,8 +25,8 @@ const (
 
 // finishing is the progress of one connection.
 type finishing struct {
-	outbound  int // see queue.Exchanges
-	changedAt time.Time
+	open      queue.Exchanges
+	changedAt time.Time // of open.Outbound
 	deadline  time.Time // of the exchanges, and then of the end of the connection
 }
 
@@ -41,9 +42,10 @@ func (c *conn) advanceFinish(f *finishing) bool {
 	}
 	att.StopSending()
 	open := att.CountExchanges()
-	if open.Outbound != f.outbound {
-		f.outbound, f.changedAt = open.Outbound, time.Now()
+	if open.Outbound != f.open.Outbound {
+		f.changedAt = time.Now()
 	}
+	f.open = open
 	if open.Outbound > 0 && (open.IsFragile || time.Since(f.changedAt) < finishPatience) {
 		return false
 	}

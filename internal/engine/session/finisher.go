@@ -98,6 +98,8 @@ func (f *Finisher) advance(isLate bool) bool {
 		case c.advanceFinish(progress):
 		case isOverdue:
 			f.unfinished++
+			f.m.log.Debug("closing a connection with open exchanges", "peer", c.listener.Peer,
+				"owed_acknowledgements", progress.open.Outbound, "owed_pubrels", progress.open.Inbound)
 		default:
 			return false
 		}
