@@ -130,6 +130,7 @@ chaos: ## Restart and kill nodes, cut links and fail disks under load for MINUTE
 	$(GO) test -count=1 -v -timeout 30m ./internal/test/chaos -run Witness -lab-runs 1 -witness .
 	$(GO) test -count=1 -v -timeout 30m -parallel 4 ./internal/test/chaos -run PowerCuts -power-cuts
 	$(GO) test -count=1 -v -timeout 30m ./internal/test/chaos -run LastValues -lab-runs 1 -last-values .
+	$(GO) test -count=1 -v -timeout 30m ./internal/test/chaos -run PlannedActions -planned .
 	$(GO) test -count=1 -v -timeout 60m ./internal/test/workers -all
 	$(GO) test -count=1 -timeout 30m -run BackupWhileSessionsMove ./internal/test/simulation -backup-seeds $(or $(RUNS),$$(($(MINUTES) / 5 + 1)))
 	$(GO) test -count=1 -timeout 30m -run Crash ./internal/engine/session ./internal/storage/msgstore -seeds $(or $(SEEDS),$$(($(MINUTES) * 30)))

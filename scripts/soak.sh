@@ -59,13 +59,12 @@ run_step() {
 	rates) run_tests ./internal/test/workers -run SystemRates -rates ;;
 	steady) run_tests ./internal/test/workers -run SystemSteadyWork -steady 20m ;;
 	strict) simulate ./internal/test/simulation -run StrictWorkload -first-seed "$seed" -strict-seeds "${SEEDS:-100}" ;;
-	planned) simulate ./internal/test/simulation -run PlannedWorkload -first-seed "$seed" -planned-seeds "${SEEDS:-100}" ;;
 	bridgesim) simulate_bridges ;;
 	simulation) # the four smaller tests add seven tenths to the time
 		simulate ./internal/test/simulation -run 'RandomWorkload|Linearizable|MemberTurnover|ForgetfulWorkers|TopicsKeep' \
 			-first-seed "$seed" -budget "$(($(count_seconds_left) * 10 / 17))s"
 		;;
-	*) echo "unknown step $1; the steps are: ${fixed[*]} strict planned bridgesim simulation" >&2 && exit 2 ;;
+	*) echo "unknown step $1; the steps are: ${fixed[*]} strict bridgesim simulation" >&2 && exit 2 ;;
 	esac || failed+=("$1")
 }
 

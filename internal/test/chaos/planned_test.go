@@ -15,7 +15,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/kit/installation"
 )
 
-var plannedCases = flag.String("planned", "", "run the planned actions whose names, such as \"pair: drain\", match this regular expression")
+var plannedCases = flag.String("planned", "^pair: (drain|leave)$", "run the planned actions whose names, such as \"pair: drain\", match this regular expression")
 
 const (
 	plannedWorkers = 4
@@ -42,8 +42,8 @@ var plannedActions = []plannedAction{
 // TestPlannedActions sends QoS 2 jobs to the busy workers of a group that has the defaults. Each job must be done once, and none may
 // become a dead letter.
 func TestPlannedActions(t *testing.T) {
-	if *plannedCases == "" {
-		t.Skip("some planned actions still interrupt jobs: set -planned")
+	if testing.Short() {
+		t.Skip("slow; not with -short")
 	}
 	seed, selected := chooseSeed(t), regexp.MustCompile(*plannedCases)
 	results := table{columns: []string{"action", "acked", "never done", "done twice", "dead letters"}}

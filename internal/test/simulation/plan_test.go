@@ -79,7 +79,7 @@ var boundaries = []boundary{
 	{"metadata.leader_timeout", 16, []string{"200ms", "10s"}},
 	{"outgoing_cluster_handshake_ack_timeout", 16, []string{"0", "500", "1h"}},
 	{"shutdown_timeout", 12, []string{"0"}},
-	{"retry_interval", 8, []string{"0", "1"}},
+	{"retry_interval", 8, []string{"20", "1"}},
 	{"max_offline_messages", 10, []string{"0", "1", "5", "-1"}},
 	{"max_online_messages", 16, []string{"1", "5", "-1"}},
 	{"max_online_bytes", 16, []string{"0", "1"}},

@@ -1,10 +1,8 @@
 package simulation_test
 
 import (
-	"flag"
 	"math/rand/v2"
 	"strings"
-	"testing"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/test/kit/installation"
@@ -12,30 +10,13 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/simulation/record"
 )
 
-var plannedSeeds = flag.Uint64("planned-seeds", 0, "number of strict workloads with planned actions to run")
-
-// TestPlannedWorkload is the strict workload with an operator's planned actions as its events. They must be as exact as a planned stop.
-func TestPlannedWorkload(t *testing.T) {
-	if *plannedSeeds == 0 {
-		t.Skip("fails on a known defect, because planned actions cut exchanges short; it runs with -planned-seeds")
-	}
-	runWorkloads(t, "planned", *plannedSeeds)
-}
-
-// The planned actions, besides actionLeave.
+// The planned actions of strict plans, besides actionLeave. They must be as exact as a planned stop.
 const (
 	eventDrain        stepKind = record.Drain
 	eventRebalance    stepKind = record.Rebalance
 	eventListenerStop stepKind = record.ListenerStop
 	eventReload       stepKind = record.Reload
 )
-
-func newPlannedPlan(seed uint64) plan {
-	rng := rand.New(rand.NewPCG(seed, 71))
-	p := drawInstallation(rng, seed)
-	p.drawSequence(rng, 1+rng.IntN(3), 15*time.Second, eventDrain, eventRebalance, actionLeave, eventListenerStop, eventReload)
-	return p
-}
 
 // runPlannedAction returns when n serves clients again.
 func (w *workload) runPlannedAction(s step, n *simulation.Node, rng *rand.Rand) {

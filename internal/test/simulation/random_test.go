@@ -35,7 +35,6 @@ var workloads = map[string]func(seed uint64) plan{
 	"restart": newRestartPlan,
 	"clock":   newClockPlan,
 	"strict":  newStrictPlan,
-	"planned": newPlannedPlan,
 	"witness": newWitnessPlan,
 }
 

@@ -67,7 +67,7 @@ func newStrictPlan(seed uint64) plan {
 	p := drawInstallation(rng, seed)
 	kinds := []stepKind{
 		eventReconnect, eventRolling, faultRestart, faultRestart, faultKill, faultKill, faultPowerOff, eventFailedStart, actionReplaceDead,
-		faultDiskFull, eventPowerCut, eventPowerCut,
+		faultDiskFull, eventPowerCut, eventPowerCut, eventDrain, eventRebalance, actionLeave, eventListenerStop, eventReload,
 	}
 	if p.countMembers() == 3 {
 		kinds = append(kinds, faultPause, faultIsolate, faultCutLink)
