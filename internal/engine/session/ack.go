@@ -309,7 +309,7 @@ func (c *conn) onUnknownPubrec(p *packet.Ack) bool {
 // onPubrel releases the packet identifier of a QoS 2 message and answers PUBCOMP once that is on
 // disk. An unknown identifier was released before: the client repeats PUBREL if it lost the
 // connection before PUBCOMP. It gets success, because libraries report 0x92 to their users as a
-// message that was not published.
+// message that was not published. trackRefusal gives that code to an identifier that was refused.
 func (c *conn) onPubrel(pid uint16) {
 	s := c.openAck(packet.TypePubcomp, pid)
 	c.attachment.Pubrel(pid, c.round.Waker(), s.releasedFn)

@@ -30,6 +30,7 @@ type output struct {
 	acks        []*ackSlot        // in the order of the packets; not those in answers
 	pubacks     int               // number of PUBACKs in acks
 	encodedAcks ackCount          // acknowledgements in answers
+	refused     *idSet            // identifiers of refused QoS 2 messages; nil before the first refusal
 	attachment  *queue.Attachment // that of conn, from CONNACK on, for other goroutines than the reader
 	connackDue  bool              // a CONNECT has no CONNACK yet
 	isRefusing  bool              // the connection ends when acks is empty, and the reader waits for that
@@ -236,6 +237,7 @@ func (c *conn) encodeAck(b []byte, a *ackSlot) []byte {
 	if a.silent {
 		return b
 	}
+	c.out.trackRefusal(a)
 	c.m.count.sent[a.kind].inc(c.version, a.reason)
 	if a.text == "" {
 		return packet.AppendAck(b, c.version, a.kind, a.pid, a.reason)
