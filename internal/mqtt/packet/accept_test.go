@@ -196,3 +196,14 @@ func TestVersionFollowsConnect(t *testing.T) {
 		t.Fatal(diff)
 	}
 }
+
+// These packets are not in acceptTests, because mochi keeps the fields that MQTT 3.1 disregards.
+func TestV31IgnoresWillFlagsWithoutWill(t *testing.T) {
+	for _, flags := range []int{0x0A, 0x12, 0x1A, 0x22, 0x3A} {
+		var d Decoder
+		got, _, err := d.Decode(connect3(flags, "a"))
+		if c, ok := got.(*Connect); err != nil || !ok || c.Will != nil || c.ClientID != "a" {
+			t.Errorf("flags %#x: got %+v and %v, want a CONNECT without a will", flags, got, err)
+		}
+	}
+}

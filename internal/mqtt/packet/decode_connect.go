@@ -74,6 +74,9 @@ func (d *Decoder) protocol(r *reader, c *Connect) {
 }
 
 func checkConnectFlags(r *reader, version, flags byte) {
+	if version == V31 && flags&connectWill == 0 { // MQTT 3.1 §3.1: these fields are disregarded without a will
+		flags &^= connectWillQoS | connectWillRetain
+	}
 	switch {
 	case r.failed():
 	case flags&connectReserved != 0 && version != V31: // [MQTT-3.1.2-3]; unused in 3.1

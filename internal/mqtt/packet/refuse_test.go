@@ -47,6 +47,7 @@ var refuseTests = []struct {
 	{"MQTT-3.1.2-3 reserved flag v5", 0, false, connect5(3, props(), "a"), MalformedPacket, 5},
 	{"MQTT-3.1.2-11 will QoS without will", 0, false, connect4(0x0A, "a"), MalformedPacket, 0},
 	{"MQTT-3.1.2-13 will retain without will", 0, false, connect5(0x22, props(), "a"), MalformedPacket, 5},
+	{"3.1 will QoS 3 with a will", 0, false, connect3(0x1E, "a", "t", "p"), MalformedPacket, 0},
 	{"MQTT-3.1.2-12 will QoS 3", 0, false, connect4(0x1E, "a", "t", "p"), MalformedPacket, 0},
 	{"MQTT-3.1.2-22 password without user name", 0, false, connect4(0x42, "a", "p"), MalformedPacket, 0},
 	{"MQTT-3.1.2-22 also in 3.1", 0, false, connect3(0x42, "a", "p"), MalformedPacket, 0},
