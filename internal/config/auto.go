@@ -28,22 +28,3 @@ func (c *Config) QueueLimit(key string) int {
 	s, _, _ := c.value(key)
 	return c.defaultOf(s).(int)
 }
-
-// chooseAutoLimits gives a broker without a file the limits of a new installation.
-func (b *builder) chooseAutoLimits() {
-	if b.c.hasFile {
-		return
-	}
-	for _, key := range ListAutoKeys() {
-		b.setDefault(key, Auto)
-	}
-}
-
-// forgetAutoLimits removes the image's limits, so that a mounted file of VerneMQ keeps its meaning.
-func (k *container) forgetAutoLimits() {
-	for _, key := range ListAutoKeys() {
-		if !k.isChosen(key) && k.image[key] == Auto {
-			delete(k.c.entries, key)
-		}
-	}
-}

@@ -68,7 +68,7 @@ func (b *builder) build(statements []statement, file string) (*Config, error) {
 	for _, key := range keys {
 		b.parse(b.c.entries[key])
 	}
-	b.chooseAutoLimits()
+	b.chooseShippedValues()
 	b.defaultListeners()
 	b.resolveListeners()
 	b.warnOfUnreachableNode()
