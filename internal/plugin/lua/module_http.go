@@ -12,6 +12,7 @@ import (
 
 	gopher "github.com/yuin/gopher-lua"
 
+	"github.com/mqadmin/mqadmin/internal/base/httpproxy"
 	"github.com/mqadmin/mqadmin/internal/plugin/lua/value"
 )
 
@@ -49,14 +50,14 @@ func (st *state) request(method string) int {
 	L := st.L
 	request, err := newRequest(L, method)
 	if err != nil {
-		return st.noAnswer(method, err)
+		return st.noAnswer(method, httpproxy.Route{}, err)
 	}
 	var status int
 	var header http.Header
 	var body string
 	st.Wait(func() { status, header, body, err = st.script.engine.fetch(request.WithContext(L.Context())) })
 	if err != nil {
-		return st.noAnswer(method, err)
+		return st.noAnswer(method, httpproxy.FindRoute(st.script.engine.http.Transport, request.URL), err)
 	}
 	st.Grow(len(body))
 	response := st.object(3)
@@ -129,10 +130,11 @@ func (e *Engine) fetch(r *http.Request) (status int, header http.Header, body st
 
 // noAnswer is false for the script and a line for the operator. An address may hold a
 // password.
-func (st *state) noAnswer(method string, err error) int {
+func (st *state) noAnswer(method string, route httpproxy.Route, err error) int {
 	if e, ok := errors.AsType[*url.Error](err); ok {
 		err = e.Err
 	}
+	err = route.Annotate(err)
 	if more, ok := st.script.repeats.admitLogLine("http" + err.Error()); ok {
 		st.script.log.Warn("an HTTP request of a script failed", "method", method, "error", err, "repeated", more)
 	}

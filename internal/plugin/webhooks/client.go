@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/clienttls"
+	"github.com/mqadmin/mqadmin/internal/base/httpproxy"
 )
 
 // Config are the settings of the plugin, named there as here.
@@ -103,7 +104,7 @@ func (c *client) post(ctx context.Context, e *endpoint, body []byte) (*reply, *f
 		return nil, c.explain(ctx, e, err)
 	}
 	defer resp.Body.Close()
-	if f := checkStatus(resp, isAsked(e.hook)); f != nil {
+	if f := c.checkStatus(resp, e); f != nil {
 		_, _ = io.CopyN(io.Discard, resp.Body, 4096) // a short one is read, so that the connection can be used again
 		return nil, f
 	}
@@ -122,25 +123,41 @@ func (c *client) post(ctx context.Context, e *endpoint, body []byte) (*reply, *f
 }
 
 // checkStatus accepts 200 and, where the answer does not count, all that begin with 2.
-func checkStatus(resp *http.Response, isAsked bool) *fault {
-	switch code := resp.StatusCode; {
-	case code == http.StatusOK, !isAsked && code/100 == 2:
+func (c *client) checkStatus(resp *http.Response, e *endpoint) *fault {
+	if code := resp.StatusCode; code == http.StatusOK || !isAsked(e.hook) && code/100 == 2 {
 		return nil
+	}
+	route := httpproxy.FindResponseRoute(c.transport, e.target.url)
+	f := explainStatus(resp, route.NameResponder("the endpoint"))
+	f.text += route.Advice()
+	return f
+}
+
+func explainStatus(resp *http.Response, responder string) *fault {
+	switch code := resp.StatusCode; {
 	case code/100 == 3:
-		return &fault{text: "the endpoint redirects (status " + resp.Status + "), but redirects are not followed: register the final URL"}
+		return &fault{text: responder + " redirects (status " + resp.Status + "), but redirects are not followed: register the final URL"}
 	case code == http.StatusUnauthorized, code == http.StatusForbidden:
-		return &fault{text: "the endpoint denied access (status " + resp.Status + "): add user:password@ to its URL, or configure the " +
+		return &fault{text: responder + " denied access (status " + resp.Status + "): add user:password@ to its URL, or configure the " +
 			"endpoint to accept this broker"}
 	case code == http.StatusBadGateway, code == http.StatusServiceUnavailable, code == http.StatusGatewayTimeout:
 		return &fault{isDown: true, text: "a proxy in front of the endpoint cannot reach the endpoint (status " + resp.Status +
 			"): check that the endpoint is running"}
 	default:
-		return &fault{text: "the endpoint responded with status " + resp.Status + " instead of 200: check the endpoint's log"}
+		return &fault{text: responder + " responded with status " + resp.Status + " instead of 200: check the endpoint's log"}
 	}
 }
 
 // explain names the cause of a failed request and the remedy.
 func (c *client) explain(ctx context.Context, e *endpoint, err error) *fault {
+	f := explainTransportError(ctx, e, err)
+	if !f.clientLeft {
+		f.text += httpproxy.FindRoute(c.transport, e.target.url).Advice()
+	}
+	return f
+}
+
+func explainTransportError(ctx context.Context, e *endpoint, err error) *fault {
 	var unknown x509.UnknownAuthorityError
 	var host x509.HostnameError
 	var invalid x509.CertificateInvalidError

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/httpproxy"
 	"github.com/mqadmin/mqadmin/internal/base/textfile"
 )
 
@@ -32,7 +33,7 @@ const (
 )
 
 func newRevocations() *revocations {
-	return &revocations{client: &http.Client{Timeout: crlTimeout}, lists: map[string]*x509.RevocationList{}}
+	return &revocations{client: &http.Client{Transport: http.DefaultTransport, Timeout: crlTimeout}, lists: map[string]*x509.RevocationList{}}
 }
 
 // verify returns a check of connections that comes after another, which may be nil.
@@ -110,11 +111,12 @@ func (r *revocations) fetch(place string) (*x509.RevocationList, error) {
 	}
 	resp, err := r.client.Do(req)
 	if err != nil {
-		return nil, err
+		return nil, httpproxy.FindRoute(r.client.Transport, req.URL).Annotate(err)
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("could not fetch the revocation list at %s: status %s", place, resp.Status)
+		route := httpproxy.FindResponseRoute(r.client.Transport, resp.Request.URL)
+		return nil, fmt.Errorf("could not fetch the revocation list at %s: status %s%s", place, resp.Status, route.Advice())
 	}
 	data, err := io.ReadAll(io.LimitReader(resp.Body, maxCRL))
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/mqadmin/mqadmin/internal/base/httpproxy"
 	"github.com/mqadmin/mqadmin/internal/plugin/sink"
 )
 
@@ -32,12 +33,19 @@ func (r *response) describeStatus() string {
 	return strings.TrimSpace(strconv.Itoa(r.status) + " " + http.StatusText(r.status))
 }
 
-// judgeResponse treats 400 as a failed attempt, not as a bad message, because many services answer a wrong signature with it.
-func (e *endpoint) judgeResponse(r *response) sink.Outcome {
+func (t *target) judgeResponse(r *response) sink.Outcome {
 	if r.status/100 == 2 {
 		return sink.Outcome{Verdict: sink.Stored}
 	}
-	text := "the service answered " + r.describeStatus() + e.quoteBody(r)
+	route := httpproxy.FindResponseRoute(t.transport, t.url)
+	outcome := judgeFailure(r, route.NameResponder("the service")+" answered "+r.describeStatus()+t.quoteBody(r))
+	outcome.Err = route.Annotate(outcome.Err)
+	return outcome
+}
+
+// judgeFailure treats 400 as a failed attempt, not as a bad message, because many services answer a wrong signature with it.
+// text describes the response.
+func judgeFailure(r *response, text string) sink.Outcome {
 	wait, asksToWait := parseRetryAfter(r.header)
 	if advice := adviseOnOutage(r.status); advice != "" {
 		return sink.Outcome{Verdict: sink.Unavailable, Err: errors.New(text + "; " + advice), Wait: wait}
@@ -55,8 +63,10 @@ func (e *endpoint) judgeResponse(r *response) sink.Outcome {
 // adviseOnOutage returns the remedy for a status that usually concerns every message, and "" for other statuses.
 func adviseOnOutage(status int) string {
 	switch status {
-	case http.StatusUnauthorized, http.StatusForbidden, http.StatusProxyAuthRequired:
+	case http.StatusUnauthorized, http.StatusForbidden:
 		return "check the sink's secret, headers and password"
+	case http.StatusProxyAuthRequired:
+		return "a proxy requires a valid user and password"
 	case http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusGone, http.StatusRequestURITooLong, http.StatusMisdirectedRequest:
 		return "if all messages get this answer, check the sink's URL"
 	case http.StatusTooManyRequests, http.StatusPaymentRequired:
@@ -103,8 +113,8 @@ func (e *endpoint) quoteBody(r *response) string {
 	return fmt.Sprintf(" (%.*s)", maxExcerpt, strings.Join(words, " "))
 }
 
-// explainFailure describes a request that got no response. The errors of the transport name the host, but not the URL.
-func explainFailure(ctx context.Context, err error) error {
+// explainTransportError adds the remedy. The errors of the transport name the host, but not the URL.
+func explainTransportError(ctx context.Context, err error) error {
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return errors.New("the service did not answer in time: make it faster, or raise the sink's timeout")
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/clienttls"
+	"github.com/mqadmin/mqadmin/internal/base/httpproxy"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/plugin/sink"
 )
@@ -74,7 +75,7 @@ func (t *target) postJob(ctx context.Context, job *sink.Job) sink.Outcome {
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { hasConnected.Store(true) }})
 	r, err := t.sendRequest(ctx, http.MethodPost, header, body)
 	if err != nil {
-		return sink.Outcome{Verdict: sink.Unavailable, Err: explainFailure(ctx, err), IsUnsent: !hasConnected.Load()}
+		return sink.Outcome{Verdict: sink.Unavailable, Err: t.explainFailure(ctx, err), IsUnsent: !hasConnected.Load()}
 	}
 	return t.judgeResponse(r)
 }
@@ -102,12 +103,17 @@ func (t *target) sendRequest(ctx context.Context, method string, header http.Hea
 	return &response{status: answer.StatusCode, header: answer.Header, body: text}, nil
 }
 
+// explainFailure describes a request that got no response.
+func (t *target) explainFailure(ctx context.Context, err error) error {
+	return httpproxy.FindRoute(t.transport, t.url).Annotate(explainTransportError(ctx, err))
+}
+
 // Test implements sink.Target. It sends HEAD without a signature, which no service takes for a message. Many services answer
 // that with 403, 404 or 405 although they accept messages, so only some statuses are errors.
 func (t *target) Test(ctx context.Context) (string, error) {
 	r, err := t.sendRequest(ctx, http.MethodHead, t.header.Clone(), nil)
 	if err != nil {
-		return "", explainFailure(ctx, err)
+		return "", t.explainFailure(ctx, err)
 	}
 	switch r.status {
 	case http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed:
@@ -123,7 +129,9 @@ func (t *target) Test(ctx context.Context) (string, error) {
 			return "", t.judgeResponse(r).Err
 		}
 	}
-	return fmt.Sprintf("The service answered a HEAD request with %s. Only a message can show whether it accepts messages.", r.describeStatus()), nil
+	route := httpproxy.FindResponseRoute(t.transport, t.url)
+	return fmt.Sprintf("%s answered a HEAD request with %s. Only a message can show whether it accepts messages%s.",
+		route.NameResponder("The service"), r.describeStatus(), route.Advice()), nil
 }
 
 // Close implements sink.Target.
