@@ -42,11 +42,12 @@ func jwtSettings() []Setting {
 		{
 			Key: "jwks_retry_interval", Type: TypeDuration, Unit: Seconds, Min: 1000, Max: maxPause, Default: "5s",
 			Doc: "The minimum time between two requests to vmq_jwt.jwks_url. This minimum applies to retries after a failed request. " +
-				"It also applies when a token with an unknown key id makes the broker fetch the keys again.",
+				"It also applies when a token that no known key has signed makes the broker fetch the keys again.",
 		},
 		{
 			Key: "jwks_timeout", Type: TypeDuration, Unit: Seconds, Min: 100, Max: maxPause, Default: "5s",
-			Doc: "The time limit for a request to vmq_jwt.jwks_url.",
+			Doc: "The time limit for a request to vmq_jwt.jwks_url. It also limits how long a client waits for new keys if no known key has signed its token. " +
+				"After that time the client is refused with code 3 (MQTT 3) or 0x88 (MQTT 5), and can try again.",
 		},
 		{Key: "issuer", Form: list, Doc: "The accepted issuers (claim iss). By default, any token with a valid signature is accepted."},
 		{

@@ -12,6 +12,8 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/http"
+	"net/url"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -60,6 +62,7 @@ type Settings struct {
 type Options struct {
 	ReadFile func(path string) ([]byte, error)
 	Dial     func(ctx context.Context, network, address string) (net.Conn, error)
+	Proxy    func(*http.Request) (*url.URL, error) // as in http.Transport
 	Logger   *slog.Logger
 	Metrics  *metrics.Registry
 	// Rights has the rights of connected clients.
@@ -100,7 +103,7 @@ func New(s Settings, o Options) *Plugin {
 		readFile: o.ReadFile, log: log, rights: o.Rights, wake: make(chan struct{}, 1),
 		refused: o.Metrics.Counter("jwt_refused", "CONNECT and AUTH packets refused because of their token (vmq_jwt)."),
 		published: published{
-			dial: o.Dial, log: log, wake: make(chan struct{}, 1),
+			dial: o.Dial, proxy: o.Proxy, log: log, wake: make(chan struct{}, 1), changed: make(chan struct{}),
 			failures: o.Metrics.Counter("jwt_keys_failed", "Failed requests to vmq_jwt.jwks_url."),
 		},
 	}

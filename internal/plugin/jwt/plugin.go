@@ -2,6 +2,7 @@ package jwt
 
 import (
 	"net"
+	"net/http"
 	"os"
 	"strings"
 	"sync"
@@ -18,7 +19,8 @@ func Kind() plugin.Kind {
 		Name: Name, Hooks: (*Plugin)(nil),
 		Open: func(env plugin.Env, c *config.Config) (plugin.Instance, error) {
 			return instance{New(readSettings(c), Options{
-				ReadFile: os.ReadFile, Dial: new(net.Dialer).DialContext, Logger: env.Logger.With("part", "auth"), Metrics: env.Metrics, Rights: cache(),
+				ReadFile: os.ReadFile, Dial: new(net.Dialer).DialContext, Proxy: http.ProxyFromEnvironment,
+				Logger: env.Logger.With("part", "auth"), Metrics: env.Metrics, Rights: cache(),
 			})}, nil
 		},
 		CheckFiles:      func(c *config.Config) error { return Check(readSettings(c), os.ReadFile) },

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/clienttls"
+	"github.com/mqadmin/mqadmin/internal/base/httpproxy"
 	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/base/textfile"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
@@ -30,7 +31,7 @@ type Source struct {
 	URL    string
 	CAFile string // authorities of the server's certificate; empty for the system's
 	// Refresh is how often the keys are read; Retry is the shortest time between two
-	// requests, after a failure and for tokens with an unknown key id.
+	// requests, after a failure and for tokens that no known key has signed.
 	Refresh, Retry time.Duration
 	Timeout        time.Duration
 }
@@ -39,17 +40,26 @@ type Source struct {
 // the source cannot be read.
 type published struct {
 	dial     func(ctx context.Context, network, address string) (net.Conn, error)
+	proxy    func(*http.Request) (*url.URL, error)
 	log      *slog.Logger
 	failures *metrics.Counter
 	wake     chan struct{} // asks run for a request, or to look at a new source
 
-	mu      sync.Mutex // guards the fields below
-	source  Source
-	keys    keyring
-	err     error  // why the last request has failed
-	warning string // the last one about unusable keys, so that it is logged once
-	asked   time.Time
-	pending chan struct{} // closed when the request ends that is under way or wanted; nil without one
+	mu sync.Mutex // guards the fields below
+	keyState
+	source   Source
+	warning  string // the last one about unusable keys, so that it is logged once
+	asked    time.Time
+	isWanted bool          // a token needs another request
+	changed  chan struct{} // closed and replaced when a request has finished
+}
+
+// keyState is the knowledge about the published keys at one moment. Requests are numbered from 1, and only one runs at a time.
+type keyState struct {
+	keys     keyring
+	err      error  // why the last request has failed
+	begun    uint64 // the number of the last request that has begun
+	finished uint64 // the number of the last request that has finished
 }
 
 // configure changes the source. Keys of another URL are forgotten.
@@ -65,36 +75,39 @@ func (p *published) configure(s Source) {
 	latch.Signal(p.wake)
 }
 
-// current returns the last keys, and the present error of their source.
-func (p *published) current() (keyring, error) {
+func (p *published) current() keyState {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.keys, p.err
+	return p.keyState
 }
 
-// refreshAndWait has the keys read again and returns when that is done, ctx ends, or at once if
-// they have just been read: tokens with invented key ids must cost the issuer nothing.
-func (p *published) refreshAndWait(ctx context.Context) {
+// awaitNewer reports whether a request has finished since seen, and asks for one if necessary. All waiting tokens share that request,
+// and it begins no sooner than Source.Retry allows, so invalid tokens cannot flood the issuer. If that is after the deadline of ctx,
+// awaitNewer returns at once, and the request serves the client's next attempt.
+func (p *published) awaitNewer(ctx context.Context, seen keyState) bool {
 	p.mu.Lock()
-	if p.source.URL == "" || p.pending == nil && time.Since(p.asked) < p.source.Retry {
-		p.mu.Unlock()
-		return
+	hasNewer, isRunning := p.finished > seen.finished, p.begun > p.finished
+	if !hasNewer && !isRunning {
+		p.isWanted = true
 	}
-	if p.pending == nil {
-		p.pending = make(chan struct{})
-	}
-	pending, timeout := p.pending, p.source.Timeout
+	changed, due := p.changed, p.findDue()
 	p.mu.Unlock()
+	if hasNewer {
+		return true
+	}
 	latch.Signal(p.wake)
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
+	if deadline, ok := ctx.Deadline(); ok && !isRunning && due.After(deadline) {
+		return false
+	}
 	select {
-	case <-pending:
+	case <-changed:
+		return true
 	case <-ctx.Done():
+		return false
 	}
 }
 
-// run reads the keys at once, at the interval, and when refreshAndWait requests them, until ctx ends.
+// run reads the keys at once, at the interval, and when awaitNewer requests them, until ctx ends.
 func (p *published) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		timer := time.NewTimer(p.nextDelay())
@@ -112,15 +125,20 @@ func (p *published) run(ctx context.Context) {
 func (p *published) nextDelay() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	return time.Until(p.findDue())
+}
+
+// findDue returns the time of the next request. p.mu is held.
+func (p *published) findDue() time.Time {
 	switch {
 	case p.source.URL == "":
-		return never
-	case p.pending != nil || p.asked.IsZero():
-		return 0
-	case p.err != nil:
-		return time.Until(p.asked.Add(min(p.source.Retry, p.source.Refresh)))
+		return time.Now().Add(never)
+	case p.asked.IsZero():
+		return time.Now()
+	case p.isWanted || p.err != nil:
+		return p.asked.Add(min(p.source.Retry, p.source.Refresh))
 	}
-	return time.Until(p.asked.Add(p.source.Refresh))
+	return p.asked.Add(p.source.Refresh)
 }
 
 // never is longer than a broker runs.
@@ -130,10 +148,8 @@ const never = 1 << 62
 func (p *published) read(ctx context.Context) {
 	p.mu.Lock()
 	source := p.source
-	p.asked = time.Now()
-	if p.pending == nil {
-		p.pending = make(chan struct{})
-	}
+	p.asked, p.isWanted = time.Now(), false
+	p.begun++
 	p.mu.Unlock()
 	set, err := p.fetch(ctx, source)
 	p.mu.Lock()
@@ -141,8 +157,9 @@ func (p *published) read(ctx context.Context) {
 	if source != p.source { // another one is wanted meanwhile
 		return
 	}
-	close(p.pending)
-	p.pending = nil
+	p.finished = p.begun
+	close(p.changed)
+	p.changed = make(chan struct{})
 	before := p.err
 	if p.err = err; err == nil {
 		p.replaceKeys(set)
@@ -194,17 +211,22 @@ func (p *published) fetch(ctx context.Context, s Source) (*keySet, error) {
 	req.Header.Set("Accept", "application/jwk-set+json, application/json")
 	resp, err := client.Do(req)
 	if err != nil {
+		failed := req.URL
 		if e, ok := errors.AsType[*url.Error](err); ok { // it repeats the URL, perhaps with a password
 			err = e.Err
+			if redirected, parseErr := url.Parse(e.URL); parseErr == nil {
+				failed = redirected
+			}
 		}
 		if errors.Is(err, context.DeadlineExceeded) {
 			err = fmt.Errorf("no response within vmq_jwt.jwks_timeout (%v)", s.Timeout)
 		}
-		return nil, err
+		return nil, httpproxy.FindRoute(client.Transport, failed).Annotate(err)
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("the server responded with %s", resp.Status)
+		route := httpproxy.FindResponseRoute(client.Transport, resp.Request.URL)
+		return nil, fmt.Errorf("%s responded with %s%s", route.NameResponder("the server"), resp.Status, route.Advice())
 	}
 	data, err := io.ReadAll(io.LimitReader(resp.Body, maxPublished+1))
 	switch {
@@ -223,7 +245,7 @@ func (p *published) newClient(s Source) (*http.Client, error) {
 	if err != nil {
 		return nil, fmt.Errorf("vmq_jwt.jwks_cafile: %w", err)
 	}
-	t := &http.Transport{Proxy: http.ProxyFromEnvironment, DialContext: p.dial, ForceAttemptHTTP2: true, TLSClientConfig: secured}
+	t := &http.Transport{Proxy: p.proxy, DialContext: p.dial, ForceAttemptHTTP2: true, TLSClientConfig: secured}
 	return &http.Client{Transport: t, CheckRedirect: func(next *http.Request, via []*http.Request) error {
 		if len(via) >= 5 || via[0].URL.Scheme == "https" && next.URL.Scheme != "https" {
 			return errors.New("the server sent too many redirects, or redirected to a URL without TLS")

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"net/http"
+	"net/url"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -26,6 +27,7 @@ type issuer struct {
 	away     atomic.Bool
 	answer   atomic.Pointer[http.HandlerFunc]
 	requests atomic.Int32
+	proxy    *url.URL // if set, the server plays this proxy
 }
 
 func newIssuer(t *testing.T) *issuer {
@@ -83,7 +85,7 @@ func (i *issuer) run(t *testing.T) *Plugin {
 	t.Helper()
 	p := New(defaults(func(s *Settings) {
 		s.Source = Source{URL: "http://user:sesame@id.example.com/keys?token=sesame", Refresh: 5 * time.Minute, Retry: 5 * time.Second, Timeout: 2 * time.Second}
-	}), Options{ReadFile: files{}.read, Dial: i.dial, Metrics: metrics.New(), Rights: rights.New()})
+	}), Options{ReadFile: files{}.read, Dial: i.dial, Proxy: http.ProxyURL(i.proxy), Metrics: metrics.New(), Rights: rights.New()})
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
 	wg.Go(func() { p.Run(ctx) })
@@ -116,7 +118,7 @@ func TestPublishedKeys(t *testing.T) {
 			t.Error("a key that is published no longer is accepted")
 		}
 		before := i.requests.Load()
-		for range 100 { // invented ids cost the issuer little
+		for began := time.Now(); time.Since(began) < 10*time.Second; { // invented ids cost the issuer little
 			_, _, res := connect(t, p, sign(t, "ES256", "k3", second, claims))
 			if res.Allowed() || !strings.Contains(res.Cause, `(kid "k3")`) || !strings.Contains(res.Cause, "vmq_jwt.jwks_url") {
 				t.Fatalf("%+v", res)

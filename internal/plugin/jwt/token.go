@@ -17,19 +17,26 @@ import (
 // signature it has only the names of key and algorithm.
 type refusal struct {
 	text string
-	// unknownKey: newer keys may help.
+	// unknownKey: newer published keys may help.
 	unknownKey bool
-	// isIssuerDown: the keys could not be read, which is no fault of the client.
-	isIssuerDown bool
+	keyID      string // of the token, with unknownKey
+	// isUndecided: the broker lacks the issuer's current keys, so the token may be valid.
+	isUndecided bool
 }
 
 func (r *refusal) Error() string { return r.text }
 
 func refuse(format string, args ...any) *refusal { return &refusal{text: fmt.Sprintf(format, args...)} }
 
+// postpone turns the refusal of an unknown key into one that lets the client try again. problem says why the keys are not current.
+func (r *refusal) postpone(problem string) *refusal {
+	text := fmt.Sprintf("the token (kid %.64q) is not signed with a known key, and vmq_jwt.jwks_url %s", r.keyID, problem)
+	return &refusal{text: text, isUndecided: true}
+}
+
 // reason returns the reason code for the client.
 func (r *refusal) reason() packet.Reason {
-	if r.isIssuerDown {
+	if r.isUndecided {
 		return packet.ServerUnavailable
 	}
 	return packet.BadUserNameOrPassword
@@ -43,11 +50,10 @@ func isToken(password string) bool {
 
 // verify returns the claims of a token that is valid now.
 func (p *Plugin) verify(ctx context.Context, token string) (jwtlib.MapClaims, *refusal) {
-	r := p.rules.Load()
-	claims, refused := p.parse(r, token)
+	r, seen := p.rules.Load(), p.published.current()
+	claims, refused := r.parse(token, seen.keys)
 	if refused != nil && refused.unknownKey && r.Source.URL != "" {
-		p.published.refreshAndWait(ctx)
-		claims, refused = p.parse(r, token)
+		claims, refused = p.parseWithNewKeys(ctx, r, token, seen, refused)
 	}
 	if refused != nil {
 		return nil, refused
@@ -55,14 +61,36 @@ func (p *Plugin) verify(ctx context.Context, token string) (jwtlib.MapClaims, *r
 	return claims, r.checkClaims(claims)
 }
 
-func (p *Plugin) parse(r *rules, text string) (jwtlib.MapClaims, *refusal) {
+// parseWithNewKeys checks a token again that the keys in seen have refused. The issuer may have added or replaced a key since then
+// (OpenID Connect Core §10.1.1), so only a request that begins after the token has arrived can show that it is invalid.
+func (p *Plugin) parseWithNewKeys(ctx context.Context, r *rules, token string, seen keyState, refused *refusal) (jwtlib.MapClaims, *refusal) {
+	ctx, cancel := context.WithTimeout(ctx, r.Source.Timeout)
+	defer cancel()
+	needed := seen.begun + 1
+	for seen.finished < needed && p.published.awaitNewer(ctx, seen) {
+		seen = p.published.current()
+		var claims jwtlib.MapClaims
+		if claims, refused = r.parse(token, seen.keys); refused == nil || !refused.unknownKey {
+			return claims, refused
+		}
+	}
+	switch {
+	case seen.err != nil:
+		return nil, refused.postpone("cannot be fetched: " + seen.err.Error())
+	case seen.finished < needed:
+		return nil, refused.postpone("could not be fetched again in time (vmq_jwt.jwks_retry_interval, vmq_jwt.jwks_timeout): the client must try again")
+	}
+	return nil, refused
+}
+
+// parse checks a token against the keys of the files and the published ones.
+func (r *rules) parse(text string, published keyring) (jwtlib.MapClaims, *refusal) {
 	claims := jwtlib.MapClaims{}
 	var refused *refusal
-	var isNamed bool
-	_, err := r.parser.ParseWithClaims(text, claims, func(t *jwtlib.Token) (any, error) {
+	token, err := r.parser.ParseWithClaims(text, claims, func(t *jwtlib.Token) (any, error) {
 		var keys jwtlib.VerificationKeySet
 		if refused = r.checkHeader(t.Header); refused == nil {
-			keys, isNamed, refused = p.findKeys(r, t)
+			keys, refused = r.findKeys(t, published)
 		}
 		if refused != nil {
 			return nil, refused
@@ -75,13 +103,8 @@ func (p *Plugin) parse(r *rules, text string) (jwtlib.MapClaims, *refusal) {
 	case err == nil:
 		return claims, nil
 	case errors.Is(err, jwtlib.ErrTokenSignatureInvalid):
-		refused = refuse("the token's signature is invalid: the token was modified, or signed with a key that the broker does not have " +
+		return nil, refuseKey(token, "the token's signature is invalid: the token was modified, or signed with a key that the broker does not have "+
 			"(vmq_jwt.key_file, vmq_jwt.secret_file, vmq_jwt.jwks_url)")
-		refused.unknownKey = !isNamed // the issuer may have a new key (OpenID Connect Core §10.1.1)
-		if _, err := p.published.current(); err != nil && !isNamed {
-			refused.isIssuerDown, refused.text = true, fmt.Sprintf("the token is not signed with a known key, and vmq_jwt.jwks_url cannot be fetched: %v", err)
-		}
-		return nil, refused
 	case errors.Is(err, jwtlib.ErrTokenMalformed), errors.Is(err, jwtlib.ErrTokenUnverifiable):
 		return nil, refuse("the token is malformed or uses an unknown signature algorithm")
 	}
@@ -112,15 +135,13 @@ func normalizeType(typ string) string {
 	return strings.TrimPrefix(strings.ToLower(typ), "application/")
 }
 
-// findKeys returns the keys that may have signed a token: those with its key id (isNamed), or else
-// those without one.
-func (p *Plugin) findKeys(r *rules, t *jwtlib.Token) (set jwtlib.VerificationKeySet, isNamed bool, _ *refusal) {
+// findKeys returns the keys that may have signed a token: those with its key id, or else those without one.
+func (r *rules) findKeys(t *jwtlib.Token, published keyring) (set jwtlib.VerificationKeySet, _ *refusal) {
 	algorithm := t.Method.Alg()
 	if algorithm == jwtlib.SigningMethodNone.Alg() {
-		return set, false, refuse("the token is not signed (alg none), which is never accepted: the issuer has to sign it")
+		return set, refuse("the token is not signed (alg none), which is never accepted: the issuer has to sign it")
 	}
-	id, _ := t.Header["kid"].(string)
-	published, away := p.published.current()
+	id := readKeyID(t)
 	var named, others []jwtlib.VerificationKey
 	fits := false
 	for _, ring := range []keyring{r.keys, published} {
@@ -143,20 +164,29 @@ func (p *Plugin) findKeys(r *rules, t *jwtlib.Token) (set jwtlib.VerificationKey
 	}
 	switch {
 	case len(set.Keys) > 0:
-		return set, len(named) > 0, nil
-	case away != nil:
-		return set, false, &refusal{unknownKey: true, isIssuerDown: true, text: fmt.Sprintf("the token's key (kid %.64q) is unknown, and vmq_jwt.jwks_url cannot "+
-			"be fetched: %v", id, away)}
+		return set, nil
 	case fits:
-		return set, false, &refusal{unknownKey: true, text: fmt.Sprintf("the token's key (kid %.64q) is unknown: "+
-			"the token is from another issuer, or the key is missing from vmq_jwt.key_file or vmq_jwt.jwks_url", id)}
+		return set, refuseKey(t, fmt.Sprintf("the token's key (kid %.64q) is unknown: "+
+			"the token is from another issuer, or the key is missing from vmq_jwt.key_file or vmq_jwt.jwks_url", id))
 	}
 	where := "a public key in vmq_jwt.key_file or at vmq_jwt.jwks_url"
-	if strings.HasPrefix(algorithm, "HS") {
+	if usesSecret(t) {
 		where = "a secret in vmq_jwt.secret_file"
 	}
-	return set, false, &refusal{unknownKey: true, text: fmt.Sprintf("the token is signed with %s, but there is no key for this algorithm; "+
-		"the algorithm requires %s", algorithm, where)}
+	return set, refuseKey(t, fmt.Sprintf("the token is signed with %s, but there is no key for this algorithm; "+
+		"the algorithm requires %s", algorithm, where))
+}
+
+func readKeyID(t *jwtlib.Token) string {
+	id, _ := t.Header["kid"].(string)
+	return id
+}
+
+func usesSecret(t *jwtlib.Token) bool { return strings.HasPrefix(t.Method.Alg(), "HS") }
+
+// refuseKey refuses a token that no known key has signed. Published secrets are never used, so a fetch cannot help a token that needs one.
+func refuseKey(t *jwtlib.Token, text string) *refusal {
+	return &refusal{text: text, unknownKey: !usesSecret(t), keyID: readKeyID(t)}
 }
 
 // explainTimes converts errors of the library to ones with a remedy.
