@@ -34,7 +34,8 @@ func (s *idSet) add(pid uint16) {
 func (s *idSet) remove(pid uint16) {
 	index, bit := locateID(pid)
 	word, _ := s.words.Get(index)
-	if word &^= bit; word == 0 {
+	word &^= bit
+	if word == 0 {
 		s.words.Delete(index)
 	} else {
 		s.words.Set(index, word)
