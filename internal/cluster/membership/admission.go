@@ -90,6 +90,33 @@ func (a *admission) checkAdmission(ctx context.Context, m *clusterpb.Member) err
 	if err := a.checkRole(m); err != nil {
 		return err
 	}
+	if err := a.checkCurrentIdentity(waiting, m); err != nil {
+		return err
+	}
+	conn, err := dialMember(ctx, a.node, m)
+	if err == nil {
+		conn.Close()
+	}
+	return err
+}
+
+// checkCurrentIdentity is checkIdentity with the latest metadata. Every member checks a join, and this one may not yet have
+// applied a removal that another one has just reported as complete.
+func (a *admission) checkCurrentIdentity(ctx context.Context, m *clusterpb.Member) error {
+	if a.checkIdentity(m) == nil {
+		return nil
+	}
+	syncErr := a.node.Meta.Sync(ctx)
+	refusal := a.checkIdentity(m)
+	if refusal != nil && syncErr != nil && a.node.Meta.Status().Quorum {
+		return apierror.New(pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING,
+			"node "+a.node.Name+" is still catching up with the cluster's metadata; repeat the command")
+	}
+	return refusal
+}
+
+// checkIdentity refuses a node that has the id or the name of another member.
+func (a *admission) checkIdentity(m *clusterpb.Member) error {
 	if old, ok := a.node.Meta.Member(message.NodeID(m.GetId())); ok && old.Name != m.GetName() && !old.Joining {
 		return apierror.New(pb.ErrorReason_ERROR_REASON_NAME_TAKEN, fmt.Sprintf(
 			"node %s has the same id as the member %s, so its data directory is a copy; "+
@@ -102,9 +129,5 @@ func (a *admission) checkAdmission(ctx context.Context, m *clusterpb.Member) err
 		}
 		return newDiskError(old.Name)
 	}
-	conn, err := dialMember(ctx, a.node, m)
-	if err == nil {
-		conn.Close()
-	}
-	return err
+	return nil
 }
