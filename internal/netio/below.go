@@ -5,6 +5,8 @@ import (
 	"net"
 	"sync"
 	"syscall"
+
+	"github.com/mqadmin/mqadmin/internal/base/monotonic"
 )
 
 // BelowTLS is the connection below TLS of a link between nodes. From Start on it reads all available
@@ -20,6 +22,8 @@ type BelowTLS struct {
 	r, w    int // unread bytes are buf[r:w]
 	try     func(fd uintptr) bool
 	readErr error // of try
+
+	arrivedAt monotonic.Atomic
 
 	mu          sync.Mutex // guards written and isGathering, as TLS may write from any goroutine
 	written     []byte
@@ -45,19 +49,27 @@ func (c *BelowTLS) Start(r *Round, own *Writer) {
 // Read implements net.Conn for TLS.
 func (c *BelowTLS) Read(b []byte) (int, error) {
 	if c.round == nil {
-		return c.Conn.Read(b)
+		n, err := c.Conn.Read(b)
+		if n > 0 {
+			c.arrivedAt.Store(monotonic.Now())
+		}
+		return n, err
 	}
 	if c.r == c.w {
 		c.round.Flush()
 		if err := c.fill(); err != nil {
 			return 0, err
 		}
+		c.arrivedAt.Store(monotonic.Now())
 		c.round.Begin(c.own)
 	}
 	n := copy(b, c.buf[c.r:c.w])
 	c.r += n
 	return n, nil
 }
+
+// ArrivedAt returns when bytes were last read. TLS returns only whole records, and on a slow line one of them takes seconds.
+func (c *BelowTLS) ArrivedAt() monotonic.Instant { return c.arrivedAt.Load() }
 
 func (c *BelowTLS) fill() (err error) {
 	c.r, c.w = 0, 0

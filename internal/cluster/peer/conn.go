@@ -24,6 +24,7 @@ type conn struct {
 	isDialled   bool   // by this node
 	secret      Secret // that both sides have proven
 	session     SessionID
+	progress    progress
 }
 
 func (c *conn) peerHello() hello     { return hello{id: c.peer, process: c.peerProcess} }
@@ -79,10 +80,14 @@ func (p *Port) closeConns(match func(*conn) bool) {
 	}
 }
 
-// Write sends the log of a replica with fewer system calls than TLS, which makes one for each record.
+// Write sends the large requests of Raft and of replicas in parts. That takes fewer system calls than TLS, which makes one for each
+// record. Each part that the socket takes renews the deadline, which is the only progress that a node without a link, or one of
+// release 0.7, shows.
 func (c *conn) Write(b []byte) (n int, err error) {
-	const recordBytes, gatheredBytes = 16 << 10, 128 << 10
-	if c.kind != KindReplica || len(b) <= recordBytes {
+	const gatheredBytes = 128 << 10
+	c.progress.unanswered.Store(0)
+	isStream := c.kind == KindReplica || c.kind == KindRaft
+	if !isStream || len(b) < minReportedBytes {
 		return c.Conn.Write(b)
 	}
 	for part := range slices.Chunk(b, gatheredBytes) {
@@ -90,6 +95,7 @@ func (c *conn) Write(b []byte) (n int, err error) {
 			return n, err
 		}
 		n += len(part)
+		c.renewDeadline()
 	}
 	return n, nil
 }

@@ -28,7 +28,7 @@ func (callerCredentials) ServerHandshake(raw net.Conn) (net.Conn, credentials.Au
 	if !ok {
 		return nil, nil, errors.New("the connection did not come through the cluster port")
 	}
-	return c, c.peer, nil
+	return newCallConn(c), c.peer, nil
 }
 
 // Conn returns the connection for calls to a member, or to a node of AllowCalls. There is one per

@@ -11,6 +11,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/base/monotonic"
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/netio"
@@ -25,6 +26,8 @@ type inboundLink struct {
 	finished latch.Latch // closed when the Receiver gets no further frame of the connection
 
 	lastReceived lastData
+	// consumedArrival is the result of BelowTLS.ArrivedAt when the reader began to wait for the next frame.
+	consumedArrival monotonic.Atomic
 
 	// Used only by the reader.
 
@@ -52,7 +55,7 @@ func (p *Port) serveLink(c *conn) {
 	// The hello and the first frame each take a round trip, which can be longer than keepAlive.
 	in := &inboundLink{p: p, conn: c, frames: newFrameReader(c, p.cfg.MaxFrame, p.cfg.HandshakeTimeout, p.counters.received)}
 	in.decoder.payloads = &p.payloads
-	in.frames.lastReceived = &in.lastReceived
+	in.frames.lastReceived, in.frames.arrivedAt = &in.lastReceived, c.below.ArrivedAt
 	defer in.finished.Close()
 	err := in.answerHello()
 	context.AfterFunc(c.ctx, p.changes.Wake)
@@ -108,6 +111,7 @@ func (in *inboundLink) readFrames() error {
 	defer in.deliverBurst()
 	for {
 		if !in.frames.hasNext() {
+			in.consumedArrival.Store(in.conn.below.ArrivedAt())
 			in.deliverBurst()
 		}
 		typ, b, err := in.frames.next()
@@ -205,12 +209,15 @@ const (
 )
 
 // encodeAnswers encodes the next answers. Without any it encodes a ping, which shows the sender that
-// this node is running even while reading is paused.
+// this node is running even while reading is paused. A ping also carries the progress of the sender's large requests.
 func (in *inboundLink) encodeAnswers(b []byte, isPingDue bool) (_ []byte, more bool) {
 	b = in.appendAnswers(b)
-	if len(b) == 0 && isPingDue {
-		b = appendNumbers(b, typePing, 0)
-		in.p.counters.sent.Add(len(b))
+	if !isPingDue {
+		return b, false
+	}
+	if arriving, before := in.listArriving(), len(b); before == 0 || len(arriving) > 0 {
+		b = appendNumbers(b, typePing, append([]uint64{0}, arriving...)...)
+		in.p.counters.sent.Add(len(b) - before)
 	}
 	return b, false
 }

@@ -87,6 +87,7 @@ func (l *link) readAnswers(answers *frameReader) error {
 				reply.Answer(Code(v), nil, l.readRound.Waker())
 			}
 		case typePing:
+			l.recordProgress(b)
 		default:
 			return fmt.Errorf("answer of type %d: %w", typ, ErrProtocol)
 		}

@@ -41,6 +41,7 @@ type Port struct {
 	sendsNothing atomic.Bool // see StopSending
 	// raftInterrupted ends the dials of Raft.
 	raftInterrupted latch.Changes
+	callReports     atomic.Uint64 // see CountCallReports
 
 	callbacks     serial.Tasks // calls of Config.OnLink, OnEnded and OnUnheard, which may be slow
 	changes       latch.Changes

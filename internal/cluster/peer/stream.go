@@ -39,7 +39,8 @@ func (p *Port) GRPC() net.Listener { return p.listen(KindGRPC) }
 // ListenReplicas returns the listener for the connections that DialReplica makes to this node. DialerOf names their nodes.
 func (p *Port) ListenReplicas() net.Listener { return p.listen(KindReplica) }
 
-// DialReplica connects to a member that holds the replica of this node's message store.
+// DialReplica connects to a member that holds the replica of this node's message store. The connection's SetDeadline follows the
+// progress of a request, while SetReadDeadline and SetWriteDeadline are fixed.
 func (p *Port) DialReplica(ctx context.Context, holder message.NodeID) (net.Conn, error) {
 	address, ok := p.Address(holder)
 	if !ok {
@@ -112,7 +113,7 @@ func (p *Port) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
 	return raft.ServerAddress(id), nil
 }
 
-// Dial connects to another node's Raft.
+// Dial connects to another node's Raft. The deadline that Raft sets for a request follows its progress.
 func (l *streamListener) Dial(target raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(l.p.ctx)
 	defer cancel()

@@ -24,7 +24,7 @@ const (
 	typePublish   byte = 1 // sequence, applied index, message
 	typeDirect    byte = 2 // sequence, applied index, session, options, message
 	typeHello     byte = 3 // start id of the sender, last sequence acknowledged to it
-	typePing      byte = 4 // last sequence acknowledged to the sender (0 from the receiver)
+	typePing      byte = 4 // last sequence acknowledged to the sender; from the receiver 0, and the ids of listArriving
 	typeAddressed byte = 6 // sequence, applied index, options, recipients, message
 	typeEnvelope  byte = 7 // sequence, 0, header, message
 	typeReference byte = 8 // sequence, 0, header, size of the payload, message without its payload
@@ -87,6 +87,8 @@ type frameReader struct {
 	maxSilence   time.Duration // time without data after which the connection fails
 	lastReceived *lastData     // set before each read; may be nil
 	received     *metrics.Counter
+	// arrivedAt is BelowTLS.ArrivedAt. It may be nil if all frames are small.
+	arrivedAt func() monotonic.Instant
 }
 
 const frameBufferSize = 64 << 10
@@ -150,16 +152,29 @@ func (f *frameReader) readFrame(size int) (b []byte, err error) {
 // Read reads from the connection and fails after maxSilence without data. It waits in two halves, so that a pause of this
 // process or its machine, however long, uses up only one of them.
 func (f *frameReader) Read(b []byte) (int, error) {
-	now := time.Now()
-	f.conn.SetReadDeadline(now.Add(f.maxSilence / 2))
-	if f.lastReceived != nil {
-		f.lastReceived.Store(monotonic.Of(now))
+	for since := monotonic.Now(); ; {
+		if f.lastReceived != nil {
+			f.lastReceived.Store(since)
+		}
+		n, err := f.readUntil(b, since.Time().Add(f.maxSilence/2))
+		if isTimeout(n, err) && !f.hasArrivalAfter(since) {
+			n, err = f.readUntil(b, time.Now().Add(f.maxSilence/2))
+		}
+		if !isTimeout(n, err) || !f.hasArrivalAfter(since) {
+			f.received.Add(n)
+			return n, err
+		}
+		since = f.arrivedAt() // a part of a TLS record has arrived
 	}
-	n, err := f.conn.Read(b)
-	if n == 0 && errors.Is(err, os.ErrDeadlineExceeded) {
-		f.conn.SetReadDeadline(time.Now().Add(f.maxSilence / 2))
-		n, err = f.conn.Read(b)
-	}
-	f.received.Add(n)
-	return n, err
 }
+
+func (f *frameReader) readUntil(b []byte, deadline time.Time) (int, error) {
+	f.conn.SetReadDeadline(deadline)
+	return f.conn.Read(b)
+}
+
+func (f *frameReader) hasArrivalAfter(t monotonic.Instant) bool {
+	return f.arrivedAt != nil && f.arrivedAt() > t
+}
+
+func isTimeout(n int, err error) bool { return n == 0 && errors.Is(err, os.ErrDeadlineExceeded) }

@@ -35,7 +35,7 @@ func (s *stream) lend(frames *frameSender) (reclaim func() error) {
 	return func() error {
 		l := <-s.lent
 		if l.isAwaitingAnswer() {
-			frames.conn.SetReadDeadline(time.Now().Add(frames.timeout))
+			frames.conn.SetDeadline(time.Now().Add(frames.timeout))
 			s.recordAnswer(l, frames.readAnswer())
 		}
 		return l.err

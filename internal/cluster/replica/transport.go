@@ -13,7 +13,8 @@ import (
 
 // A log travels on a connection that the primary dials, one request at a time. The requests are those of frame.go.
 
-// requestTimeout limits the first attempt at a request to the holder, other than a snapshot.
+// requestTimeout limits the first attempt at a request to the holder, other than a snapshot. It begins again whenever a part of the
+// request arrives; see peer.Port.DialReplica.
 const requestTimeout = 10 * time.Second
 
 // receiver is the holder's end of a log.
