@@ -44,7 +44,7 @@ type Config struct {
 	WasWiped bool
 	// TransferBytes is handover.Config.MemoryBytes.
 	TransferBytes int64
-	// JoinTimeout (max_joining_time) limits a join.
+	// JoinTimeout (max_joining_time) limits the time for which a join makes no progress.
 	JoinTimeout time.Duration
 	// DownAfter is how long a link must be down before the leader declares the node down.
 	DownAfter time.Duration

@@ -77,7 +77,7 @@ func clusterSettings() []Setting {
 		},
 		{
 			Key: "link_ack_timeout", Type: TypeDuration, Default: "2s",
-			Doc: "How long a node waits for an acknowledgement from another node. " +
+			Doc: "How long a node waits for an acknowledgement from another node. The time in which a large message is still arriving there does not count. " +
 				"After this time, the connection between the two nodes is considered down. " +
 				"While the connection is down, messages for the other node are stored on disk.",
 		},
@@ -115,7 +115,10 @@ func clusterSettings() []Setting {
 			Doc: "The maximum size of the spool, which is the disk buffer that holds the messages for one unreachable node. " +
 				"With the value `auto`, the limit is a quarter of the disk space that was free at startup.",
 		},
-		{Key: "max_joining_time", Type: TypeDuration, Default: "60s", Doc: "How long `cluster join` waits for the new node to catch up with the cluster."},
+		{
+			Key: "max_joining_time", Type: TypeDuration, Default: "60s",
+			Doc: "How long `cluster join` waits while the new node makes no progress in catching up with the cluster.",
+		},
 	}, metadataSettings()...)
 }
 

@@ -23,7 +23,7 @@ type Config struct {
 	Seeds []string
 	// IsSeeking reports that the node has no cluster yet, and searches for one with Seeker.Seek.
 	IsSeeking bool
-	// JoinTimeout (max_joining_time) limits a join.
+	// JoinTimeout (max_joining_time) limits the time for which a join makes no progress.
 	JoinTimeout time.Duration
 	// DownAfter is how long a link must be down before its member is reported as failed.
 	DownAfter time.Duration

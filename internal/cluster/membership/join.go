@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
@@ -29,6 +30,8 @@ type Joiner struct {
 	separation *separation
 	// stageAtStart is the stage in which the previous process has left this node.
 	stageAtStart stage.Stage
+	// isInviting is set while another node joins at the request of this one. That node limits its own attempt.
+	isInviting atomic.Bool
 }
 
 // undoTimeout limits the undo of a failed join.
@@ -66,7 +69,7 @@ func (j *Joiner) tryJoin(ctx context.Context, a attempt) (*pb.JoinResult, error)
 	if err := j.checkOwnState(a); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, j.cfg.JoinTimeout)
+	ctx, cancel := j.limitJoin(ctx, j.cfg.JoinTimeout)
 	defer cancel()
 
 	a.progress(pb.JoinPhase_JOIN_PHASE_CONNECT, "connecting to "+address)
@@ -224,7 +227,7 @@ func (j *Joiner) commitJoin(ctx context.Context, client clusterpb.ClusterService
 	}
 	offer := j.node.Meta.View().OfferTo(theirs)
 	// An import is not undone, so from here on the join ignores an interruption.
-	ctx, cancel := context.WithTimeout(j.node.Context(), j.cfg.JoinTimeout)
+	ctx, cancel := j.limitJoin(j.node.Context(), j.cfg.JoinTimeout)
 	defer cancel()
 	resp, err := sendObjects(ctx, client, offer, false)
 	if err != nil {

@@ -34,15 +34,16 @@ const (
 
 // JoinCluster brings this node and the discovery node into one cluster. If this node has other members and the discovery node
 // has none, the discovery node is the one that joins. JoinCluster waits for nodes that are down or busy until the deadline of
-// ctx, or without one for Config.JoinTimeout.
+// ctx, or without one for Config.JoinTimeout. In that case, an attempt that is making progress may take longer.
 func (j *Joiner) JoinCluster(ctx context.Context, req *pb.JoinClusterRequest, progress func(pb.JoinPhase, string)) (*pb.JoinResult, error) {
-	limit := j.cfg.JoinTimeout
+	limit, withLimit := j.cfg.JoinTimeout, j.limitJoin
 	if deadline, ok := ctx.Deadline(); ok {
 		limit = time.Until(deadline)
 		limit -= min(limit/4, answerTime)
+		withLimit = context.WithTimeout
 	}
 	end := time.Now().Add(limit)
-	ctx, cancel := context.WithDeadline(ctx, end)
+	ctx, cancel := withLimit(ctx, limit)
 	defer cancel()
 	defer context.AfterFunc(j.node.Context(), cancel)()
 
@@ -102,6 +103,8 @@ func newBusyError(node string) error {
 // invite asks a standalone node to join the cluster of this one.
 func (j *Joiner) invite(ctx context.Context, client clusterpb.ClusterServiceClient, name string, a attempt) (*pb.JoinResult, error) {
 	a.progress(pb.JoinPhase_JOIN_PHASE_CHECK, name+" is alone, so it is the node that joins")
+	j.isInviting.Store(true)
+	defer j.isInviting.Store(false)
 	resp, err := client.Invite(ctx, &clusterpb.InviteRequest{ValidateOnly: a.isDryRun})
 	if err != nil {
 		return nil, local.FromStatus(name, err)

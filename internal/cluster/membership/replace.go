@@ -90,12 +90,13 @@ func (r *Replacer) replaceMember(ctx context.Context, rep replacement) (*pb.Repl
 		}
 	}
 	rep.report("Joining " + rep.name + " to the cluster")
-	ctx, stop := context.WithTimeout(ctx, 2*r.cfg.JoinTimeout)
-	defer stop()
+	// Only the new node sees the progress of its join, so that node limits the call.
 	if _, err := clusterpb.NewReplacementServiceClient(conn).Rejoin(ctx, &clusterpb.RejoinRequest{}); err != nil {
 		return nil, fmt.Errorf("the previous disk of %s is given up, but the node could not join; run the command again on that node: %w",
 			rep.name, local.FromStatus(rep.name, err))
 	}
+	ctx, stop := context.WithTimeout(ctx, 2*r.cfg.JoinTimeout)
+	defer stop()
 	cadence.Await(ctx, electionPoll, func() bool { // so that a script finds the node running
 		return slices.ContainsFunc(r.node.Meta.Members(), func(m *state.Member) bool { return m.Name == rep.name && r.node.IsRunning(m.ID) })
 	})
@@ -251,6 +252,8 @@ func (r *Replacer) checkRejoin(member peer.Identity) error {
 
 // rejoin joins the cluster of a member that has removed this node's previous id.
 func (r *Replacer) rejoin(ctx context.Context, member peer.Identity) error {
+	ctx, cancel := r.joiner.limitJoin(ctx, 2*r.cfg.JoinTimeout)
+	defer cancel()
 	name, _, _ := strings.Cut(member.Name, "@")
 	for {
 		_, err := r.joiner.Join(ctx, name+"@"+member.Address, func(pb.JoinPhase, string) {})

@@ -35,6 +35,13 @@ func (n *node) lastMajorityContact(now time.Time) time.Time {
 	return times[len(times)/2]
 }
 
+// findLastAnswer returns when this node sent the latest request that the member has answered.
+func (t *transport) findLastAnswer(id raft.ServerID) time.Time {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.follower(id).answeredAt
+}
+
 // isHeartbeat reports whether a request is a heartbeat, which Raft sends apart from the log.
 func isHeartbeat(req *raft.AppendEntriesRequest) bool {
 	return req.PrevLogEntry == 0 && req.LeaderCommitIndex == 0 && len(req.Entries) == 0

@@ -163,6 +163,7 @@ func (s *Store) AwaitCaughtUp(ctx context.Context, info JoinInfo) (*state.View, 
 	if !s.Stage().IsCopying() {
 		return nil, ErrNotJoining
 	}
+	s.catchUpTarget.Store(info.Commit)
 	if err := s.indexes.raftApplied.wait(ctx, s.ctx.Done(), info.Commit); err != nil {
 		return nil, fmt.Errorf("could not catch up with the cluster's metadata: %w", err)
 	}
@@ -171,6 +172,12 @@ func (s *Store) AwaitCaughtUp(ctx context.Context, info JoinInfo) (*state.View, 
 		return nil, fmt.Errorf("could not connect to the cluster's leader: %w", ctx.Err())
 	}
 	return s.committed(), nil
+}
+
+// CatchUpProgress returns the index that a joining node has applied, and whether AwaitCaughtUp needs a higher one.
+func (s *Store) CatchUpProgress() (applied uint64, isWaiting bool) {
+	applied = s.indexes.raftApplied.load()
+	return applied, s.Stage().IsCopying() && applied < s.catchUpTarget.Load()
 }
 
 // CommitJoin waits until this node has caught up with the cluster that added it, and switches to

@@ -240,6 +240,8 @@ func (l *leadership) updateServer(sv server, members *state.View, mayVote bool) 
 	caughtUp := l.isCaughtUp(pr, now)
 	isSilent := pr != nil && now.Sub(pr.reportedAt) > l.store.cfg.JoinTimeout
 	l.mu.Unlock()
+	// A joining node sends no report until it has caught up, which can take long on a slow line.
+	isSilent = isSilent && now.Sub(l.node.trans.findLastAnswer(sv.ID)) > l.store.cfg.JoinTimeout
 	isJoining := !isMember || m.Joining
 	promote := sv.Suffrage != raft.Voter && caughtUp && mayVote
 	switch {

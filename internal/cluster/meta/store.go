@@ -72,6 +72,8 @@ type Store struct {
 	leading  atomic.Pointer[leadership] // nil while another member leads
 	links    linkTable
 	stage    atomic.Uint32 // a stage.Stage; see advanceStage
+	// catchUpTarget is the index of the latest call of AwaitCaughtUp.
+	catchUpTarget atomic.Uint64
 	// formerContactAt is the last contact with the leader of a former term, on the clock of monotonic; 0
 	// if unknown.
 	formerContactAt atomic.Int64
