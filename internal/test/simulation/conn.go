@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -22,6 +23,9 @@ var (
 // window is how many bytes one direction of a connection holds before its
 // writer waits, like the buffers of two sockets.
 const window = 4 << 20
+
+// packetBytes is the size of the parts in which data crosses a limited line.
+const packetBytes = 1500
 
 // pipe is one direction of a connection: bytes that come out in order, each
 // some time after it went in.
@@ -114,9 +118,17 @@ func (p *pipe) put(b []byte) {
 	if at.Before(p.last) {
 		at = p.last
 	}
-	p.last = at
 	replay.Observe(p.from.host, p.to.host, b)
-	p.segments = append(p.segments, segment{append([]byte(nil), b...), at})
+	data := append([]byte(nil), b...)
+	if rate := p.net.findRate(p.from, p.to); rate == 0 {
+		p.segments = append(p.segments, segment{data, at})
+	} else {
+		for packet := range slices.Chunk(data, packetBytes) {
+			at = at.Add(time.Duration(len(packet)) * time.Second / time.Duration(rate))
+			p.segments = append(p.segments, segment{packet, at})
+		}
+	}
+	p.last = at
 	p.size += len(b)
 	p.signal()
 }

@@ -34,6 +34,9 @@ type Network struct {
 	// distantHost is distantTrip further away from all other hosts.
 	distantHost string
 	distantTrip time.Duration
+	// limitedHost exchanges at most lineRate bytes per second with other nodes, in each direction of each connection.
+	limitedHost string
+	lineRate    int
 }
 
 // direction is the way from one host to another, by their names.
@@ -92,6 +95,25 @@ func (n *Network) MoveAway(host string, roundTrip time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.distantHost, n.distantTrip = host, roundTrip
+}
+
+// LimitLine limits the rate of each connection between one node and the others. Writes still return as soon as the window has room,
+// like those to a socket with large buffers. It replaces the previous call, and a rate of 0 removes the limit.
+func (n *Network) LimitLine(host string, bytesPerSecond int) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.limitedHost, n.lineRate = host, bytesPerSecond
+}
+
+// findRate returns the bytes per second that a connection carries, or 0 if it has no limit.
+func (n *Network) findRate(from, to *endpoint) int {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	isBetweenNodes := from.host != clientHost && to.host != clientHost
+	if isBetweenNodes && (from.host == n.limitedHost || to.host == n.limitedHost) {
+		return n.lineRate
+	}
+	return 0
 }
 
 // SetRoundTrip sets the time that the distance between two nodes adds to each exchange. Clients are near every node.
