@@ -86,6 +86,9 @@ func (d *Decoder) Decode(b []byte) (p Packet, n int, err error) {
 	}
 	n = h.size + h.body
 	if h.size == 0 || len(b) < n {
+		if m := d.memory; m != nil { // the last payload would keep its whole read buffer in memory until the next PUBLISH
+			m.pub.Payload = nil
+		}
 		return nil, 0, nil
 	}
 	r := reader{b: b[h.size:n:n]}
