@@ -41,6 +41,7 @@ type deferredPackets struct {
 	packetsLock chan struct{}  // held by the goroutine that handles packets; guards the fields below
 	closed      bool           // done is closed or will be at once
 	data        []byte         // the encoded packets
+	charged     int            // bytes of data in Budget.Incoming; see chargeDeferred
 	pubrels     map[uint16]int // number of QoS 2 PUBLISHes in data by packet identifier; a PUBREL must stay behind them
 }
 
@@ -104,6 +105,9 @@ func (c *conn) deferPacket(p packet.Packet, raw []byte) bool {
 		}
 	}
 	c.startDeferring().add(p, raw)
+	if len(raw) > maxDeferred {
+		c.chargeDeferred(len(raw))
+	}
 	return true
 }
 
@@ -181,6 +185,7 @@ func (c *conn) handleReady(d *deferredPackets, dec *packet.Decoder) (changes []p
 		if finished {
 			d.data = nil // d stays until the next packet
 		}
+		c.releaseDeferred(d)
 		if finished && d.hasDelayed && c.intake.Load() == intakeOpen { // a connection that is about to be closed would lose its jobs
 			c.attachment.SetPublishing(false)
 		}

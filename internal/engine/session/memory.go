@@ -63,6 +63,30 @@ func (c *conn) chargeAck(s *ackSlot) {
 	}
 }
 
+// chargeDeferred counts a deferred packet that exceeds maxDeferred by itself. If the pool is full then, it pauses the reader until
+// the packet is handled. The reader keeps Manager.readTurn meanwhile, so no other connection completes a large packet to defer it too.
+// The caller holds packetsLock.
+func (c *conn) chargeDeferred(size int) {
+	d, pool := c.deferred, &c.m.cfg.Budget.Incoming
+	d.charged += size
+	pool.Add(size)
+	if !pool.IsFull() || c.mustReadOn(d) {
+		return
+	}
+	c.m.count.pausedForMemory.Inc()
+	c.round.Yield()
+	d.unlock()
+	c.awaitDeferred()
+}
+
+// releaseDeferred stops counting the packets that have left d.data. The caller holds packetsLock.
+func (c *conn) releaseDeferred(d *deferredPackets) {
+	if handled := d.charged - len(d.data); handled > 0 {
+		d.charged -= handled
+		c.m.cfg.Budget.Incoming.Add(-handled)
+	}
+}
+
 // limitPackets sets the limits of the decoder, which refuses a packet as soon as it has the header. The size, which CONNACK
 // announces, is the lower of the configured one (0 for none) and the one that follows from the budget.
 func (c *conn) limitPackets(configured uint32) {
