@@ -37,3 +37,6 @@ const (
 	CarriedCounts       Feature = "jobs that the node of their worker counts as accepted"
 	TopicGrants         Feature = "the order of a topic across nodes"
 )
+
+// SplitPayloads is a stored format of release 0.8.
+const SplitPayloads Feature = "large payloads that are stored in parts"

@@ -64,9 +64,10 @@ func (in *instance) place(o *op, queue uint64) (_ record, err error) {
 	known := in.bodies.counts[m.ID]
 	// A message that moves between two queues cannot differ from its body if it is the copy that was read from there.
 	isStored := known.refs > 0 || known.size > 0 && in.s.loaded.Find(m.ID) == m
+	var split []byte
 	if !isStored {
-		in.body = m.AppendBinary(in.body[:0])
-		if len(in.body) < in.findEmbedLimit(o.entry) || m.ID.IsZero() {
+		split = in.encodeBody(m)
+		if split == nil && len(in.body) < in.findEmbedLimit(o.entry) || m.ID.IsZero() {
 			return record{body: in.body, size: len(in.body)}, nil
 		}
 		if known, err = in.findBody(m.ID); err != nil {
@@ -74,10 +75,10 @@ func (in *instance) place(o *op, queue uint64) (_ record, err error) {
 		}
 	}
 	if !isStored && known.refs == 0 {
-		if err := in.writeBody(m.ID, known); err != nil {
+		if err := in.writeBody(m.ID, split, known); err != nil {
 			return record{}, err
 		}
-		known.size = len(in.body)
+		known.size = len(in.body) + len(split)
 	}
 	known.refs++
 	in.bodies.counts[m.ID] = known
@@ -95,20 +96,35 @@ func (in *instance) findEmbedLimit(e *Entry) int {
 	return in.s.c.EmbedBelow
 }
 
-// writeBody stores in.body. It writes nothing for a message that only moves between two queues, unless the move has changed it.
-func (in *instance) writeBody(id message.ID, old body) error {
+// writeBody stores in.body, and the payload that encodeBody has split from it.
+func (in *instance) writeBody(id message.ID, split []byte, old body) error {
 	in.key = appendMessageKey(in.key[:0], id)
+	size, offset := len(in.body)+len(split), 0
+	err := in.writeBodyRecord(id, in.body, old, size)
+	for ; err == nil && offset < len(split); offset += partBytes {
+		in.key = appendPartKey(in.key[:0], id, offset/partBytes)
+		err = in.writeBodyRecord(id, split[offset:min(offset+partBytes, len(split))], old, size)
+	}
+	if old.size != size { // deleteBody will find only the parts that the new size allows
+		in.deleteParts(id, offset, old.size)
+	}
+	return err
+}
+
+// writeBodyRecord stores a body or a part under in.key. size is that of the message. It writes nothing for a message that only moves
+// between two queues, unless the move has changed the record.
+func (in *instance) writeBodyRecord(id message.ID, v []byte, old body, size int) error {
 	write := in.records.Insert
 	if old.size > 0 {
-		if isEqual, err := in.hasValue(in.key, in.body); isEqual || err != nil {
+		if isEqual, err := in.hasValue(in.key, v); isEqual || err != nil {
 			return err
 		}
 		write = in.records.Set
 	}
-	if len(in.body) >= message.LargeSize { // a reader may still hold a deleted message with this ID and another expiry
+	if size >= message.LargeSize { // a reader may still hold a deleted message with this ID and another expiry
 		in.s.loaded.Remove(id)
 	}
-	write(in.key, in.body)
+	write(in.key, v)
 	return nil
 }
 
@@ -153,11 +169,21 @@ func (in *instance) deleteReleased() {
 		if known, ok := in.bodies.counts[id]; ok && known.refs == 0 {
 			delete(in.bodies.counts, id)
 			in.deleted.Add(int64(known.size))
-			in.key = appendMessageKey(in.key[:0], id)
-			in.records.DeleteSized(in.key, known.size)
+			in.deleteBody(id, known.size)
 		}
 	}
 	in.bodies.released = in.bodies.released[:0]
+}
+
+// deleteBody tells Pebble the size of the message once: with its body, or with its parts if it may have some.
+func (in *instance) deleteBody(id message.ID, size int) {
+	in.key = appendMessageKey(in.key[:0], id)
+	if size <= partBytes {
+		in.records.DeleteSized(in.key, size)
+		return
+	}
+	in.records.Delete(in.key)
+	in.deleteParts(id, 0, size)
 }
 
 // findBody returns the size and the reference count of a shared message.
@@ -176,8 +202,9 @@ func (in *instance) findBody(id message.ID) (known body, err error) {
 	if err != nil {
 		return body{}, err
 	}
-	known.size = len(v)
-	if err := closer.Close(); err != nil {
+	_, splitBytes, err := parseBody(v)
+	known.size = len(v) + splitBytes
+	if err = firstError(err, closer.Close()); err != nil {
 		return body{}, err
 	}
 	known.refs, err = in.countReferences(id)
@@ -197,7 +224,7 @@ func (in *instance) findFloor(id message.ID) (floor uint64, err error) {
 	key := appendMessageKey(nil, id)
 	prefix := key[:len(key)-8]
 	err = in.records.Scan(prefix, after(prefix), true, func(key, _ []byte) (bool, error) {
-		floor = keySeq(key)
+		floor = keySeq(key[:messageKeyBytes])
 		return false, nil
 	})
 	if err == nil {

@@ -121,9 +121,16 @@ func auditDB(db writebuf.Reader) error {
 	err := each(db, []byte{0}, []byte{0xff}, func(key, v []byte) (bool, error) {
 		switch key[0] {
 		case keyMessage:
-			m, err := message.Decode(v)
-			if err != nil {
-				return false, err
+			if len(key) > messageKeyBytes {
+				id, _, _ := message.DecodeID(key[1:])
+				if _, ok := bodies[id]; !ok {
+					return false, fmt.Errorf("part %x has no body", key)
+				}
+				break
+			}
+			m, err := decodeBody(db, v)
+			if m == nil {
+				return false, firstError(err, fmt.Errorf("body %x lacks a part", key))
 			}
 			bodies[m.ID] = 0
 		case keyQueue:

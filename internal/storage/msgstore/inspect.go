@@ -137,7 +137,7 @@ func (s *Store) inspectRecords(records []listedRecord, maxPayload int) (out []In
 
 func (r *listedRecord) inspect(db writebuf.Reader, maxPayload int) (m Inspected, err error) {
 	m.Seq, m.Entry = keySeq(r.key), r.entry
-	body := r.body
+	body, splitBytes := r.body, 0
 	if r.shared {
 		v, closer, err := db.Get(appendMessageKey(nil, r.id))
 		if errors.Is(err, pebble.ErrNotFound) {
@@ -147,10 +147,20 @@ func (r *listedRecord) inspect(db writebuf.Reader, maxPayload int) (m Inspected,
 			return m, err
 		}
 		defer closer.Close()
-		body = v
+		if body, splitBytes, err = parseBody(v); err != nil {
+			return m, err
+		}
 	}
 	if m.Message, m.PayloadSize, err = message.DecodePreview(body, maxPayload); err != nil {
 		return m, fmt.Errorf("%w: %w", ErrCorrupt, err)
+	}
+	if splitBytes == 0 {
+		return m, nil
+	}
+	m.PayloadSize = splitBytes
+	if m.Message.Payload, err = readParts(db, r.id, min(splitBytes, max(maxPayload, 0))); m.Message.Payload == nil {
+		m.Message = nil
+		return m, firstError(err, checkDequeued(db, r.key, r.id))
 	}
 	return m, nil
 }

@@ -17,6 +17,7 @@ import (
 //	j number                  redo record, see package writebuf
 //	k key                     caller's metadata
 //	m message-id              message shared by queues
+//	m message-id number       part of its payload, see parts.go
 //	q queue seq               entry of a queue, see record
 //	r message-id queue seq    reference to a shared message
 //	s mountpoint NUL client   session record
@@ -88,6 +89,13 @@ func appendInboundKey(b []byte, queue uint64, packetID uint16) []byte {
 
 func appendMessageKey(b []byte, id message.ID) []byte {
 	return id.AppendBinary(append(b, keyMessage))
+}
+
+// messageKeyBytes is the length of the key of a body, with which the keys of its parts begin.
+const messageKeyBytes = 1 + message.IDSize
+
+func appendPartKey(b []byte, id message.ID, number int) []byte {
+	return binary.BigEndian.AppendUint32(appendMessageKey(b, id), uint32(number))
 }
 
 func appendRefKey(b []byte, id message.ID, queue, seq uint64) []byte {

@@ -29,7 +29,7 @@ const (
 // and the cache, which may have a twelfth of the machine's memory, would keep all of it. s.mu is held for reading.
 func (s *Store) shrinkCache(before int64) {
 	room := s.cache.MaxSize() - int64(s.in.db.Metrics().MemTable.Size) // Pebble takes its memory tables off the cache
-	if surplus := room - max(before, smallCache); surplus > 0 {
+	if surplus := room - s.cacheLimit.withheld.Load() - max(before, smallCache); surplus > 0 {
 		release := s.cache.Reserve(int(surplus)) // evicts the blocks for which there is no room then
 		release()
 	}
@@ -161,8 +161,8 @@ func readMessage(db writebuf.Reader, loaded *message.Table, id message.ID) (*mes
 	if err != nil {
 		return nil, err
 	}
-	m, err := decodeMessage(v)
-	if err == nil && len(v) >= message.LargeSize {
+	m, err := decodeBody(db, v)
+	if m != nil && max(len(v), len(m.Payload)) >= message.LargeSize {
 		m = loaded.Add(m)
 	}
 	return m, firstError(err, closer.Close())

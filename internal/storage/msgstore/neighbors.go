@@ -49,6 +49,9 @@ func (s *Store) scanMessages(db writebuf.Reader, ids []message.ID, found map[mes
 	defer s.shrinkCache(s.cache.Size())
 	lower, upper := appendMessageKey(nil, ids[0]), append(appendMessageKey(nil, ids[len(ids)-1]), 0)
 	return each(db, lower, upper, func(key, v []byte) (bool, error) {
+		if len(key) > messageKeyBytes { // a part
+			return false, nil
+		}
 		for ids[0].Sequence < keySeq(key) {
 			ids = ids[1:]
 		}

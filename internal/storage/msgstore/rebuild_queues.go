@@ -92,8 +92,7 @@ func (r *rebuild) isDeliverable(key []byte, rec *record) (bool, error) {
 	if !rec.shared {
 		return true, nil
 	}
-	body, err := value(r.db, appendMessageKey(nil, rec.id))
-	return body != nil, err
+	return hasWholeBody(r.db, rec.id)
 }
 
 func (r *rebuild) mayLack(key []byte) bool { return r.mayLackAnyKey() || r.salvage.IsInHole(key) }
@@ -108,10 +107,10 @@ func (r *rebuild) restoreSession(sid message.SessionID) error {
 	return r.out.Set(key, rec.AppendBinary(nil))
 }
 
-// deleteUnreferenced deletes the shared messages that are in no queue.
+// deleteUnreferenced deletes the shared messages that are in no queue, with their parts.
 func (r *rebuild) deleteUnreferenced() error {
 	return each(r.db, []byte{keyMessage}, []byte{keyMessage + 1}, func(key, _ []byte) (bool, error) {
-		prefix := bytes.Clone(key)
+		prefix := bytes.Clone(key[:messageKeyBytes])
 		prefix[0] = keyRef
 		if ref, err := findKey(r.db, prefix); err != nil || ref != nil {
 			return true, err

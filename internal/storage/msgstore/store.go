@@ -29,6 +29,8 @@ type Store struct {
 	// loaded has the large messages that readers still hold.
 	loaded message.Table
 
+	cacheLimit cacheLimit // see Resize
+
 	// mu guards in. It is held for reading during each read, so an instance is closed only without
 	// readers.
 	mu sync.RWMutex
@@ -54,7 +56,8 @@ type Store struct {
 	isSealed  atomic.Bool // by this process
 	openedAt  Position    // see OpenedAt
 
-	halted atomic.Pointer[error] // see Halt
+	halted   atomic.Pointer[error]       // see Halt
+	maySplit atomic.Pointer[func() bool] // see SplitPayloadsWhen
 
 	latest      atomic.Pointer[pebbledb.DB] // see Database
 	damage      atomic.Pointer[error]       // see Damage

@@ -23,6 +23,8 @@ func LevelOfFeature(f feature.Feature) uint32 {
 		return LevelFineLimits
 	case feature.Witnesses, feature.ResumedCopies, feature.MessageOrigins, feature.UnwantedJobs, feature.DeferredGroups, feature.BackupsV06:
 		return LevelV06
+	case feature.SplitPayloads:
+		return LevelV08
 	case feature.Sinks:
 		return LevelSinks
 	case feature.Quotas, feature.StopReservations, feature.ConditionalImports, feature.RetiredGroups, feature.MovingPins:

@@ -1,0 +1,117 @@
+package msgstore
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/writebuf"
+)
+
+// This file stores a large payload in several records, its parts. Pebble handles each value as a whole: a flush has several
+// copies of one, and a compaction also has one from each of its input tables. None of that memory can be limited in another way.
+
+// partBytes is the size of each part but the last. A payload that fits into one part stays in its body.
+const partBytes = 256 << 10
+
+// formatSplit is the first byte of a body whose payload is in parts. The size of the payload and the message without it follow.
+// No encoded message begins with this byte.
+const formatSplit = 0x80
+
+// SplitPayloadsWhen makes the store write large payloads in parts whenever isAllowed returns true. Release 0.7 cannot read such
+// messages, neither in its own store nor in a replica. The committer calls isAllowed, so it must not wait for the store.
+func (s *Store) SplitPayloadsWhen(isAllowed func() bool) { s.maySplit.Store(&isAllowed) }
+
+func (s *Store) isSplitting() bool {
+	isAllowed := s.maySplit.Load()
+	return isAllowed != nil && (*isAllowed)()
+}
+
+// encodeBody puts the body of a message into in.body. It returns the payload if that belongs into parts instead.
+func (in *instance) encodeBody(m *message.Message) (split []byte) {
+	if len(m.Payload) <= partBytes || m.ID.IsZero() || !in.s.isSplitting() {
+		in.body = m.AppendBinary(in.body[:0])
+		return nil
+	}
+	rest := *m
+	rest.Payload = nil
+	in.body = rest.AppendBinary(binary.AppendUvarint(append(in.body[:0], formatSplit), uint64(len(m.Payload))))
+	return m.Payload
+}
+
+// deleteParts deletes the parts of a message of the given size, from the one that begins at offset. Only the body says whether the
+// message has parts. It is not read, because it may be large, and deleting a record that does not exist does no harm.
+func (in *instance) deleteParts(id message.ID, offset, size int) {
+	for ; size > partBytes && offset < size; offset += partBytes {
+		in.key = appendPartKey(in.key[:0], id, offset/partBytes)
+		in.records.DeleteSized(in.key, min(size-offset, partBytes))
+	}
+}
+
+// parseBody returns the encoded message in a body, and the size of the payload in its parts, which is 0 if it has none.
+func parseBody(v []byte) (encoded []byte, splitBytes int, err error) {
+	if len(v) == 0 || v[0] != formatSplit {
+		return v, 0, nil
+	}
+	size, n := binary.Uvarint(v[1:])
+	if n <= 0 || size > math.MaxInt32 {
+		return nil, 0, fmt.Errorf("%w: invalid size of a payload", ErrCorrupt)
+	}
+	return v[1+n:], int(size), nil
+}
+
+// decodeBody returns the message of a body with its whole payload, or nil if a part is missing.
+func decodeBody(db writebuf.Reader, v []byte) (*message.Message, error) {
+	encoded, splitBytes, err := parseBody(v)
+	if err != nil {
+		return nil, err
+	}
+	m, err := decodeMessage(encoded)
+	if err != nil || splitBytes == 0 {
+		return m, err
+	}
+	if m.Payload, err = readParts(db, m.ID, splitBytes); m.Payload == nil {
+		return nil, err
+	}
+	return m, nil
+}
+
+// readParts returns the first bytes of a payload. It returns nil if a part is missing, as when the message has just been deleted.
+func readParts(db writebuf.Reader, id message.ID, size int) ([]byte, error) {
+	payload := make([]byte, size)
+	for offset := 0; offset < size; offset += partBytes {
+		v, closer, err := db.Get(appendPartKey(nil, id, offset/partBytes))
+		if errors.Is(err, pebble.ErrNotFound) {
+			return nil, nil
+		}
+		if err != nil {
+			return nil, err
+		}
+		n := copy(payload[offset:], v)
+		if err := closer.Close(); err != nil {
+			return nil, err
+		}
+		if n != min(size-offset, partBytes) {
+			return nil, fmt.Errorf("%w: a part of message %s has a wrong size", ErrCorrupt, id)
+		}
+	}
+	return payload, nil
+}
+
+// hasWholeBody reports whether a database has the body of a message and all its parts.
+func hasWholeBody(db writebuf.Reader, id message.ID) (bool, error) {
+	v, err := value(db, appendMessageKey(nil, id))
+	if v == nil {
+		return false, err
+	}
+	_, splitBytes, err := parseBody(v)
+	if err != nil {
+		return false, err
+	}
+	payload, err := readParts(db, id, splitBytes)
+	return payload != nil, err
+}
