@@ -93,6 +93,8 @@ type Broker struct {
 	losses  *loss.Ledger
 	budget  *budget.Budget
 	history *metrics.History
+	// firstMemoryLimit is the memory that the process could use when it started.
+	firstMemoryLimit int64
 	// groupMonitor has the rates and metrics of shared groups.
 	groupMonitor *groupstats.Monitor
 	sinks        *sink.Set
@@ -280,8 +282,8 @@ func (b *Broker) openData() (err error) {
 	b.waiting("opening the message store")
 	b.store, err = msgstore.Open(msgstore.Config{
 		Dir: b.cfg.String("message_store.directory"), Replacement: filepath.Join(b.replicasPath(), replica.FetchedDir),
-		FS: b.sys.Disk.FS(), CacheBytes: storeCache(b.cfg), Sync: mode, Repairs: b.storeRepairs(),
-		SyncInterval: b.cfg.Duration("message_store.sync_interval"), PendingBytes: pendingBytes(b.sizeBuffer("message_store.max_pending_bytes", b.budget.BufferBytes())),
+		FS: b.sys.Disk.FS(), CacheBytes: storeCache(b.cfg, b.firstMemoryLimit), Sync: mode, Repairs: b.storeRepairs(),
+		SyncInterval: b.cfg.Duration("message_store.sync_interval"), PendingBytes: b.sizePendingWrites(),
 		OpenFiles: b.limits.store, ContinuesLog: true,
 		MinFreeBytes: minFreeBytes(b.cfg.Bytes("message_store.min_free_space")),
 		Logger:       b.log.With("part", "msgstore"), Metrics: b.metrics,

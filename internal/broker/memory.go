@@ -23,16 +23,17 @@ const autoBudgetPercent = 80
 // configuredMemoryLimit is GOMEMLIMIT. It is read before any broker in this process has lowered the limit to its own budget.
 var configuredMemoryLimit = debug.SetMemoryLimit(-1)
 
-// chooseBudget returns memory_budget in bytes.
-func chooseBudget(c *config.Config) int64 {
+// chooseBudget returns memory_budget in bytes. limit is the result of readMemoryLimit.
+func chooseBudget(c *config.Config, limit int64) int64 {
 	if n := c.Bytes("memory_budget"); n > 0 {
 		return min(n, budget.Unlimited)
 	}
-	return max(min(readMemoryLimit(os.DirFS("/")), configuredMemoryLimit)*autoBudgetPercent/100, config.MinMemoryBudget)
+	return max(min(limit, configuredMemoryLimit)*autoBudgetPercent/100, config.MinMemoryBudget)
 }
 
 func (b *Broker) openBudget() {
-	b.budget = budget.New(chooseBudget(b.cfg))
+	b.firstMemoryLimit = readMemoryLimit(cmp.Or(b.sys.Root, os.DirFS("/")))
+	b.budget = budget.New(chooseBudget(b.cfg, b.firstMemoryLimit))
 	if b.sys.Heap != nil {
 		b.onClose(b.budget.LimitStart(b.sys.Heap))
 	}
@@ -48,6 +49,14 @@ func (b *Broker) sizeBuffer(key string, share int64) int64 {
 		return b.cfg.Bytes(key)
 	}
 	return min(b.cfg.Bytes(key), share)
+}
+
+func (b *Broker) sizePendingWrites() int64 {
+	return pendingBytes(b.sizeBuffer("message_store.max_pending_bytes", b.budget.BufferBytes()))
+}
+
+func (b *Broker) sizeLinkBuffer() int {
+	return int(b.sizeBuffer("outgoing_clustering_buffer_size", b.budget.LinkBytes()))
 }
 
 // readShare returns the value of a setting that is a size, auto for the given share of the budget, or infinity for 0.

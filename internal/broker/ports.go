@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/mqadmin/mqadmin/internal/admin"
+	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/base/neterr"
 	"github.com/mqadmin/mqadmin/internal/base/version"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
@@ -81,7 +82,7 @@ func (b *Broker) openClusterPort() error {
 		MaxProtocol:      b.sys.MaxProtocol,
 		HandshakeTimeout: b.cfg.Duration("outgoing_cluster_handshake_ack_timeout"),
 		AckTimeout:       b.cfg.Duration("link_ack_timeout"),
-		MaxFrame:         int(b.cfg.Bytes("incoming_clustering_buffer_size")), BufferSize: int(b.sizeBuffer("outgoing_clustering_buffer_size", b.budget.LinkBytes())),
+		MaxFrame:         int(b.cfg.Bytes("incoming_clustering_buffer_size")), BufferSize: b.sizeLinkBuffer(),
 		Clock: b.clock, Logger: b.log.With("part", "peer"), Metrics: b.metrics,
 	})
 	if err != nil {
@@ -182,6 +183,7 @@ func (b *Broker) openMetadata() error {
 		return err
 	}
 	b.settings.setWitness(store.HasWitness())
+	b.store.SplitPayloadsWhen(func() bool { return store.Supports(feature.SplitPayloads) })
 	return checkMemberVersions(b)
 }
 

@@ -57,6 +57,7 @@ func (b *Broker) Run(ctx context.Context, serving func(string)) error {
 	b.queues.Start()
 	b.exportMetrics(serve, group)
 	group.Go(func() error { b.watchMemory(serve); return nil })
+	group.Go(func() error { b.followMemoryLimit(serve); return nil })
 	group.Go(func() error { b.recordRestore(serve); return nil })
 	b.waiting("waiting for a majority of the cluster")
 	b.awaitQuorum(ctx, clockWait)

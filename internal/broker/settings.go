@@ -2,7 +2,6 @@ package broker
 
 import (
 	"math"
-	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -207,10 +206,10 @@ func spoolLimit(c *config.Config, fs vfs.FS) int64 {
 // store's cache: that share of an eighth of the machine's memory. LevelDB's
 // percentage was of all memory; here the operating system's page cache does
 // most of the work.
-func storeCache(c *config.Config) int64 {
+func storeCache(c *config.Config, memoryLimit int64) int64 {
 	const smallest = 8 << 20
 	if c.IsSet("leveldb.maximum_memory") {
 		return max(c.Bytes("leveldb.maximum_memory"), smallest)
 	}
-	return max(min(readMemoryLimit(os.DirFS("/")), chooseBudget(c)/autoBudgetPercent*100)/8/100*int64(c.Int("leveldb.maximum_memory.percent")), smallest)
+	return max(min(memoryLimit, chooseBudget(c, memoryLimit)/autoBudgetPercent*100)/8/100*int64(c.Int("leveldb.maximum_memory.percent")), smallest)
 }

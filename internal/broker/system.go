@@ -3,8 +3,10 @@ package broker
 import (
 	"context"
 	"io"
+	"io/fs"
 	"math"
 	"net"
+	"os"
 	"time"
 
 	"google.golang.org/grpc"
@@ -73,6 +75,8 @@ type System struct {
 	Tend func(ctx context.Context, messages func() uint64)
 	// Heap is measured for the memory budget. It is nil if the process is not the broker's own.
 	Heap budget.Heap
+	// Root has proc and sys, in which the broker follows its memory limit. If it is nil, the machine's limit is read once.
+	Root fs.FS
 	// Watch is set if files outside Disk are read again when they change.
 	Watch bool
 	// Observers see each change of the metadata after the parts of the broker. Tests record the moves of sessions with them.
@@ -114,6 +118,7 @@ func operatingSystem() *System {
 		DialBridge:  (&net.Dialer{}).DialContext,
 		Tend:        gctune.Start(),
 		Heap:        budget.ProcessHeap{},
+		Root:        os.DirFS("/"),
 		Watch:       true,
 	}
 }

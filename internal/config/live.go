@@ -32,6 +32,13 @@ func NewLive(c *Config) *Live {
 // Config returns the settings in force.
 func (l *Live) Config() *Config { return l.cfg.Load() }
 
+// WithConfig calls fn with the settings in force. No change happens until fn returns, so it may do the work of a follower.
+func (l *Live) WithConfig(fn func(*Config)) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	fn(l.cfg.Load())
+}
+
 // Follow calls fn after each change, from the goroutine that made it, one
 // change at a time.
 func (l *Live) Follow(fn func(before, after *Config)) {

@@ -119,7 +119,8 @@ func overloadSettings() []Setting {
 		{
 			Key: "memory_budget", Type: TypeBytes, Words: []string{"auto"}, Default: "auto", Form: "auto, or a size of at least 128MB", check: checkMemoryBudget,
 			Doc: "The memory that the node may use. The value `auto` is 80 % of GOMEMLIMIT, the cgroup's limit or the machine's memory, " +
-				"whichever is lowest. Close to the budget, the node slows down publishers, drops waiting messages that are not on disk " +
+				"whichever is lowest, and follows a limit that changes while the node runs. " +
+				"Close to the budget, the node slows down publishers, drops waiting messages that are not on disk " +
 				"from its largest queues, and finally refuses new sessions and large messages. No packet may exceed a sixteenth of the budget.",
 		},
 		{

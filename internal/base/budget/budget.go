@@ -33,7 +33,7 @@ type Budget struct {
 	// TopicIndexes counts the indexes of all groups with the policy by_topic.
 	TopicIndexes Pool
 
-	bytes    int64
+	bytes    atomic.Int64
 	used     atomic.Int64
 	pressure atomic.Int32
 	reserved reservations
@@ -46,33 +46,43 @@ const Unlimited = 1 << 55
 
 // New returns a Budget of the given size.
 func New(bytes int64) *Budget {
-	b := &Budget{bytes: min(bytes, Unlimited)}
-	b.Windows.limit, b.Incoming.limit = b.bytes/8, b.BufferBytes()
-	b.Segments.limit, b.Outboxes.limit = b.bytes/16, b.bytes/16
-	b.TopicIndexes.limit = b.bytes / 16
+	b := &Budget{}
+	b.Resize(bytes)
 	return b
 }
 
-// Bytes returns the size of the budget.
-func (b *Budget) Bytes() int64 { return b.bytes }
+// Resize changes the size of the budget and of all its shares. Watch applies it with its next measurement. Only one goroutine
+// at a time may call it.
+func (b *Budget) Resize(bytes int64) {
+	bytes = min(bytes, Unlimited)
+	b.bytes.Store(bytes)
+	b.Windows.limit.Store(bytes / 8)
+	b.Incoming.limit.Store(b.BufferBytes())
+	b.Segments.limit.Store(bytes / 16)
+	b.Outboxes.limit.Store(bytes / 16)
+	b.TopicIndexes.limit.Store(bytes / 16)
+}
 
-func (b *Budget) shareOf(percent int64) int64 { return b.bytes * percent / 100 }
+// Bytes returns the size of the budget.
+func (b *Budget) Bytes() int64 { return b.bytes.Load() }
+
+func (b *Budget) shareOf(percent int64) int64 { return b.Bytes() * percent / 100 }
 
 // BufferBytes returns the share of one buffer on the path of a message.
-func (b *Budget) BufferBytes() int64 { return b.bytes / 32 }
+func (b *Budget) BufferBytes() int64 { return b.Bytes() / 32 }
 
 // LinkBytes returns the share of the buffer for another node. A full link refuses messages, so it has room for all of
 // Incoming and the largest packet, and publishers are slowed down first.
-func (b *Budget) LinkBytes() int64 { return b.bytes / 8 }
+func (b *Budget) LinkBytes() int64 { return b.Bytes() / 8 }
 
 // RetainedBytes returns the share of retained messages. Without a quorum, the journal holds up to twice as much again.
-func (b *Budget) RetainedBytes() int64 { return b.bytes / 8 }
+func (b *Budget) RetainedBytes() int64 { return b.Bytes() / 8 }
 
 // SessionBytes returns the share of durable sessions. A node that catches up briefly has two versions of their metadata.
-func (b *Budget) SessionBytes() int64 { return b.bytes / 4 }
+func (b *Budget) SessionBytes() int64 { return b.Bytes() / 4 }
 
 // MaxPacket returns the size of the largest packet. A message is copied several times on its way to two disks.
-func (b *Budget) MaxPacket() int64 { return b.bytes / 16 }
+func (b *Budget) MaxPacket() int64 { return b.Bytes() / 16 }
 
 // Used returns the memory that was in use at the last measurement.
 func (b *Budget) Used() int64 { return b.used.Load() }
@@ -82,7 +92,7 @@ func (b *Budget) Pressure() Pressure { return Pressure(b.pressure.Load()) }
 
 // Pool counts the bytes of one share of the budget. It refuses nothing, because each user needs a minimum to make progress.
 type Pool struct {
-	limit int64
+	limit atomic.Int64
 	used  atomic.Int64
 }
 
@@ -93,7 +103,7 @@ func (p *Pool) Add(n int) { p.used.Add(int64(n)) }
 func (p *Pool) Used() int64 { return p.used.Load() }
 
 // Limit returns the size of the share.
-func (p *Pool) Limit() int64 { return p.limit }
+func (p *Pool) Limit() int64 { return p.limit.Load() }
 
 // IsFull reports whether the share is used up.
-func (p *Pool) IsFull() bool { return p.used.Load() >= p.limit }
+func (p *Pool) IsFull() bool { return p.used.Load() >= p.Limit() }

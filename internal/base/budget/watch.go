@@ -148,7 +148,7 @@ func (w *watcher) setPressure(next Pressure) {
 	if next < Shedding {
 		w.queues.EndShedding()
 	}
-	log := w.log.With("used", w.Used(), "memory_budget", w.bytes)
+	log := w.log.With("used", w.Used(), "memory_budget", w.Bytes())
 	switch next {
 	case Normal:
 		log.Info("memory use is back to normal")

@@ -168,7 +168,7 @@ func (l *link) enqueue(e *queuedFrame) error {
 
 // hasRoom reports whether the buffer takes a frame. mu is held.
 func (l *link) hasRoom(e *queuedFrame) bool {
-	if l.bytes+e.size <= l.p.cfg.BufferSize {
+	if l.bytes+e.size <= l.p.BufferSize() {
 		return true
 	}
 	mustArrive := e.msg.QoS > 0 || e.isEnvelope() || e.msg.Topic == ""

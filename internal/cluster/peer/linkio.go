@@ -33,7 +33,7 @@ func (l *link) encodeBuffered(b []byte) []byte {
 		b, l.cursor = e.appendTo(b), l.cursor+1
 	}
 	l.startAckTiming()
-	if !l.ackRequested && l.bytes > l.p.cfg.BufferSize/2 {
+	if !l.ackRequested && l.bytes > l.p.BufferSize()/2 {
 		l.ackRequested = true
 		b = appendNumbers(b, typePing, l.ackedSeq) // the member answers at once
 	}

@@ -39,6 +39,8 @@ type Port struct {
 	isIsolated   atomic.Bool // see SetIsolated
 	isWithdrawn  atomic.Bool // see SetWithdrawn
 	sendsNothing atomic.Bool // see StopSending
+	// bufferSize replaces Config.BufferSize.
+	bufferSize atomic.Int64
 	// raftInterrupted ends the dials of Raft.
 	raftInterrupted latch.Changes
 	callReports     atomic.Uint64 // see CountCallReports
@@ -74,7 +76,7 @@ type counters struct {
 func New(c Config) (*Port, error) {
 	c.HandshakeTimeout = cmp.Or(c.HandshakeTimeout, 5*time.Second)
 	c.AckTimeout = cmp.Or(c.AckTimeout, 2*time.Second)
-	c.MaxFrame, c.BufferSize = cmp.Or(c.MaxFrame, 64<<20), cmp.Or(c.BufferSize, 64<<20)
+	c.MaxFrame = cmp.Or(c.MaxFrame, 64<<20)
 	server, client, err := tlsConfigs(c.TLS)
 	if err != nil {
 		return nil, err
@@ -97,6 +99,7 @@ func New(c Config) (*Port, error) {
 		senders: map[message.NodeID]*sender{}, conns: map[*conn]struct{}{},
 		clients: map[message.NodeID]*grpc.ClientConn{}, listeners: map[Kind]*streamListener{},
 	}
+	p.SetBufferSize(c.BufferSize)
 	p.links.Store(&map[message.NodeID]*link{})
 	p.ctx, p.cancel = context.WithCancel(c.Offset.Attach(context.Background()))
 	p.callbacks.Start(func(run func()) { p.spawn(run) })
