@@ -20,9 +20,8 @@ import (
 )
 
 var (
-	memoryBudget      = flag.Int("memory-budget", 256, "memory_budget of TestMemoryBudget, in MiB")
-	memoryLoad        = flag.Float64("memory-load", 0, "how many times its budget TestMemoryBudget offers; 0 runs a sample")
-	memoryLinkTimeout = flag.String("memory-link-timeout", "5m", "link_ack_timeout of TestMemoryBudget")
+	memoryBudget = flag.Int("memory-budget", 256, "memory_budget of TestMemoryBudget, in MiB")
+	memoryLoad   = flag.Float64("memory-load", 0, "how many times its budget TestMemoryBudget offers; 0 runs a sample")
 )
 
 // flood publishes p count times, and counts the messages that the broker accepts.
@@ -55,6 +54,8 @@ type overload struct {
 	isDurable, isOffline bool
 	sampleLoad           float64
 	share                string
+	// isUnreachable: the first node is down while the second one accepts all messages, and then returns.
+	isUnreachable bool
 }
 
 // The full measurement is: go test ./internal/test/clustertest -v -run TestMemoryBudget -memory-load 10.
@@ -67,6 +68,8 @@ func TestMemoryBudget(t *testing.T) {
 		{name: "stalled subscribers", topics: 16, size: 60_000, qos: 1, sampleLoad: 1.5},
 		{name: "stalled durable subscribers", topics: 16, size: 60_000, qos: 2, isDurable: true, sampleLoad: 0.25},
 		{name: "large packets", topics: 16, size: 4 << 20, qos: 1, sampleLoad: 1.5},
+		// A message store compacts its tables for the first time after about 24 of these messages.
+		{name: "large packets for an unreachable node", topics: 16, size: 8 << 20, qos: 2, isDurable: true, isUnreachable: true, sampleLoad: 0.75},
 		{name: "offline group", topics: 4, size: 60_000, qos: 2, isDurable: true, isOffline: true, share: "$share/workers/", sampleLoad: 0.25},
 	} {
 		t.Run(o.name, o.run)
@@ -74,12 +77,15 @@ func TestMemoryBudget(t *testing.T) {
 }
 
 func (o overload) run(t *testing.T) {
-	// With the default timeout, the load of the machine would decide whether the link breaks. Large packets that are stored for the
-	// other node exceed the budget, which CHANGELOG.md lists as a known defect. Most runs with -memory-link-timeout 20ms show it.
-	nodes := startCluster(t, 2, fmt.Sprintf("memory_budget = %dMB", *memoryBudget), "link_ack_timeout = "+*memoryLinkTimeout,
+	// With the default timeout, the load of the machine would decide whether the link breaks.
+	nodes := startCluster(t, 2, fmt.Sprintf("memory_budget = %dMB", *memoryBudget), "link_ack_timeout = 5m",
 		"max_online_messages = -1", "max_offline_messages = -1", "max_inflight_messages = 1000",
 		"allow_register_during_netsplit = on", "allow_publish_during_netsplit = on", "allow_subscribe_during_netsplit = on")
 	await(t, func() error { return clustertest.CheckCopies(t.Context(), clustertest.CopyCurrent, nodes...) })
+	running := nodes
+	if o.isUnreachable {
+		running = nodes[1:]
+	}
 	var publishers []*mqtttest.Conn
 	for i := range o.topics {
 		id := fmt.Sprint("sub", i)
@@ -87,9 +93,12 @@ func (o overload) run(t *testing.T) {
 			sub.Close()
 			awaitSession(t, nodes[0], id, offline(nodes[0], 0))
 		}
-		publishers = append(publishers, dialPlain(t, nodes[i%2], fmt.Sprint("pub", i), o.isDurable, ""))
+		publishers = append(publishers, dialPlain(t, running[i%len(running)], fmt.Sprint("pub", i), o.isDurable, ""))
 	}
-	good := dialPlain(t, nodes[0], "good", false, "echo")
+	good := dialPlain(t, running[0], "good", false, "echo")
+	if o.isUnreachable {
+		nodes[0].Kill()
+	}
 	count, payload := int(cmp.Or(*memoryLoad, o.sampleLoad)*float64(*memoryBudget<<20))/o.topics/o.size+1, make([]byte, o.size)
 	var accepted atomic.Int64
 	var floods errgroup.Group
@@ -105,17 +114,30 @@ func (o overload) run(t *testing.T) {
 		if _, err := mqtttest.Ask[*packet.Publish](good, &packet.Publish{Topic: "echo", Payload: []byte("hello")}); err != nil {
 			t.Fatal("the well-behaved client:", err)
 		}
-		if _, err := nodes[0].Copies(t.Context()); err != nil {
+		if _, err := running[0].Copies(t.Context()); err != nil {
 			t.Fatal("cluster show:", err)
 		}
 	}
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
+	offered := int64(count * o.topics)
+	if o.isUnreachable {
+		checkSpooled(t, nodes[1], offered*int64(o.size))
+		start(t, nodes[0])
+	}
+	await(t, func() error { return o.checkAccounts(t, nodes, offered, accepted.Load()) })
 	for _, n := range nodes {
 		checkPeakMemory(t, n)
 	}
-	await(t, func() error { return o.checkAccounts(t, nodes, int64(count*o.topics), accepted.Load()) })
+}
+
+// checkSpooled fails if the node has kept to its budget by refusing messages that belong on its disk.
+func checkSpooled(t *testing.T, n *clustertest.Node, want int64) {
+	counters, err := n.Counters(t.Context())
+	if got := counters["cluster_spool_bytes"]; err != nil || got < want {
+		t.Errorf("%s stores %d bytes for the other node, want %d; it has refused %d messages; error %v", n.Name, got, want, counters["memory_refusals"], err)
+	}
 }
 
 func checkPeakMemory(t *testing.T, n *clustertest.Node) {
