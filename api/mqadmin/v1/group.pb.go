@@ -731,8 +731,8 @@ func (x *SinkRunner) GetSuccessSeconds() float64 {
 // GroupFinding is one statement about a group.
 type GroupFinding struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// One of retired, paused, sink_unavailable, failing, held, dead_letters_full, no_members, full, stalled, qos0,
-	// publishing, look_ahead_full, growing, shrinking, steady, retrying, idle, unconfirmed and dead_letters.
+	// One of retired, paused, sink_unavailable, failing, held, waits_for_node, dead_letters_full, no_members, full,
+	// stalled, qos0, publishing, look_ahead_full, growing, shrinking, steady, retrying, idle, unconfirmed and dead_letters.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	// Whether an operator should act.
 	IsProblem bool `protobuf:"varint,2,opt,name=is_problem,json=isProblem,proto3" json:"is_problem,omitempty"`
@@ -850,7 +850,9 @@ type GroupPartition struct {
 	LookAheadFull bool `protobuf:"varint,15,opt,name=look_ahead_full,json=lookAheadFull,proto3" json:"look_ahead_full,omitempty"`
 	// Time after which the held jobs are sent even if that node has not answered. The field is absent
 	// if they wait until it returns or is removed.
-	HeldSeconds   *float64 `protobuf:"fixed64,16,opt,name=held_seconds,json=heldSeconds,proto3,oneof" json:"held_seconds,omitempty"`
+	HeldSeconds *float64 `protobuf:"fixed64,16,opt,name=held_seconds,json=heldSeconds,proto3,oneof" json:"held_seconds,omitempty"`
+	// The jobs of this group that wait for other nodes. Brokers before 0.8.0 report none.
+	Waits         []*Wait `protobuf:"bytes,17,rep,name=waits,proto3" json:"waits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -995,6 +997,13 @@ func (x *GroupPartition) GetHeldSeconds() float64 {
 		return *x.HeldSeconds
 	}
 	return 0
+}
+
+func (x *GroupPartition) GetWaits() []*Wait {
+	if x != nil {
+		return x.Waits
+	}
+	return nil
 }
 
 // GroupMember is a session that subscribes to a group.
@@ -3428,7 +3437,7 @@ var File_mqadmin_v1_group_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\n" +
 	"\x16mqadmin/v1/group.proto\x12\n" +
-	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\x1a\x17mqadmin/v1/retain.proto\"\xf2\x06\n" +
+	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\x1a\x17mqadmin/v1/retain.proto\x1a\x15mqadmin/v1/wait.proto\"\xf2\x06\n" +
 	"\rGroupSettings\x12&\n" +
 	"\fmax_messages\x18\x01 \x01(\x03H\x00R\vmaxMessages\x88\x01\x01\x12 \n" +
 	"\tmax_bytes\x18\x02 \x01(\x03H\x01R\bmaxBytes\x88\x01\x01\x12\x1f\n" +
@@ -3534,7 +3543,7 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"is_problem\x18\x02 \x01(\bR\tisProblem\x12\x12\n" +
 	"\x04text\x18\x03 \x01(\tR\x04text\x12\x12\n" +
 	"\x04help\x18\x04 \x01(\tR\x04help\x12\x18\n" +
-	"\acommand\x18\x05 \x01(\tR\acommand\"\xcf\x04\n" +
+	"\acommand\x18\x05 \x01(\tR\acommand\"\xf7\x04\n" +
 	"\x0eGroupPartition\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\awaiting\x18\x02 \x01(\x03R\awaiting\x12#\n" +
@@ -3552,7 +3561,8 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\bheld_for\x18\r \x01(\tR\aheldFor\x12*\n" +
 	"\x11dead_letters_full\x18\x0e \x01(\bR\x0fdeadLettersFull\x12&\n" +
 	"\x0flook_ahead_full\x18\x0f \x01(\bR\rlookAheadFull\x12&\n" +
-	"\fheld_seconds\x18\x10 \x01(\x01H\x01R\vheldSeconds\x88\x01\x01B\x12\n" +
+	"\fheld_seconds\x18\x10 \x01(\x01H\x01R\vheldSeconds\x88\x01\x01\x12&\n" +
+	"\x05waits\x18\x11 \x03(\v2\x10.mqadmin.v1.WaitR\x05waitsB\x12\n" +
 	"\x10_full_in_secondsB\x0f\n" +
 	"\r_held_seconds\"\xf1\x02\n" +
 	"\vGroupMember\x12\x1b\n" +
@@ -3863,10 +3873,11 @@ var file_mqadmin_v1_group_proto_goTypes = []any{
 	(*ReleaseJobsRequest)(nil),        // 30: mqadmin.v1.ReleaseJobsRequest
 	(*ReleaseJobsResponse)(nil),       // 31: mqadmin.v1.ReleaseJobsResponse
 	(*durationpb.Duration)(nil),       // 32: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),     // 33: google.protobuf.Timestamp
-	(*MessageProperties)(nil),         // 34: mqadmin.v1.MessageProperties
-	(*NodeFailure)(nil),               // 35: mqadmin.v1.NodeFailure
-	(*Effect)(nil),                    // 36: mqadmin.v1.Effect
+	(*Wait)(nil),                      // 33: mqadmin.v1.Wait
+	(*timestamppb.Timestamp)(nil),     // 34: google.protobuf.Timestamp
+	(*MessageProperties)(nil),         // 35: mqadmin.v1.MessageProperties
+	(*NodeFailure)(nil),               // 36: mqadmin.v1.NodeFailure
+	(*Effect)(nil),                    // 37: mqadmin.v1.Effect
 }
 var file_mqadmin_v1_group_proto_depIdxs = []int32{
 	32, // 0: mqadmin.v1.GroupSettings.ack_timeout:type_name -> google.protobuf.Duration
@@ -3880,75 +3891,76 @@ var file_mqadmin_v1_group_proto_depIdxs = []int32{
 	5,  // 8: mqadmin.v1.Group.qos0_members:type_name -> mqadmin.v1.GroupMember
 	2,  // 9: mqadmin.v1.Group.sink_runners:type_name -> mqadmin.v1.SinkRunner
 	5,  // 10: mqadmin.v1.Group.failing_members:type_name -> mqadmin.v1.GroupMember
-	33, // 11: mqadmin.v1.GroupJob.accepted_at:type_name -> google.protobuf.Timestamp
-	33, // 12: mqadmin.v1.GroupJob.dead_at:type_name -> google.protobuf.Timestamp
-	33, // 13: mqadmin.v1.GroupJob.expires_at:type_name -> google.protobuf.Timestamp
-	34, // 14: mqadmin.v1.GroupJob.properties:type_name -> mqadmin.v1.MessageProperties
-	33, // 15: mqadmin.v1.GroupJob.due_at:type_name -> google.protobuf.Timestamp
-	1,  // 16: mqadmin.v1.ShowGroupsResponse.groups:type_name -> mqadmin.v1.Group
-	35, // 17: mqadmin.v1.ShowGroupsResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	1,  // 18: mqadmin.v1.InspectGroupResponse.group:type_name -> mqadmin.v1.Group
-	5,  // 19: mqadmin.v1.InspectGroupResponse.members:type_name -> mqadmin.v1.GroupMember
-	6,  // 20: mqadmin.v1.InspectGroupResponse.oldest_jobs:type_name -> mqadmin.v1.GroupJob
-	7,  // 21: mqadmin.v1.InspectGroupResponse.history:type_name -> mqadmin.v1.GroupSample
-	35, // 22: mqadmin.v1.InspectGroupResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	6,  // 23: mqadmin.v1.InspectGroupResponse.retrying_jobs:type_name -> mqadmin.v1.GroupJob
-	0,  // 24: mqadmin.v1.AddGroupRequest.settings:type_name -> mqadmin.v1.GroupSettings
-	36, // 25: mqadmin.v1.AddGroupResponse.effect:type_name -> mqadmin.v1.Effect
-	0,  // 26: mqadmin.v1.SetGroupRequest.settings:type_name -> mqadmin.v1.GroupSettings
-	36, // 27: mqadmin.v1.SetGroupResponse.effect:type_name -> mqadmin.v1.Effect
-	36, // 28: mqadmin.v1.DeleteGroupResponse.effect:type_name -> mqadmin.v1.Effect
-	36, // 29: mqadmin.v1.PurgeGroupResponse.effect:type_name -> mqadmin.v1.Effect
-	35, // 30: mqadmin.v1.PurgeGroupResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	33, // 31: mqadmin.v1.ShowDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	33, // 32: mqadmin.v1.ShowDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	6,  // 33: mqadmin.v1.ShowDeadLettersResponse.dead_letters:type_name -> mqadmin.v1.GroupJob
-	35, // 34: mqadmin.v1.ShowDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	33, // 35: mqadmin.v1.ReplayDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	33, // 36: mqadmin.v1.ReplayDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	36, // 37: mqadmin.v1.ReplayDeadLettersResponse.effect:type_name -> mqadmin.v1.Effect
-	35, // 38: mqadmin.v1.ReplayDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	33, // 39: mqadmin.v1.DeleteDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	33, // 40: mqadmin.v1.DeleteDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	36, // 41: mqadmin.v1.DeleteDeadLettersResponse.effect:type_name -> mqadmin.v1.Effect
-	35, // 42: mqadmin.v1.DeleteDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	33, // 43: mqadmin.v1.SearchDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	33, // 44: mqadmin.v1.SearchDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	6,  // 45: mqadmin.v1.SearchDeadLettersResponse.dead_letters:type_name -> mqadmin.v1.GroupJob
-	35, // 46: mqadmin.v1.SearchDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	36, // 47: mqadmin.v1.MoveJobsResponse.effect:type_name -> mqadmin.v1.Effect
-	35, // 48: mqadmin.v1.MoveJobsResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	36, // 49: mqadmin.v1.ReleaseJobsResponse.effect:type_name -> mqadmin.v1.Effect
-	35, // 50: mqadmin.v1.ReleaseJobsResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	8,  // 51: mqadmin.v1.GroupService.ShowGroups:input_type -> mqadmin.v1.ShowGroupsRequest
-	10, // 52: mqadmin.v1.GroupService.InspectGroup:input_type -> mqadmin.v1.InspectGroupRequest
-	12, // 53: mqadmin.v1.GroupService.AddGroup:input_type -> mqadmin.v1.AddGroupRequest
-	14, // 54: mqadmin.v1.GroupService.SetGroup:input_type -> mqadmin.v1.SetGroupRequest
-	16, // 55: mqadmin.v1.GroupService.DeleteGroup:input_type -> mqadmin.v1.DeleteGroupRequest
-	18, // 56: mqadmin.v1.GroupService.PurgeGroup:input_type -> mqadmin.v1.PurgeGroupRequest
-	28, // 57: mqadmin.v1.GroupService.MoveJobs:input_type -> mqadmin.v1.MoveJobsRequest
-	30, // 58: mqadmin.v1.GroupService.ReleaseJobs:input_type -> mqadmin.v1.ReleaseJobsRequest
-	26, // 59: mqadmin.v1.GroupService.SearchDeadLetters:input_type -> mqadmin.v1.SearchDeadLettersRequest
-	20, // 60: mqadmin.v1.GroupService.ShowDeadLetters:input_type -> mqadmin.v1.ShowDeadLettersRequest
-	22, // 61: mqadmin.v1.GroupService.ReplayDeadLetters:input_type -> mqadmin.v1.ReplayDeadLettersRequest
-	24, // 62: mqadmin.v1.GroupService.DeleteDeadLetters:input_type -> mqadmin.v1.DeleteDeadLettersRequest
-	9,  // 63: mqadmin.v1.GroupService.ShowGroups:output_type -> mqadmin.v1.ShowGroupsResponse
-	11, // 64: mqadmin.v1.GroupService.InspectGroup:output_type -> mqadmin.v1.InspectGroupResponse
-	13, // 65: mqadmin.v1.GroupService.AddGroup:output_type -> mqadmin.v1.AddGroupResponse
-	15, // 66: mqadmin.v1.GroupService.SetGroup:output_type -> mqadmin.v1.SetGroupResponse
-	17, // 67: mqadmin.v1.GroupService.DeleteGroup:output_type -> mqadmin.v1.DeleteGroupResponse
-	19, // 68: mqadmin.v1.GroupService.PurgeGroup:output_type -> mqadmin.v1.PurgeGroupResponse
-	29, // 69: mqadmin.v1.GroupService.MoveJobs:output_type -> mqadmin.v1.MoveJobsResponse
-	31, // 70: mqadmin.v1.GroupService.ReleaseJobs:output_type -> mqadmin.v1.ReleaseJobsResponse
-	27, // 71: mqadmin.v1.GroupService.SearchDeadLetters:output_type -> mqadmin.v1.SearchDeadLettersResponse
-	21, // 72: mqadmin.v1.GroupService.ShowDeadLetters:output_type -> mqadmin.v1.ShowDeadLettersResponse
-	23, // 73: mqadmin.v1.GroupService.ReplayDeadLetters:output_type -> mqadmin.v1.ReplayDeadLettersResponse
-	25, // 74: mqadmin.v1.GroupService.DeleteDeadLetters:output_type -> mqadmin.v1.DeleteDeadLettersResponse
-	63, // [63:75] is the sub-list for method output_type
-	51, // [51:63] is the sub-list for method input_type
-	51, // [51:51] is the sub-list for extension type_name
-	51, // [51:51] is the sub-list for extension extendee
-	0,  // [0:51] is the sub-list for field type_name
+	33, // 11: mqadmin.v1.GroupPartition.waits:type_name -> mqadmin.v1.Wait
+	34, // 12: mqadmin.v1.GroupJob.accepted_at:type_name -> google.protobuf.Timestamp
+	34, // 13: mqadmin.v1.GroupJob.dead_at:type_name -> google.protobuf.Timestamp
+	34, // 14: mqadmin.v1.GroupJob.expires_at:type_name -> google.protobuf.Timestamp
+	35, // 15: mqadmin.v1.GroupJob.properties:type_name -> mqadmin.v1.MessageProperties
+	34, // 16: mqadmin.v1.GroupJob.due_at:type_name -> google.protobuf.Timestamp
+	1,  // 17: mqadmin.v1.ShowGroupsResponse.groups:type_name -> mqadmin.v1.Group
+	36, // 18: mqadmin.v1.ShowGroupsResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	1,  // 19: mqadmin.v1.InspectGroupResponse.group:type_name -> mqadmin.v1.Group
+	5,  // 20: mqadmin.v1.InspectGroupResponse.members:type_name -> mqadmin.v1.GroupMember
+	6,  // 21: mqadmin.v1.InspectGroupResponse.oldest_jobs:type_name -> mqadmin.v1.GroupJob
+	7,  // 22: mqadmin.v1.InspectGroupResponse.history:type_name -> mqadmin.v1.GroupSample
+	36, // 23: mqadmin.v1.InspectGroupResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	6,  // 24: mqadmin.v1.InspectGroupResponse.retrying_jobs:type_name -> mqadmin.v1.GroupJob
+	0,  // 25: mqadmin.v1.AddGroupRequest.settings:type_name -> mqadmin.v1.GroupSettings
+	37, // 26: mqadmin.v1.AddGroupResponse.effect:type_name -> mqadmin.v1.Effect
+	0,  // 27: mqadmin.v1.SetGroupRequest.settings:type_name -> mqadmin.v1.GroupSettings
+	37, // 28: mqadmin.v1.SetGroupResponse.effect:type_name -> mqadmin.v1.Effect
+	37, // 29: mqadmin.v1.DeleteGroupResponse.effect:type_name -> mqadmin.v1.Effect
+	37, // 30: mqadmin.v1.PurgeGroupResponse.effect:type_name -> mqadmin.v1.Effect
+	36, // 31: mqadmin.v1.PurgeGroupResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	34, // 32: mqadmin.v1.ShowDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	34, // 33: mqadmin.v1.ShowDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	6,  // 34: mqadmin.v1.ShowDeadLettersResponse.dead_letters:type_name -> mqadmin.v1.GroupJob
+	36, // 35: mqadmin.v1.ShowDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	34, // 36: mqadmin.v1.ReplayDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	34, // 37: mqadmin.v1.ReplayDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	37, // 38: mqadmin.v1.ReplayDeadLettersResponse.effect:type_name -> mqadmin.v1.Effect
+	36, // 39: mqadmin.v1.ReplayDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	34, // 40: mqadmin.v1.DeleteDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	34, // 41: mqadmin.v1.DeleteDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	37, // 42: mqadmin.v1.DeleteDeadLettersResponse.effect:type_name -> mqadmin.v1.Effect
+	36, // 43: mqadmin.v1.DeleteDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	34, // 44: mqadmin.v1.SearchDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	34, // 45: mqadmin.v1.SearchDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	6,  // 46: mqadmin.v1.SearchDeadLettersResponse.dead_letters:type_name -> mqadmin.v1.GroupJob
+	36, // 47: mqadmin.v1.SearchDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	37, // 48: mqadmin.v1.MoveJobsResponse.effect:type_name -> mqadmin.v1.Effect
+	36, // 49: mqadmin.v1.MoveJobsResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	37, // 50: mqadmin.v1.ReleaseJobsResponse.effect:type_name -> mqadmin.v1.Effect
+	36, // 51: mqadmin.v1.ReleaseJobsResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	8,  // 52: mqadmin.v1.GroupService.ShowGroups:input_type -> mqadmin.v1.ShowGroupsRequest
+	10, // 53: mqadmin.v1.GroupService.InspectGroup:input_type -> mqadmin.v1.InspectGroupRequest
+	12, // 54: mqadmin.v1.GroupService.AddGroup:input_type -> mqadmin.v1.AddGroupRequest
+	14, // 55: mqadmin.v1.GroupService.SetGroup:input_type -> mqadmin.v1.SetGroupRequest
+	16, // 56: mqadmin.v1.GroupService.DeleteGroup:input_type -> mqadmin.v1.DeleteGroupRequest
+	18, // 57: mqadmin.v1.GroupService.PurgeGroup:input_type -> mqadmin.v1.PurgeGroupRequest
+	28, // 58: mqadmin.v1.GroupService.MoveJobs:input_type -> mqadmin.v1.MoveJobsRequest
+	30, // 59: mqadmin.v1.GroupService.ReleaseJobs:input_type -> mqadmin.v1.ReleaseJobsRequest
+	26, // 60: mqadmin.v1.GroupService.SearchDeadLetters:input_type -> mqadmin.v1.SearchDeadLettersRequest
+	20, // 61: mqadmin.v1.GroupService.ShowDeadLetters:input_type -> mqadmin.v1.ShowDeadLettersRequest
+	22, // 62: mqadmin.v1.GroupService.ReplayDeadLetters:input_type -> mqadmin.v1.ReplayDeadLettersRequest
+	24, // 63: mqadmin.v1.GroupService.DeleteDeadLetters:input_type -> mqadmin.v1.DeleteDeadLettersRequest
+	9,  // 64: mqadmin.v1.GroupService.ShowGroups:output_type -> mqadmin.v1.ShowGroupsResponse
+	11, // 65: mqadmin.v1.GroupService.InspectGroup:output_type -> mqadmin.v1.InspectGroupResponse
+	13, // 66: mqadmin.v1.GroupService.AddGroup:output_type -> mqadmin.v1.AddGroupResponse
+	15, // 67: mqadmin.v1.GroupService.SetGroup:output_type -> mqadmin.v1.SetGroupResponse
+	17, // 68: mqadmin.v1.GroupService.DeleteGroup:output_type -> mqadmin.v1.DeleteGroupResponse
+	19, // 69: mqadmin.v1.GroupService.PurgeGroup:output_type -> mqadmin.v1.PurgeGroupResponse
+	29, // 70: mqadmin.v1.GroupService.MoveJobs:output_type -> mqadmin.v1.MoveJobsResponse
+	31, // 71: mqadmin.v1.GroupService.ReleaseJobs:output_type -> mqadmin.v1.ReleaseJobsResponse
+	27, // 72: mqadmin.v1.GroupService.SearchDeadLetters:output_type -> mqadmin.v1.SearchDeadLettersResponse
+	21, // 73: mqadmin.v1.GroupService.ShowDeadLetters:output_type -> mqadmin.v1.ShowDeadLettersResponse
+	23, // 74: mqadmin.v1.GroupService.ReplayDeadLetters:output_type -> mqadmin.v1.ReplayDeadLettersResponse
+	25, // 75: mqadmin.v1.GroupService.DeleteDeadLetters:output_type -> mqadmin.v1.DeleteDeadLettersResponse
+	64, // [64:76] is the sub-list for method output_type
+	52, // [52:64] is the sub-list for method input_type
+	52, // [52:52] is the sub-list for extension type_name
+	52, // [52:52] is the sub-list for extension extendee
+	0,  // [0:52] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_group_proto_init() }
@@ -3960,6 +3972,7 @@ func file_mqadmin_v1_group_proto_init() {
 	file_mqadmin_v1_options_proto_init()
 	file_mqadmin_v1_query_proto_init()
 	file_mqadmin_v1_retain_proto_init()
+	file_mqadmin_v1_wait_proto_init()
 	file_mqadmin_v1_group_proto_msgTypes[0].OneofWrappers = []any{}
 	file_mqadmin_v1_group_proto_msgTypes[1].OneofWrappers = []any{}
 	file_mqadmin_v1_group_proto_msgTypes[2].OneofWrappers = []any{}

@@ -263,12 +263,16 @@ type ReleaseHeldWorkResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the node.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// False if the node held no work back.
+	// False if the node had no wait that the call may end.
 	Changed bool `protobuf:"varint,2,opt,name=changed,proto3" json:"changed,omitempty"`
 	// The call was a dry run.
 	DryRun bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	// Name of the node for which the work was waiting.
-	Holder        string `protobuf:"bytes,4,opt,name=holder,proto3" json:"holder,omitempty"`
+	Holder string `protobuf:"bytes,4,opt,name=holder,proto3" json:"holder,omitempty"`
+	// The waits that the call has ended, or would end in a dry run.
+	Released []*Wait `protobuf:"bytes,5,rep,name=released,proto3" json:"released,omitempty"`
+	// The waits that continue. Each has an obstacle, unless it takes longer to end than the call waits.
+	Remaining     []*Wait `protobuf:"bytes,6,rep,name=remaining,proto3" json:"remaining,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -329,6 +333,20 @@ func (x *ReleaseHeldWorkResponse) GetHolder() string {
 		return x.Holder
 	}
 	return ""
+}
+
+func (x *ReleaseHeldWorkResponse) GetReleased() []*Wait {
+	if x != nil {
+		return x.Released
+	}
+	return nil
+}
+
+func (x *ReleaseHeldWorkResponse) GetRemaining() []*Wait {
+	if x != nil {
+		return x.Remaining
+	}
+	return nil
 }
 
 // UncordonNodeRequest contains the options of an UncordonNode call.
@@ -1737,7 +1755,7 @@ var File_mqadmin_v1_maintenance_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_maintenance_proto_rawDesc = "" +
 	"\n" +
 	"\x1cmqadmin/v1/maintenance.proto\x12\n" +
-	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x15mqadmin/v1/bulk.proto\x1a\x18mqadmin/v1/cluster.proto\x1a\x18mqadmin/v1/options.proto\"M\n" +
+	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x15mqadmin/v1/bulk.proto\x1a\x18mqadmin/v1/cluster.proto\x1a\x18mqadmin/v1/options.proto\x1a\x15mqadmin/v1/wait.proto\"M\n" +
 	"\x11CordonNodeRequest\x12\x17\n" +
 	"\adry_run\x18\x01 \x01(\bR\x06dryRun\x12\x1f\n" +
 	"\vfor_removal\x18\x02 \x01(\bR\n" +
@@ -1748,12 +1766,14 @@ const file_mqadmin_v1_maintenance_proto_rawDesc = "" +
 	"\aclients\x18\x03 \x01(\x04R\aclients\x12\x17\n" +
 	"\adry_run\x18\x04 \x01(\bR\x06dryRun\"1\n" +
 	"\x16ReleaseHeldWorkRequest\x12\x17\n" +
-	"\adry_run\x18\x01 \x01(\bR\x06dryRun\"x\n" +
+	"\adry_run\x18\x01 \x01(\bR\x06dryRun\"\xd6\x01\n" +
 	"\x17ReleaseHeldWorkResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\achanged\x18\x02 \x01(\bR\achanged\x12\x17\n" +
 	"\adry_run\x18\x03 \x01(\bR\x06dryRun\x12\x16\n" +
-	"\x06holder\x18\x04 \x01(\tR\x06holder\"N\n" +
+	"\x06holder\x18\x04 \x01(\tR\x06holder\x12,\n" +
+	"\breleased\x18\x05 \x03(\v2\x10.mqadmin.v1.WaitR\breleased\x12.\n" +
+	"\tremaining\x18\x06 \x03(\v2\x10.mqadmin.v1.WaitR\tremaining\"N\n" +
 	"\x13UncordonNodeRequest\x12\x17\n" +
 	"\adry_run\x18\x01 \x01(\bR\x06dryRun\x12\x1e\n" +
 	"\n" +
@@ -1905,43 +1925,46 @@ var file_mqadmin_v1_maintenance_proto_goTypes = []any{
 	(*RebalanceClusterResponse)(nil), // 20: mqadmin.v1.RebalanceClusterResponse
 	(*RebalanceResult)(nil),          // 21: mqadmin.v1.RebalanceResult
 	(*NodeBalance)(nil),              // 22: mqadmin.v1.NodeBalance
-	(*JobProgress)(nil),              // 23: mqadmin.v1.JobProgress
-	(*LeaveProgress)(nil),            // 24: mqadmin.v1.LeaveProgress
-	(*durationpb.Duration)(nil),      // 25: google.protobuf.Duration
+	(*Wait)(nil),                     // 23: mqadmin.v1.Wait
+	(*JobProgress)(nil),              // 24: mqadmin.v1.JobProgress
+	(*LeaveProgress)(nil),            // 25: mqadmin.v1.LeaveProgress
+	(*durationpb.Duration)(nil),      // 26: google.protobuf.Duration
 }
 var file_mqadmin_v1_maintenance_proto_depIdxs = []int32{
-	23, // 0: mqadmin.v1.DrainNodeResponse.progress:type_name -> mqadmin.v1.JobProgress
-	9,  // 1: mqadmin.v1.DrainNodeResponse.result:type_name -> mqadmin.v1.DrainResult
-	24, // 2: mqadmin.v1.RemoveNodeResponse.progress:type_name -> mqadmin.v1.LeaveProgress
-	12, // 3: mqadmin.v1.RemoveNodeResponse.result:type_name -> mqadmin.v1.RemoveResult
-	15, // 4: mqadmin.v1.ReplaceNodeResponse.result:type_name -> mqadmin.v1.ReplaceResult
-	0,  // 5: mqadmin.v1.ReplaceResult.loss:type_name -> mqadmin.v1.ReplaceLoss
-	16, // 6: mqadmin.v1.ReplaceResult.recovered:type_name -> mqadmin.v1.CopyContents
-	18, // 7: mqadmin.v1.RebalanceClusterRequest.redirects:type_name -> mqadmin.v1.NodeAddress
-	19, // 8: mqadmin.v1.RebalanceClusterRequest.step:type_name -> mqadmin.v1.RebalanceStep
-	25, // 9: mqadmin.v1.RebalanceStep.min_age:type_name -> google.protobuf.Duration
-	23, // 10: mqadmin.v1.RebalanceClusterResponse.progress:type_name -> mqadmin.v1.JobProgress
-	21, // 11: mqadmin.v1.RebalanceClusterResponse.result:type_name -> mqadmin.v1.RebalanceResult
-	22, // 12: mqadmin.v1.RebalanceResult.nodes:type_name -> mqadmin.v1.NodeBalance
-	1,  // 13: mqadmin.v1.MaintenanceService.CordonNode:input_type -> mqadmin.v1.CordonNodeRequest
-	5,  // 14: mqadmin.v1.MaintenanceService.UncordonNode:input_type -> mqadmin.v1.UncordonNodeRequest
-	3,  // 15: mqadmin.v1.MaintenanceService.ReleaseHeldWork:input_type -> mqadmin.v1.ReleaseHeldWorkRequest
-	7,  // 16: mqadmin.v1.MaintenanceService.DrainNode:input_type -> mqadmin.v1.DrainNodeRequest
-	10, // 17: mqadmin.v1.MaintenanceService.RemoveNode:input_type -> mqadmin.v1.RemoveNodeRequest
-	13, // 18: mqadmin.v1.MaintenanceService.ReplaceNode:input_type -> mqadmin.v1.ReplaceNodeRequest
-	17, // 19: mqadmin.v1.MaintenanceService.RebalanceCluster:input_type -> mqadmin.v1.RebalanceClusterRequest
-	2,  // 20: mqadmin.v1.MaintenanceService.CordonNode:output_type -> mqadmin.v1.CordonNodeResponse
-	6,  // 21: mqadmin.v1.MaintenanceService.UncordonNode:output_type -> mqadmin.v1.UncordonNodeResponse
-	4,  // 22: mqadmin.v1.MaintenanceService.ReleaseHeldWork:output_type -> mqadmin.v1.ReleaseHeldWorkResponse
-	8,  // 23: mqadmin.v1.MaintenanceService.DrainNode:output_type -> mqadmin.v1.DrainNodeResponse
-	11, // 24: mqadmin.v1.MaintenanceService.RemoveNode:output_type -> mqadmin.v1.RemoveNodeResponse
-	14, // 25: mqadmin.v1.MaintenanceService.ReplaceNode:output_type -> mqadmin.v1.ReplaceNodeResponse
-	20, // 26: mqadmin.v1.MaintenanceService.RebalanceCluster:output_type -> mqadmin.v1.RebalanceClusterResponse
-	20, // [20:27] is the sub-list for method output_type
-	13, // [13:20] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	23, // 0: mqadmin.v1.ReleaseHeldWorkResponse.released:type_name -> mqadmin.v1.Wait
+	23, // 1: mqadmin.v1.ReleaseHeldWorkResponse.remaining:type_name -> mqadmin.v1.Wait
+	24, // 2: mqadmin.v1.DrainNodeResponse.progress:type_name -> mqadmin.v1.JobProgress
+	9,  // 3: mqadmin.v1.DrainNodeResponse.result:type_name -> mqadmin.v1.DrainResult
+	25, // 4: mqadmin.v1.RemoveNodeResponse.progress:type_name -> mqadmin.v1.LeaveProgress
+	12, // 5: mqadmin.v1.RemoveNodeResponse.result:type_name -> mqadmin.v1.RemoveResult
+	15, // 6: mqadmin.v1.ReplaceNodeResponse.result:type_name -> mqadmin.v1.ReplaceResult
+	0,  // 7: mqadmin.v1.ReplaceResult.loss:type_name -> mqadmin.v1.ReplaceLoss
+	16, // 8: mqadmin.v1.ReplaceResult.recovered:type_name -> mqadmin.v1.CopyContents
+	18, // 9: mqadmin.v1.RebalanceClusterRequest.redirects:type_name -> mqadmin.v1.NodeAddress
+	19, // 10: mqadmin.v1.RebalanceClusterRequest.step:type_name -> mqadmin.v1.RebalanceStep
+	26, // 11: mqadmin.v1.RebalanceStep.min_age:type_name -> google.protobuf.Duration
+	24, // 12: mqadmin.v1.RebalanceClusterResponse.progress:type_name -> mqadmin.v1.JobProgress
+	21, // 13: mqadmin.v1.RebalanceClusterResponse.result:type_name -> mqadmin.v1.RebalanceResult
+	22, // 14: mqadmin.v1.RebalanceResult.nodes:type_name -> mqadmin.v1.NodeBalance
+	1,  // 15: mqadmin.v1.MaintenanceService.CordonNode:input_type -> mqadmin.v1.CordonNodeRequest
+	5,  // 16: mqadmin.v1.MaintenanceService.UncordonNode:input_type -> mqadmin.v1.UncordonNodeRequest
+	3,  // 17: mqadmin.v1.MaintenanceService.ReleaseHeldWork:input_type -> mqadmin.v1.ReleaseHeldWorkRequest
+	7,  // 18: mqadmin.v1.MaintenanceService.DrainNode:input_type -> mqadmin.v1.DrainNodeRequest
+	10, // 19: mqadmin.v1.MaintenanceService.RemoveNode:input_type -> mqadmin.v1.RemoveNodeRequest
+	13, // 20: mqadmin.v1.MaintenanceService.ReplaceNode:input_type -> mqadmin.v1.ReplaceNodeRequest
+	17, // 21: mqadmin.v1.MaintenanceService.RebalanceCluster:input_type -> mqadmin.v1.RebalanceClusterRequest
+	2,  // 22: mqadmin.v1.MaintenanceService.CordonNode:output_type -> mqadmin.v1.CordonNodeResponse
+	6,  // 23: mqadmin.v1.MaintenanceService.UncordonNode:output_type -> mqadmin.v1.UncordonNodeResponse
+	4,  // 24: mqadmin.v1.MaintenanceService.ReleaseHeldWork:output_type -> mqadmin.v1.ReleaseHeldWorkResponse
+	8,  // 25: mqadmin.v1.MaintenanceService.DrainNode:output_type -> mqadmin.v1.DrainNodeResponse
+	11, // 26: mqadmin.v1.MaintenanceService.RemoveNode:output_type -> mqadmin.v1.RemoveNodeResponse
+	14, // 27: mqadmin.v1.MaintenanceService.ReplaceNode:output_type -> mqadmin.v1.ReplaceNodeResponse
+	20, // 28: mqadmin.v1.MaintenanceService.RebalanceCluster:output_type -> mqadmin.v1.RebalanceClusterResponse
+	22, // [22:29] is the sub-list for method output_type
+	15, // [15:22] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_maintenance_proto_init() }
@@ -1952,6 +1975,7 @@ func file_mqadmin_v1_maintenance_proto_init() {
 	file_mqadmin_v1_bulk_proto_init()
 	file_mqadmin_v1_cluster_proto_init()
 	file_mqadmin_v1_options_proto_init()
+	file_mqadmin_v1_wait_proto_init()
 	file_mqadmin_v1_maintenance_proto_msgTypes[7].OneofWrappers = []any{
 		(*DrainNodeResponse_Progress)(nil),
 		(*DrainNodeResponse_Result)(nil),

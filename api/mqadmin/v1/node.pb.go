@@ -330,6 +330,8 @@ type GetNodeStatusResponse struct {
 	// Name of an unreachable node that may have delivered this node's old jobs and QoS 2 messages from
 	// their second copy. They wait for that node, or for ReleaseHeldWork. The field is usually empty.
 	WorkHeldFor string `protobuf:"bytes,33,opt,name=work_held_for,json=workHeldFor,proto3" json:"work_held_for,omitempty"`
+	// The work on this node that waits for other nodes. Brokers before 0.8.0 report none.
+	Waits []*Wait `protobuf:"bytes,34,rep,name=waits,proto3" json:"waits,omitempty"`
 	// The lines of the node's ACL file and the rules of the cluster that probably do not have the
 	// intended effect. The list is empty unless the request asks for it.
 	RuleWarnings []string `protobuf:"bytes,40,rep,name=rule_warnings,json=ruleWarnings,proto3" json:"rule_warnings,omitempty"`
@@ -559,6 +561,13 @@ func (x *GetNodeStatusResponse) GetWorkHeldFor() string {
 		return x.WorkHeldFor
 	}
 	return ""
+}
+
+func (x *GetNodeStatusResponse) GetWaits() []*Wait {
+	if x != nil {
+		return x.Waits
+	}
+	return nil
 }
 
 func (x *GetNodeStatusResponse) GetRuleWarnings() []string {
@@ -1172,7 +1181,7 @@ var File_mqadmin_v1_node_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_node_proto_rawDesc = "" +
 	"\n" +
 	"\x15mqadmin/v1/node.proto\x12\n" +
-	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18mqadmin/v1/options.proto\"0\n" +
+	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18mqadmin/v1/options.proto\x1a\x15mqadmin/v1/wait.proto\"0\n" +
 	"\x0fStopNodeRequest\x12\x1d\n" +
 	"\adry_run\x18\x01 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"^\n" +
 	"\x10StopNodeResponse\x12\x12\n" +
@@ -1184,7 +1193,7 @@ const file_mqadmin_v1_node_proto_rawDesc = "" +
 	"\rrule_warnings\x18\n" +
 	" \x01(\bR\fruleWarnings\x12\x1f\n" +
 	"\vfull_limits\x18\v \x01(\bR\n" +
-	"fullLimits\"\xd4\v\n" +
+	"fullLimits\"\xfc\v\n" +
 	"\x15GetNodeStatusResponse\x12\x1d\n" +
 	"\n" +
 	"num_online\x18\x01 \x01(\x03R\tnumOnline\x12\x1f\n" +
@@ -1218,7 +1227,8 @@ const file_mqadmin_v1_node_proto_rawDesc = "" +
 	"\x11not_ready_reasons\x18\x17 \x03(\v2\x1a.mqadmin.v1.NotReadyReasonR\x0fnotReadyReasons\x120\n" +
 	"\bautonomy\x18\x18 \x01(\v2\x14.mqadmin.v1.AutonomyR\bautonomy\x12!\n" +
 	"\fcopy_missing\x18\x19 \x01(\bR\vcopyMissing\x12\"\n" +
-	"\rwork_held_for\x18! \x01(\tR\vworkHeldFor\x12#\n" +
+	"\rwork_held_for\x18! \x01(\tR\vworkHeldFor\x12&\n" +
+	"\x05waits\x18\" \x03(\v2\x10.mqadmin.v1.WaitR\x05waits\x12#\n" +
 	"\rrule_warnings\x18( \x03(\tR\fruleWarnings\x126\n" +
 	"\vfull_limits\x182 \x03(\v2\x15.mqadmin.v1.FullLimitR\n" +
 	"fullLimits\x12X\n" +
@@ -1327,7 +1337,8 @@ var file_mqadmin_v1_node_proto_goTypes = []any{
 	nil,                           // 13: mqadmin.v1.GetNodeStatusResponse.SpooledBytesEntry
 	nil,                           // 14: mqadmin.v1.GetNodeStatusResponse.FollowerLagsEntry
 	(*timestamppb.Timestamp)(nil), // 15: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 16: google.protobuf.Duration
+	(*Wait)(nil),                  // 16: mqadmin.v1.Wait
+	(*durationpb.Duration)(nil),   // 17: google.protobuf.Duration
 }
 var file_mqadmin_v1_node_proto_depIdxs = []int32{
 	15, // 0: mqadmin.v1.GetNodeStatusResponse.started_at:type_name -> google.protobuf.Timestamp
@@ -1337,24 +1348,25 @@ var file_mqadmin_v1_node_proto_depIdxs = []int32{
 	13, // 4: mqadmin.v1.GetNodeStatusResponse.spooled_bytes:type_name -> mqadmin.v1.GetNodeStatusResponse.SpooledBytesEntry
 	6,  // 5: mqadmin.v1.GetNodeStatusResponse.not_ready_reasons:type_name -> mqadmin.v1.NotReadyReason
 	7,  // 6: mqadmin.v1.GetNodeStatusResponse.autonomy:type_name -> mqadmin.v1.Autonomy
-	5,  // 7: mqadmin.v1.GetNodeStatusResponse.full_limits:type_name -> mqadmin.v1.FullLimit
-	14, // 8: mqadmin.v1.GetNodeStatusResponse.follower_lags:type_name -> mqadmin.v1.GetNodeStatusResponse.FollowerLagsEntry
-	0,  // 9: mqadmin.v1.FullLimit.kind:type_name -> mqadmin.v1.FullLimit.Kind
-	15, // 10: mqadmin.v1.PingNodeResponse.time:type_name -> google.protobuf.Timestamp
-	16, // 11: mqadmin.v1.PingNodeResponse.clock_step:type_name -> google.protobuf.Duration
-	16, // 12: mqadmin.v1.PingNodeResponse.clock_step_age:type_name -> google.protobuf.Duration
-	16, // 13: mqadmin.v1.GetNodeStatusResponse.FollowerLagsEntry.value:type_name -> google.protobuf.Duration
-	3,  // 14: mqadmin.v1.NodeService.GetNodeStatus:input_type -> mqadmin.v1.GetNodeStatusRequest
-	1,  // 15: mqadmin.v1.NodeService.StopNode:input_type -> mqadmin.v1.StopNodeRequest
-	10, // 16: mqadmin.v1.NodeService.PingNode:input_type -> mqadmin.v1.PingNodeRequest
-	4,  // 17: mqadmin.v1.NodeService.GetNodeStatus:output_type -> mqadmin.v1.GetNodeStatusResponse
-	2,  // 18: mqadmin.v1.NodeService.StopNode:output_type -> mqadmin.v1.StopNodeResponse
-	11, // 19: mqadmin.v1.NodeService.PingNode:output_type -> mqadmin.v1.PingNodeResponse
-	17, // [17:20] is the sub-list for method output_type
-	14, // [14:17] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	16, // 7: mqadmin.v1.GetNodeStatusResponse.waits:type_name -> mqadmin.v1.Wait
+	5,  // 8: mqadmin.v1.GetNodeStatusResponse.full_limits:type_name -> mqadmin.v1.FullLimit
+	14, // 9: mqadmin.v1.GetNodeStatusResponse.follower_lags:type_name -> mqadmin.v1.GetNodeStatusResponse.FollowerLagsEntry
+	0,  // 10: mqadmin.v1.FullLimit.kind:type_name -> mqadmin.v1.FullLimit.Kind
+	15, // 11: mqadmin.v1.PingNodeResponse.time:type_name -> google.protobuf.Timestamp
+	17, // 12: mqadmin.v1.PingNodeResponse.clock_step:type_name -> google.protobuf.Duration
+	17, // 13: mqadmin.v1.PingNodeResponse.clock_step_age:type_name -> google.protobuf.Duration
+	17, // 14: mqadmin.v1.GetNodeStatusResponse.FollowerLagsEntry.value:type_name -> google.protobuf.Duration
+	3,  // 15: mqadmin.v1.NodeService.GetNodeStatus:input_type -> mqadmin.v1.GetNodeStatusRequest
+	1,  // 16: mqadmin.v1.NodeService.StopNode:input_type -> mqadmin.v1.StopNodeRequest
+	10, // 17: mqadmin.v1.NodeService.PingNode:input_type -> mqadmin.v1.PingNodeRequest
+	4,  // 18: mqadmin.v1.NodeService.GetNodeStatus:output_type -> mqadmin.v1.GetNodeStatusResponse
+	2,  // 19: mqadmin.v1.NodeService.StopNode:output_type -> mqadmin.v1.StopNodeResponse
+	11, // 20: mqadmin.v1.NodeService.PingNode:output_type -> mqadmin.v1.PingNodeResponse
+	18, // [18:21] is the sub-list for method output_type
+	15, // [15:18] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_node_proto_init() }
@@ -1363,6 +1375,7 @@ func file_mqadmin_v1_node_proto_init() {
 		return
 	}
 	file_mqadmin_v1_options_proto_init()
+	file_mqadmin_v1_wait_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
