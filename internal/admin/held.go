@@ -2,24 +2,40 @@ package admin
 
 import (
 	"context"
+	"slices"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/waitreport"
+	"github.com/mqadmin/mqadmin/internal/engine/waits"
 )
 
-// HeldWork is the stored work that waits for the holder of this node's second copy. Implemented by failover.Failover.
+// HeldWork is the work on this node that waits for other nodes. Implemented by cluster.Cluster.
 type HeldWork interface {
-	// NameAwaitedHolder returns "" if no work waits for a holder that is out of reach.
-	NameAwaitedHolder() string
-	// ReleaseHeld returns when that work is delivered without the holder's report.
-	ReleaseHeld(ctx context.Context) error
+	ListWaits() waits.List
+	// ReleaseWaits ends some waits that have no obstacle, and returns all waits that are left afterwards.
+	ReleaseWaits(ctx context.Context, released waits.List) (remaining waits.List, err error)
 }
 
-func (m maintenanceService) ReleaseHeldWork(ctx context.Context, req *pb.ReleaseHeldWorkRequest) (*pb.ReleaseHeldWorkResponse, error) {
-	held := m.s.cfg.Jobs.Held
-	holder := held.NameAwaitedHolder()
-	resp := &pb.ReleaseHeldWorkResponse{Node: m.s.cfg.Name, Changed: holder != "", DryRun: req.GetDryRun(), Holder: holder}
-	if !resp.GetChanged() || req.GetDryRun() {
-		return resp, nil
+func (m maintenanceService) ReleaseHeldWork(ctx context.Context, req *pb.ReleaseHeldWorkRequest) (_ *pb.ReleaseHeldWorkResponse, err error) {
+	held, node := m.s.cfg.Jobs.Held, m.s.cfg.Name
+	var released, remaining waits.List
+	for _, w := range held.ListWaits() {
+		if w.CanBeReleased() {
+			released = append(released, w)
+		} else {
+			remaining = append(remaining, w)
+		}
 	}
-	return resp, held.ReleaseHeld(ctx)
+	resp := &pb.ReleaseHeldWorkResponse{Node: node, Changed: len(released) > 0, DryRun: req.GetDryRun()}
+	if resp.GetChanged() {
+		resp.Holder = released[0].Name
+	}
+	if resp.GetChanged() && !req.GetDryRun() {
+		if remaining, err = held.ReleaseWaits(ctx, released); err != nil {
+			return nil, err
+		}
+		released = slices.DeleteFunc(released, func(w waits.Wait) bool { return slices.ContainsFunc(remaining, w.IsSameAs) })
+	}
+	resp.Released, resp.Remaining = waitreport.DescribeAll(node, released), waitreport.DescribeAll(node, remaining)
+	return resp, nil
 }

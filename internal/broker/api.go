@@ -38,7 +38,7 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 		Users: provisioner, Manifests: provisioner, Access: b.users, MaxUploadBytes: int(b.cfg.Bytes("admin.max_upload_size")),
 		Jobs: &admin.Jobs{
 			Sessions: b.cluster, Cordon: cordon{b}, Remover: b.members.Leaver, Replacer: b.members.Replacer,
-			Config: configFile{b}, Messages: adminMessages{b}, CheckCluster: b.checkCluster, Held: b.cluster.Failover,
+			Config: configFile{b}, Messages: adminMessages{b}, CheckCluster: b.checkCluster, Held: b.cluster,
 			Verify: b.verifyNode, Cookie: b.newRotator(), CheckRestart: b.checkRestart, Reserver: b.reserver,
 			BeginFinish: b.sessions.BeginFinish,
 		},
@@ -89,7 +89,7 @@ func (b *Broker) node() adapter.Node {
 		Meta: b.meta, Router: b.router, Autonomy: b.describeAutonomy, SpooledBytes: b.outboxes.Size,
 		End: func() { b.stop.Do(func() { close(b.stopped) }) }, NameAwaitedHolder: func() string { return b.cluster.Failover.NameAwaitedHolder() },
 
-		Budget: b.budget, SizeWitness: b.sizeWitness, Clock: b.clock,
+		Budget: b.budget, SizeWitness: b.sizeWitness, Clock: b.clock, ListWaits: b.listWaits,
 	}
 }
 

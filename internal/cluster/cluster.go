@@ -14,6 +14,7 @@
 //	reconcile.go               this node starts, or its view of the metadata is replaced
 //	reassign.go, transfer.go   sessions and their queues move to other members
 //	order.go                   messages wait for older ones on other nodes
+//	waits.go                   an operator asks what waits for other nodes, or ends that
 //	lease.go                   PUBLISHes wait while this node may lack subscriptions
 //	ban.go, declarations.go    operators change bans and declared groups
 package cluster
@@ -97,6 +98,7 @@ func New(cfg Config) *Cluster {
 	c.gaps = gaps.New(gaps.Config{Node: c.node, Txns: cfg.Txns, Queues: cfg.Queues, Outboxes: cfg.Outboxes, Failover: c.Failover, StandIns: cfg.StandIns})
 	c.initHandover()
 	c.initMembership()
+	c.registerWaitMetrics()
 	return c
 }
 

@@ -68,7 +68,7 @@ func describeQueues(m *pb.Member) string {
 	}
 	switch m.GetCopyState() {
 	case pb.CopyState_COPY_STATE_CURRENT:
-		return "Its queues are available from their second copy on " + m.GetCopyHolder() + ". "
+		return "Its clients get their queues from the second copy on " + m.GetCopyHolder() + " when they reconnect. "
 	case pb.CopyState_COPY_STATE_CATCHING_UP:
 		return "Its queues are unavailable, because their second copy on " + m.GetCopyHolder() + " is behind. "
 	case pb.CopyState_COPY_STATE_HOLDER_DOWN:

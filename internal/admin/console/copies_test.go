@@ -31,7 +31,7 @@ func TestProblemsOfSecondCopies(t *testing.T) {
 		"holder has restarted":  {copyBehind, false, old, recent, ""},
 		"catching up":           {copyBehind, false, old, old, "n1 has no current second copy of its messages: the copy on n2 is still catching up"},
 		"holder down":           {copyHolderDown, false, recent, recent, "n1 has no current second copy of its messages: n2, which holds the copy, is down"},
-		"down, current":         {copyCurrent, true, old, old, "Its queues are available from their second copy on n2."},
+		"down, current":         {copyCurrent, true, old, old, "Its clients get their queues from the second copy on n2 when they reconnect."},
 		"down, behind":          {copyBehind, true, old, old, "Its queues are unavailable, because their second copy on n2 is behind."},
 		"both down":             {copyHolderDown, true, old, old, "Its queues are unavailable, because n2, which holds their second copy, is down too."},
 	} {

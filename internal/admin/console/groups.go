@@ -200,8 +200,8 @@ func findGroupRemedy(f *pb.GroupFinding) string {
 		return remedy.SinkOutage
 	case groupstats.KindRetired:
 		return remedy.RetiredGroup
-	case groupstats.KindHeld:
-		return remedy.NodeDown
+	case groupstats.KindHeld, groupstats.KindWaitsForNode:
+		return remedy.Waits
 	}
 	return remedy.Backlog
 }

@@ -142,6 +142,7 @@ type state struct {
 	bridges []*pb.Bridge
 	// refusesMessages: the node has no current second copy, and message_store.without_copy is refuse.
 	refusesMessages bool
+	waits           []*pb.Wait
 }
 
 func (s *Console) stateOf(ctx context.Context, r *request, name string) (st state, err error) {
@@ -171,7 +172,7 @@ func (s *Console) stateOf(ctx context.Context, r *request, name string) (st stat
 
 // readMetricState returns the part of a node's state that follows from its metrics.
 func (r *request) readMetricState(ctx context.Context) (st state, err error) {
-	names := append(factMetrics(), copyMissingMetric, memoryPressureMetric, memoryUsedMetric, memoryBudgetMetric)
+	names := append(factMetrics(), copyMissingMetric, memoryPressureMetric, memoryUsedMetric, memoryBudgetMetric, waitsMetric)
 	for _, a := range alarms() {
 		names = append(names, a.metric)
 	}
@@ -186,6 +187,9 @@ func (r *request) readMetricState(ctx context.Context) (st state, err error) {
 	}
 	if st.gauges[copyMissingMetric] > 0 {
 		st.refusesMessages, err = r.refusesWithoutCopy(ctx)
+	}
+	if err == nil && st.gauges[waitsMetric] > 0 {
+		st.waits, err = r.readWaits(ctx)
 	}
 	return st, err
 }

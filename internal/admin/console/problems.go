@@ -168,7 +168,7 @@ const manyRefusals = 4
 
 // problems are those of one node.
 func (s state) problems(node string) []problem {
-	out := bridgeProblems(node, s.bridges)
+	out := append(bridgeProblems(node, s.bridges), waitProblems(s.waits)...)
 	for _, a := range alarms() {
 		if s.gauges[a.metric] > 0 {
 			if a.command != "" {

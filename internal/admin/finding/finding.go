@@ -88,7 +88,12 @@ const (
 	ConfigDiffers    Kind = "config_differs"
 	ConfigNotApplied Kind = "config_not_applied"
 	RuleDoubtful     Kind = "rule_doubtful"
-	WorkHeld         Kind = "work_held"
+)
+
+// Findings about work that waits for another node.
+const (
+	WorkHeld    Kind = "work_held"
+	WorkWaiting Kind = "work_waiting"
 )
 
 // Findings of doctor about limits, which name the largest consumer.
@@ -131,6 +136,7 @@ const (
 	GroupSinkUnavailable Kind = "group.sink_unavailable"
 	GroupFailing         Kind = "group.failing"
 	GroupHeld            Kind = "group.held"
+	GroupWaitsForNode    Kind = "group.waits_for_node"
 	GroupDeadLettersFull Kind = "group.dead_letters_full"
 	GroupNoMembers       Kind = "group.no_members"
 	GroupFull            Kind = "group.full"

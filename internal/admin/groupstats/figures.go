@@ -61,7 +61,7 @@ func (m *Monitor) describeGroup(g *group, now time.Time) *pb.Group {
 			Node: m.cfg.Node, Waiting: g.Waiting, WaitingBytes: g.WaitingBytes, InFlight: g.InFlight, DeadLetters: g.DeadLetters,
 			MaxMessages: g.MaxMessages, MaxBytes: g.MaxBytes, FullInSeconds: g.predictFull(base, now),
 			Retrying: g.Retrying, RetryingBytes: g.RetryingBytes, DeadLetterBytes: g.DeadLetterBytes, Held: g.Held,
-			DeadLettersFull: g.HasNoRoomForDead, LookAheadFull: g.IsLookAheadFull,
+			DeadLettersFull: g.HasNoRoomForDead, LookAheadFull: g.IsLookAheadFull, Waits: g.waits,
 		}},
 	}
 	if g.declaration != nil {

@@ -56,33 +56,8 @@ func countHeld(g *pb.Group) (n int64) {
 // isBlocked reports whether jobs wait for a reason that more workers would not remove.
 func isBlocked(g *pb.Group) bool {
 	return g.GetPublishingMembers() > 0 || isTargetAtFault(g) || slices.ContainsFunc(g.GetPartitions(), func(p *pb.GroupPartition) bool {
-		return p.GetHeld() > 0 || p.GetDeadLettersFull() || p.GetLookAheadFull()
+		return waitsForNode(p) || p.GetDeadLettersFull() || p.GetLookAheadFull()
 	})
-}
-
-func judgeHeld(p *pb.GroupPartition) *pb.GroupFinding {
-	if p.GetHeld() == 0 {
-		return nil
-	}
-	holder := p.GetHeldFor()
-	if holder == "" {
-		holder = "another node"
-	}
-	f := &pb.GroupFinding{
-		Kind: KindHeld, IsProblem: true, Help: "Start " + holder + ". If it will not return, remove it from the cluster.",
-		Text: fmt.Sprintf("%s holds back %s, which %s may have delivered from the second copy. They wait until that node answers",
-			p.GetNode(), plural.Count(p.GetHeld(), "job"), holder),
-	}
-	if p.HeldSeconds == nil {
-		f.Text += " or is removed."
-		return f
-	}
-	f.Text += ", for at most another " + FormatSeconds(p.GetHeldSeconds()) + "."
-	f.Help = "Start " + holder + ", or run \"mqadmin node release-held\" on " + p.GetNode() + ". Without that node's answer, jobs may be done twice."
-	if p.GetHeldFor() == "" { // the node has lost its metadata
-		f.Help = "Join " + p.GetNode() + " to its former cluster. Its first client also ends the wait, but jobs may then be done twice."
-	}
-	return f
 }
 
 func judgeDeadLetterLimit(g *pb.Group) *pb.GroupFinding {

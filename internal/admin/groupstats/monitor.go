@@ -12,6 +12,7 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/engine/waits"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
@@ -34,6 +35,8 @@ type Config struct {
 	Metrics      *metrics.Registry
 	// DescribeHold returns the node for which jobs are held back, and the time at which that ends, if any. It may be nil.
 	DescribeHold func() (holder string, until time.Time)
+	// ListWaits returns the work on this node that waits for other nodes. It may be nil.
+	ListWaits func() waits.List
 	// ReportSink returns the state of a sink on this node. It is needed only if a declaration has a sink.
 	ReportSink func(groupinfo.Key) groupinfo.SinkReport
 	// FindFailure returns the error with which all jobs of a built-in member fail, or "". It may be nil.
@@ -70,6 +73,8 @@ type sample struct {
 type group struct {
 	groupinfo.Report
 	declaration *groupinfo.Declaration
+	// waits is set by addWaits.
+	waits []*pb.Wait
 }
 
 // NewMonitor returns a Monitor and registers its metrics.
@@ -101,12 +106,12 @@ func (m *Monitor) readGroups(isSelected func(groupinfo.Key) bool) (groups []*gro
 	}
 	for _, r := range m.cfg.Reports() {
 		if isSelected(r.Key) {
-			groups = append(groups, &group{r, declared[r.Key]})
+			groups = append(groups, &group{Report: r, declaration: declared[r.Key]})
 			delete(declared, r.Key)
 		}
 	}
 	for k, d := range declared {
-		groups = append(groups, &group{groupinfo.Report{Key: k, MaxMessages: d.MaxMessages, MaxBytes: d.MaxBytes}, d})
+		groups = append(groups, &group{Report: groupinfo.Report{Key: k, MaxMessages: d.MaxMessages, MaxBytes: d.MaxBytes}, declaration: d})
 	}
 	return groups
 }
@@ -197,6 +202,7 @@ func (m *Monitor) listFailing(g *group) (failing []*pb.GroupMember) {
 func (m *Monitor) List(isSelected func(groupinfo.Key) bool, limit int) (out []*pb.Group) {
 	groups, now := m.readGroups(isSelected), time.Now()
 	slices.SortFunc(groups, func(a, b *group) int { return a.Compare(b.Key) })
+	m.addWaits(groups)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, g := range groups[:min(limit, len(groups))] {
@@ -211,6 +217,7 @@ func (m *Monitor) Inspect(k groupinfo.Key, withHistory bool) *pb.InspectGroupRes
 	if len(groups) == 0 {
 		return &pb.InspectGroupResponse{}
 	}
+	m.addWaits(groups)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	resp, base := &pb.InspectGroupResponse{Group: m.describeGroup(groups[0], now)}, m.findBaseline(groups[0], now)

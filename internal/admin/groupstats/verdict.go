@@ -8,6 +8,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
+	"github.com/mqadmin/mqadmin/internal/admin/waitreport"
 	"github.com/mqadmin/mqadmin/internal/base/plural"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
@@ -84,11 +85,9 @@ func addForecast(g *pb.Group) {
 // judgeGroup returns the verdict, which has at least one finding.
 func judgeGroup(g *pb.Group, isPartial bool) []*pb.GroupFinding {
 	findings := []*pb.GroupFinding{judgeRetirement(g), judgePause(g), judgeSink(g), judgeFailing(g), judgeSinkAttempts(g)}
-	for _, p := range g.GetPartitions() {
-		findings = append(findings, judgeHeld(p))
-	}
+	waiting, remarks := judgeWaits(g) // the first finding names the state, so the remarks follow the trend
+	findings = append(findings, waiting...)
 	findings = append(findings, judgeDeadLetterLimit(g), judgeMembers(g, isPartial), judgeLimit(g))
-	var remarks []*pb.GroupFinding // the first finding names the state, so these follow the trend
 	for _, m := range g.GetStalledMembers() {
 		if isKeepingUp(g) {
 			remarks = append(remarks, judgeStalled(g, m))
@@ -221,18 +220,7 @@ func formatRate(v float64) string {
 }
 
 // FormatSeconds returns an approximate duration, such as "70 s" or "3 h".
-func FormatSeconds(s float64) string {
-	const minute, hour, day = 60, 3600, 86400
-	switch {
-	case s < 2*minute:
-		return fmt.Sprintf("%.0f s", s)
-	case s < 2*hour:
-		return fmt.Sprintf("%.0f min", s/minute)
-	case s < 2*day:
-		return fmt.Sprintf("%.0f h", s/hour)
-	}
-	return fmt.Sprintf("%.0f d", s/day)
-}
+func FormatSeconds(s float64) string { return waitreport.FormatSeconds(s) }
 
 // Summarize returns the state of a group in a few words, such as "stalled, full in 3 min" or "steady, 1 hung member".
 func Summarize(g *pb.Group) string {

@@ -5,6 +5,7 @@ package remedy
 const (
 	NodeDown         = "docs/guides/recovery.md#a-node-is-down"
 	PowerCut         = "docs/guides/two-nodes.md#when-both-nodes-were-down"
+	Waits            = "docs/reference/fault-details.md#work-that-waits-for-another-node"
 	NodeReturned     = "docs/guides/recovery.md#if-a-lost-node-comes-back"
 	Diverged         = "docs/guides/recovery.md#if-both-sides-were-recovered"
 	FailedLink       = "docs/guides/clustering.md#when-one-link-fails"

@@ -11,6 +11,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/readiness"
+	"github.com/mqadmin/mqadmin/internal/admin/waitreport"
 	"github.com/mqadmin/mqadmin/internal/base/budget"
 	"github.com/mqadmin/mqadmin/internal/base/steady"
 	"github.com/mqadmin/mqadmin/internal/base/version"
@@ -18,6 +19,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/router"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
+	"github.com/mqadmin/mqadmin/internal/engine/waits"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
@@ -39,8 +41,9 @@ type Node struct {
 	Router   *router.Router
 	// Autonomy returns whether this node could serve clients alone.
 	Autonomy func() *pb.Autonomy
-	// NameAwaitedHolder is that of admin.HeldWork.
+	// NameAwaitedHolder is that of failover.Failover, and ListWaits that of admin.HeldWork.
 	NameAwaitedHolder func() string
+	ListWaits         func() waits.List
 	// SpooledBytes returns how much waits on this node's disk for another one.
 	SpooledBytes func(message.NodeID) int64
 	// SizeWitness returns NodeMemory.witness_budget.
@@ -58,8 +61,8 @@ func (n Node) Status() *pb.GetNodeStatusResponse {
 	st := &pb.GetNodeStatusResponse{
 		Node: n.Name, Version: version.String(), Ready: len(reasons) == 0, StartedAt: timestamppb.New(n.Started),
 		NotReadyReasons: reasons, Autonomy: n.Autonomy(), CopyMissing: v["message_store_copy_missing"] > 0,
-		WorkHeldFor: n.NameAwaitedHolder(),
-		NumOnline:   online, NumOffline: max(v["queue_processes"]-online, 0), NumQueued: v[waitingMetric],
+		WorkHeldFor: n.NameAwaitedHolder(), Waits: waitreport.DescribeAll(n.Name, n.ListWaits()),
+		NumOnline: online, NumOffline: max(v["queue_processes"]-online, 0), NumQueued: v[waitingMetric],
 		MsgIn: v["mqtt_publish_received"], MsgOut: v["mqtt_publish_sent"],
 		QueueIn: v["queue_message_in"], QueueOut: v["queue_message_out"],
 		QueueDrop: v["queue_message_drop"], QueueUnhandled: v["queue_message_unhandled"],

@@ -1,6 +1,10 @@
 package nodecmd
 
 import (
+	"cmp"
+	"slices"
+	"strings"
+
 	"github.com/spf13/cobra"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
@@ -11,10 +15,13 @@ import (
 func newReleaseHeld(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "release-held",
-		Short: "Deliver old work without waiting for a missing node",
-		Long: "After a start, a node holds back its old jobs and QoS 2 messages until the node with its second copy\n" +
-			"has reported which of them it has delivered. This command ends that wait. Nothing is lost, but the\n" +
-			"work that the other node has delivered is done again. If you can, start that node instead.",
+		Short: "Continue without waiting for a missing node",
+		Long: "Ends the waits of a node for the nodes that it cannot reach, as if message_store.reassign_after had\n" +
+			"passed. The node delivers its old jobs and QoS 2 messages, takes over the work of the missing node,\n" +
+			"and lets groups with the policy by_topic continue. The command names each wait that it may not end.\n\n" +
+			"Work that the missing node has done may be done again, and its jobs may arrive after newer ones.\n" +
+			"Its clean sessions count as ended. If it is still running behind a network cut, both nodes do\n" +
+			"the same jobs. If you can, start that node or repair the network instead.",
 		Example: "  mqadmin node release-held --dry-run\n  mqadmin node release-held",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -23,15 +30,37 @@ func newReleaseHeld(f *command.Factory) *cobra.Command {
 				return err
 			}
 			f.SetChanged(r.GetChanged())
-			text := "Nothing changed: " + r.GetNode() + " holds no work back"
-			if r.GetChanged() {
-				text = command.Tense(r.GetDryRun(), "Released", "Would release") + " the old work of " + r.GetNode() + ", which " + r.GetHolder() + " may have delivered"
+			for _, w := range r.GetRemaining() {
+				reason := cmp.Or(w.GetObstacle(), "it has not ended yet, so repeat the command if it lasts")
+				f.Note("warning: %s This command does not end that wait: %s. %s", w.GetText(), reason, w.GetHelp())
 			}
-			return f.Summary(text, listFigures(r)...)
+			return f.Summary(describeRelease(r), listFigures(r)...)
 		},
 	}
 	command.MarkChanging(cmd)
 	command.MarkOneNode(cmd)
 	command.MarkHTTP(cmd)
 	return cmd
+}
+
+func describeRelease(r *pb.ReleaseHeldWorkResponse) string {
+	verb := command.Tense(r.GetDryRun(), "Released", "Would release")
+	var subjects, awaited []string
+	for _, w := range r.GetReleased() {
+		subjects = append(subjects, w.GetSubject())
+		if node := cmp.Or(w.GetAwaitedNode(), "its former cluster"); !slices.Contains(awaited, node) {
+			awaited = append(awaited, node)
+		}
+	}
+	switch hasRemaining := len(r.GetRemaining()) > 0; {
+	case subjects != nil:
+		return verb + " the work that " + r.GetNode() + " held back for " + strings.Join(awaited, " and ") + ": " + strings.Join(subjects, "; ")
+	case r.GetChanged() && hasRemaining:
+		return r.GetNode() + " has begun to release its work, but has not finished yet"
+	case r.GetChanged(): // release 0.7 lists no waits
+		return verb + " the old work of " + r.GetNode() + ", which " + r.GetHolder() + " may have delivered"
+	case hasRemaining:
+		return "Nothing changed: " + r.GetNode() + " has no wait that this command may end"
+	}
+	return "Nothing changed: " + r.GetNode() + " holds no work back"
 }

@@ -19,6 +19,8 @@ type contacts struct {
 	linked sync.Map
 	// settled has the nodes for whose present outage settleJobs is done.
 	settled sync.Map
+	// waivers has the waiver for the present outage of some nodes.
+	waivers sync.Map
 }
 
 func (c *contacts) recordLink(node message.NodeID, isUp bool) {
@@ -28,7 +30,10 @@ func (c *contacts) recordLink(node message.NodeID, isUp bool) {
 	}
 }
 
-func (c *contacts) restartWait(node message.NodeID) { c.waitBegan.Store(node, time.Now()) }
+func (c *contacts) restartWait(node message.NodeID) {
+	c.waivers.Delete(node)
+	c.waitBegan.Store(node, time.Now())
+}
 
 func (c *contacts) findWaitStart(node message.NodeID) time.Time {
 	at, _ := c.waitBegan.LoadOrStore(node, time.Now())

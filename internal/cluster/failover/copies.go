@@ -53,6 +53,6 @@ func (f *Failover) DescribeCopy(node message.NodeID, to *pb.Member) {
 	}
 	canTakeOver := f.cfg.Settings.RegistersAlone() || len(f.cfg.Meta.Members()) > 2
 	if to.GetCopyStale() && canTakeOver {
-		to.CopyUsableAt = timestamppb.New(f.contacts.findWaitStart(node).Add(f.cfg.Settings.ReassignAfter()))
+		to.CopyUsableAt = timestamppb.New(f.findOverdueTime(node))
 	}
 }

@@ -9,6 +9,7 @@
 //	a member is down     outage.go, adopt.go   the takeover, and the sessions that move
 //	                     settle.go             the jobs that this node had dispatched to it
 //	this node stops      stop.go, heir.go      a planned stop, and the jobs that it passes on
+//	an operator asks     waits.go, waiver.go   what waits for a member, and the end of that wait
 //	other packages ask   answers.go, copies.go, expected.go
 package failover
 
@@ -59,6 +60,8 @@ type StandIns interface {
 	ReadSettled(ctx context.Context, node message.NodeID) (ticket.Set, error)
 	// IsStale reports whether a member may have continued without the replica that this node holds.
 	IsStale(node message.NodeID) bool
+	// ListTakenOver returns the names of the members whose jobs this node dispatches from their replicas.
+	ListTakenOver() []string
 }
 
 // Sessions is the registry of sessions. Implemented by package cluster.

@@ -89,11 +89,12 @@ func (f *Failover) lacksMajority() bool {
 	return !r.MayGoAlone && !f.cfg.Meta.Status().Quorum
 }
 
-// ReleaseHeld ends the wait for that holder, and returns when the stored jobs are dispatched.
-func (f *Failover) ReleaseHeld(ctx context.Context) error {
+// releaseHeld ends the wait for the holder or for a join, and returns when the stored jobs are dispatched.
+func (f *Failover) releaseHeld(ctx context.Context) error {
 	f.cfg.Log.Warn("an operator is releasing the stored work without the report of the holder; QoS 2 messages can repeat")
 	f.report.isWaived.Store(true)
 	defer f.report.isWaived.Store(false)
+	f.expectsJoin.Store(false)
 	f.tracker.changes.Wake()
 	isReleased := false
 	f.awaitChange(ctx, func() bool {

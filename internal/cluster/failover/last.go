@@ -6,10 +6,10 @@ import (
 )
 
 // IsLastNode reports whether this node is the survivor of two, and no longer waits for the other one before it deletes expired data.
-// It stops waiting when it sees that node end, and otherwise after reassign_after.
+// It stops waiting when it sees that node end, and otherwise after reassign_after. An operator cannot shorten that, because no work waits.
 func (f *Failover) IsLastNode() bool {
 	partner, ok := f.findLostPartner()
-	return ok && (f.hasSeenEnd(partner) || f.isOverdue(partner))
+	return ok && (f.hasSeenEnd(partner) || f.hasTimedOut(partner))
 }
 
 // IsOnlyRunningNode is IsLastNode if the other node cannot have clients behind a cut.
@@ -35,5 +35,5 @@ func (f *Failover) findLostPartner() (message.NodeID, bool) {
 // reassign_after to return with their sessions.
 func (f *Failover) hasSeenEnd(node message.NodeID) bool {
 	_, hadLink := f.contacts.linked.Load(node)
-	return f.cfg.Port.StateOf(node).HasEnded() && (hadLink || f.isOverdue(node))
+	return f.cfg.Port.StateOf(node).HasEnded() && (hadLink || f.hasTimedOut(node))
 }

@@ -88,6 +88,9 @@ func (o *outage) act(m *state.Member) {
 		if o.isTakenOver && !wasTakenOver && choice == phase.TakeStale { // the replica was refused until now
 			o.cfg.Sessions.RetryFetches()
 		}
+		if !o.isTakenOver && choice == phase.TakeStale {
+			o.contacts.recordFailedTakeover(o.node)
+		}
 	}
 	if facts.IsDeclared && o.Phase().ServesClients() {
 		o.settleJobs(r.Holder, choice)
@@ -117,8 +120,21 @@ func (f *Failover) hasWaited(node message.NodeID, limit time.Duration) bool {
 
 // isOverdue is phase.Outage.IsOverdue.
 func (f *Failover) isOverdue(node message.NodeID) bool {
+	if f.contacts.findWaiver(node) != noWaiver {
+		return f.isAbsentFor(node, 0)
+	}
+	return f.hasTimedOut(node)
+}
+
+// hasTimedOut is isOverdue without the waiver of an operator.
+func (f *Failover) hasTimedOut(node message.NodeID) bool {
+	return f.isAbsentFor(node, f.cfg.Settings.ReassignAfter())
+}
+
+// isAbsentFor is hasWaited, unless the partner of a survivor is about to return.
+func (f *Failover) isAbsentFor(node message.NodeID, limit time.Duration) bool {
 	isReturning := f.cfg.Port.StateOf(node).IsConnecting() && f.IsSurvivor()
-	return !isReturning && f.hasWaited(node, f.cfg.Settings.ReassignAfter())
+	return !isReturning && f.hasWaited(node, limit)
 }
 
 // mayBeStarting reports whether a member may only be slower to start than this node, as after a power cut.

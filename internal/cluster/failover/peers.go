@@ -40,12 +40,11 @@ func (f *Failover) describeAbsent(m *state.Member) group.Peer {
 	r, hasRecord := f.cfg.Meta.Replica(m.ID)
 	p := group.Peer{Node: m.ID, Name: m.Name, State: group.Awaited, MayBeServing: r.MayGoAlone && !f.cfg.Port.StateOf(m.ID).HasEnded()}
 	role := f.findRole()
-	isDownForMajority := !m.Up && (role == phase.Leader || role == phase.Follower)
-	expectsTakeover := f.HasReplica(m.ID) && (role == phase.Survivor || isDownForMajority)
 	var isGivenUp bool
 	switch {
-	case expectsTakeover:
-		isGivenUp = f.isOverdue(m.ID) && f.hasWaited(m.ID, f.cfg.Settings.ReassignAfter()+takeoverPatience)
+	case f.expectsTakeoverOf(m, role):
+		isWaived := f.contacts.findWaiver(m.ID) == takeoverWaived
+		isGivenUp = f.isOverdue(m.ID) && (isWaived || f.hasWaited(m.ID, f.cfg.Settings.ReassignAfter()+takeoverPatience))
 	case role == phase.Bystander && hasRecord: // its own role may be about to change
 		isGivenUp = r.MayGoAlone && f.isOverdue(m.ID)
 	default:
@@ -55,6 +54,12 @@ func (f *Failover) describeAbsent(m *state.Member) group.Peer {
 		p.State = group.GivenUp
 	}
 	return p
+}
+
+// expectsTakeoverOf reports whether a holder is going to answer for a member without a link.
+func (f *Failover) expectsTakeoverOf(m *state.Member, role phase.Role) bool {
+	isDownForMajority := !m.Up && (role == phase.Leader || role == phase.Follower)
+	return f.HasReplica(m.ID) && (role == phase.Survivor || isDownForMajority)
 }
 
 // AwaitsQueue implements group.Failover.

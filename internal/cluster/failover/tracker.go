@@ -30,6 +30,7 @@ type tracker struct {
 	stallCount       uint64
 	stalledAt        time.Time
 	contactChangedAt time.Time
+	phaseChangedAt   time.Time
 	// resumptions counts the ends of waits for phase.Phase.ServesClients.
 	resumptions uint64
 	// isWaking: the node has not served since its last stall.
@@ -48,6 +49,7 @@ type snapshot struct {
 	round                       context.Context
 	journals                    *journals
 	stalledAt, contactChangedAt time.Time
+	phaseChangedAt              time.Time
 	resumptions                 uint64
 	isWaking                    bool
 }
@@ -55,7 +57,7 @@ type snapshot struct {
 func (t *tracker) current() snapshot {
 	t.lock()
 	defer t.mu.Unlock()
-	return snapshot{t.state, t.round, t.journals, t.stalledAt, t.contactChangedAt, t.resumptions, t.isWaking}
+	return snapshot{t.state, t.round, t.journals, t.stalledAt, t.contactChangedAt, t.phaseChangedAt, t.resumptions, t.isWaking}
 }
 
 // lock takes mu, and then looks for a stall. After a stall, any goroutine may be the first to run.
@@ -114,6 +116,9 @@ func (t *tracker) adopt(next phase.State, actions phase.Actions) phase.Actions {
 	if actions.Has(phase.ResumeService) {
 		t.resumptions++
 		t.isWaking = false
+	}
+	if next.Phase != t.state.Phase {
+		t.phaseChangedAt = time.Now()
 	}
 	t.state = next
 	t.acceptsOffers.Store(next.Phase.AcceptsOffers())

@@ -8,7 +8,7 @@ import (
 // A node that was removed, or whose metadata was deleted, starts as a cluster of one with its old store. Its former holder may have
 // dispatched those jobs, and can report that only after a join. A delayed message would not even wait for a worker. So the jobs stay
 // held until the node has a partner, or its first client shows that it is meant to serve alone, or both reassign_after and
-// minJoinWait have passed.
+// minJoinWait have passed. An operator can end the wait too.
 
 // minJoinWait gives the operator time for the join, even if reassign_after is set for quick takeovers.
 const minJoinWait = time.Minute

@@ -9,6 +9,7 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/cluster/failover"
@@ -52,8 +53,9 @@ type Tracker struct {
 // upstream is a node that offers entries to this one. One flusher runs for it while its gap is open.
 type upstream struct {
 	gap ticket.Gap
-	// waiting has the sessions that hold a message for it.
-	waiting map[message.SessionID]struct{}
+	// waiting has the sessions that hold a message for it, the first one since waitingSince.
+	waiting      map[message.SessionID]struct{}
+	waitingSince time.Time
 	// urged ends the pause of the flusher.
 	urged     chan struct{}
 	isSkipped bool
@@ -135,6 +137,7 @@ func (t *Tracker) FindAwaited(c queue.Candidate) (awaited message.NodeID) {
 			continue
 		}
 		if len(u.waiting) == 0 {
+			u.waitingSince = time.Now()
 			latch.Signal(u.urged)
 		}
 		u.waiting[c.Session], awaited = struct{}{}, node

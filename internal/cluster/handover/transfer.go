@@ -44,6 +44,8 @@ type transfer struct {
 	// The fields below are guarded by Receiver.mu.
 
 	state transferState
+	// incompleteSince is the time at which state last became incomplete.
+	incompleteSince time.Time
 	// answeredAt has the sources that were asked. The time is zero until the answer.
 	answeredAt map[message.NodeID]time.Time
 	hasInbound map[message.NodeID]bool // see recordInbound
@@ -269,6 +271,9 @@ func (r *Receiver) nextRetry() <-chan struct{} {
 func (t *transfer) becomeIncomplete(a firstAnswers) {
 	t.r.mu.Lock()
 	defer t.r.mu.Unlock()
+	if t.state != incomplete {
+		t.incompleteSince = time.Now()
+	}
 	t.state = incomplete
 	if a.onlyCopied {
 		t.state = awaitingReturn

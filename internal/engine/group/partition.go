@@ -39,6 +39,7 @@ type partition struct {
 	isOrdered, awaitsQueues bool
 	// lastSince is the latest known Job.Since with the policy by_topic, and requestedSince the latest for which another node has asked.
 	lastSince, requestedSince ticket.Time
+	marks                     requestMarks
 	wakeUp                    txn.Alarm // see wakeAt
 	recheck                   txn.Alarm // see startTimer
 	// downgraded counts the jobs that this process has sent at QoS 0.

@@ -70,6 +70,9 @@ type peers struct {
 	// uncounted has the nodes without whose jobs the next dispatch goes ahead, and counted those for which one has done so.
 	uncounted []Peer
 	counted   map[message.NodeID]bool
+
+	// markedAt is the time of the requestMarks of all partitions.
+	markedAt time.Time
 }
 
 // inventory describes the jobs that other processes have left on this node.
@@ -124,6 +127,7 @@ func (ps *peers) update() (isUsed bool) {
 		}
 		ps.readList(tx)
 		ps.releaseFetched(tx)
+		ps.markRequests(tx)
 		isDue := ps.isInventoryDue || ps.own.takenAt == 0 || len(ps.own.inOutboxes) > 0
 		if isDue && ps.m.failover.AcceptsOffers() {
 			ps.isInventoryDue = false

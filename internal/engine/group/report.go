@@ -97,7 +97,7 @@ func (s *survey) addPartition(tx *txn.Tx, p *partition) {
 	r.Waiting, r.WaitingBytes = waiting.count, waiting.bytes
 	r.Retrying, r.RetryingBytes = retrying.count, retrying.bytes
 	r.DeadLetters, r.DeadLetterBytes = dead.count, dead.bytes
-	r.Held = p.measure(func(seg *segment) bool { return seg.isHeld && seg.hasJobs() }).count
+	r.Held = p.countHeld()
 	r.HasNoRoomForDead, r.IsLookAheadFull = p.hasNoRoomForDead(), p.isLookAheadFull()
 	maxMessages, maxBytes := p.findLimits()
 	r.MaxMessages, r.MaxBytes = max(maxMessages, 0), max(maxBytes, 0)

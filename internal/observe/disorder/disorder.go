@@ -15,7 +15,7 @@ const (
 	NodeMissing Reason = "node_missing"
 	// QueueFull: a limit of a queue would drop messages if it waited longer.
 	QueueFull Reason = "queue_full"
-	// Operator: a command has replayed or moved jobs.
+	// Operator: a command has replayed or moved jobs, or has ended the wait for a node.
 	Operator Reason = "operator"
 )
 

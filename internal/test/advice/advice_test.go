@@ -44,6 +44,7 @@ func listRows() []row {
 		listWitnessRows(),
 		listWeaknessRows(),
 		listGroupRows(),
+		listWaitRows(),
 		listSinkRows(),
 		listNoteRows(),
 		listReadinessRows(),

@@ -9,7 +9,8 @@ type Outage struct {
 	HasEnded bool
 	// HasAnnouncedStop: the end was planned.
 	HasAnnouncedStop bool
-	// HasGracePassed and IsOverdue: netsplit_grace and message_store.reassign_after have passed without a link.
+	// HasGracePassed and IsOverdue: netsplit_grace and message_store.reassign_after have passed without a link. An operator can
+	// make a member overdue sooner.
 	HasGracePassed, IsOverdue bool
 	// MayGoAlone: the member acknowledges messages even without its holder and without a majority.
 	MayGoAlone bool

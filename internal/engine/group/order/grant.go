@@ -65,6 +65,23 @@ func (x *Index[S]) ForgetGrants() {
 // NumberRequestsFrom keeps a late answer for another Index from matching a request of this one.
 func (x *Index[S]) NumberRequestsFrom(first uint64) { x.lastRequest = first }
 
+// LastRequest returns the number of the latest request. The numbers rise.
+func (x *Index[S]) LastRequest() uint64 { return x.lastRequest }
+
+// CountUnanswered returns for each node the number of topics whose jobs wait for its answer to a request up to a number.
+func (x *Index[S]) CountUnanswered(until uint64) map[message.NodeID]int64 {
+	topics := map[message.NodeID]int64{}
+	for _, f := range x.flows {
+		if f.grant.request > until || len(f.attempted.refs)+len(f.fresh) == 0 {
+			continue
+		}
+		for _, node := range f.grant.awaited {
+			topics[node]++
+		}
+	}
+	return topics
+}
+
 // TakeNotes yields the notes that have to be sent.
 func (x *Index[S]) TakeNotes(yield func(Note) bool) {
 	for x.notes.Len() > 0 {

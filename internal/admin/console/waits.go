@@ -1,0 +1,42 @@
+package console
+
+import (
+	"context"
+	"strings"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/finding"
+	"github.com/mqadmin/mqadmin/internal/admin/remedy"
+	"github.com/mqadmin/mqadmin/internal/engine/waits"
+)
+
+// This file describes the work that waits for another node.
+
+// waitsMetric is above 0 while a node has such work.
+const waitsMetric = "cluster_waits"
+
+// readWaits returns the waits of the node that ctx addresses.
+func (r *request) readWaits(ctx context.Context) ([]*pb.Wait, error) {
+	status, err := pb.NewNodeServiceClient(r.conn).GetNodeStatus(ctx, &pb.GetNodeStatusRequest{})
+	return status.GetWaits(), err
+}
+
+// waitProblems leaves out the problems that the verdicts of groups report completely.
+func waitProblems(list []*pb.Wait) (out []problem) {
+	for _, w := range list {
+		p := problem{
+			kind: finding.WorkWaiting, Manual: remedy.Waits, severity: upcoming, amount: w.GetCount(),
+			Text: strings.TrimSuffix(w.GetText(), "."), Help: w.GetHelp(), Command: w.GetCommand(),
+		}
+		switch {
+		case w.GetKind() == string(waits.HeldWork): // it includes the messages of sessions
+			p.kind, p.Manual = finding.WorkHeld, remedy.PowerCut
+		case !w.GetIsProblem():
+			p.severity = noted
+		case w.GetGroups() > 0:
+			continue
+		}
+		out = append(out, p)
+	}
+	return out
+}

@@ -1,0 +1,137 @@
+// Package waitreport describes work that waits for another node. doctor, group inspect, the console and node release-held all show these
+// descriptions, so they agree on what waits, for which node, for how long, and on the command that ends it.
+package waitreport
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"time"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/base/shellword"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/engine/waits"
+)
+
+// report is a wait on a node.
+type report struct {
+	waits.Wait
+	node, awaited string
+	// isOfGroup: the wait has only the jobs of one group.
+	isOfGroup bool
+}
+
+// DescribeAll describes the waits of a node.
+func DescribeAll(node string, list waits.List) (described []*pb.Wait) {
+	for _, w := range list {
+		described = append(described, report{Wait: w, node: node}.describe())
+	}
+	return described
+}
+
+// DescribeForGroup describes the part of one group in the waits of a node.
+func DescribeForGroup(node string, list waits.List, k groupinfo.Key) (described []*pb.Wait) {
+	for _, w := range list {
+		switch count := w.Groups[k]; {
+		case count > 0:
+			w.Count, w.Groups = count, map[groupinfo.Key]int64{k: count}
+			described = append(described, report{Wait: w, node: node, isOfGroup: true}.describe())
+		case w.Kind == waits.Takeover: // any group may have jobs on that node, but only its replica shows which one has
+			remark := report{Wait: w, node: node}.describe()
+			remark.IsProblem = false
+			described = append(described, remark)
+		}
+	}
+	return described
+}
+
+func (r report) describe() *pb.Wait {
+	r.awaited = cmp.Or(r.Name, "another node")
+	subject, cause := r.describeWork()
+	out := &pb.Wait{
+		Kind: string(r.Kind), Node: r.node, AwaitedNode: r.Name, Subject: subject, Count: r.Count, Groups: int64(len(r.Groups)),
+		IsProblem: r.Kind != waits.Spool && r.Kind != waits.TopicGrant, // other findings name their causes
+	}
+	limit := "without a time limit"
+	if left := time.Until(r.Until).Seconds(); left > 0 {
+		out.RemainingSeconds = new(math.Ceil(left))
+		limit = "for at most another " + FormatSeconds(out.GetRemainingSeconds())
+	}
+	out.Text = fmt.Sprintf("%s holds back %s, %s. It waits for %s %s.", r.node, subject, cause, r.awaited, limit)
+	out.Obstacle, out.Help = r.advise()
+	if r.CanBeReleased() {
+		out.Command = "mqadmin node release-held --node " + shellword.Quote(r.node)
+	}
+	return out
+}
+
+// describeWork returns what waits, and a clause that says why.
+func (r report) describeWork() (subject, cause string) {
+	jobs, sessions := plural.Count(r.Count, "job"), plural.Count(r.Count, "session")
+	switch r.Kind {
+	case waits.HeldWork:
+		if !r.isOfGroup {
+			jobs = "its old jobs and QoS 2 messages"
+		}
+		return jobs, "which " + r.awaited + " may have delivered from the second copy"
+	case waits.Takeover:
+		return "the remaining work of " + r.awaited, "such as jobs or bridges, because that node may be running or may have done that work"
+	case waits.DispatchedJobs:
+		return jobs, "which sinks or workers with clean sessions on " + r.awaited + " may have finished"
+	case waits.TopicOrder:
+		return jobs + " with the policy by_topic", "because " + r.awaited + " may have older ones"
+	case waits.TopicGrant:
+		return "the jobs of " + plural.Count(r.Count, "topic"), "because " + r.awaited + " has not confirmed that its older ones are finished"
+	case waits.MessageOrder:
+		return "the messages of " + sessions, "because " + r.awaited + " has not handed over older ones"
+	case waits.MovedQueue:
+		return "the jobs and QoS 2 messages of " + sessions, "because " + r.awaited + " has not handed over what it had queued for them"
+	case waits.Spool:
+		return plural.Count(r.Count, "message"), "because their receivers are on " + r.awaited
+	}
+	return "work", "which needs " + r.awaited
+}
+
+// advise returns the reason why release-held may not end the wait, if there is one, and what an operator can do.
+func (r report) advise() (obstacle, help string) {
+	start := "Start " + r.awaited + ", or repair the network."
+	switch r.Obstacle {
+	case waits.NoObstacle:
+		if r.Name == "" { // the node has lost its metadata
+			return "", "Join " + r.node + ` to its former cluster. Its first client or "mqadmin node release-held" also ends the wait, ` +
+				"but jobs may then be done twice."
+		}
+		return "", start + ` If that takes too long, "mqadmin node release-held" treats that node as down. ` +
+			"Work may then be done twice or out of order, and its clean sessions end."
+	case waits.NodeRuns:
+		help = "Check the disk and the log of " + r.awaited + ", and the network between the nodes."
+		if r.Kind == waits.TopicGrant {
+			help = "Look for a slow or hung worker, and for jobs that keep failing. If there are none, check the disk and the log of " + r.awaited + "."
+		}
+		return r.awaited + " is running, and can still answer", help
+	case waits.NodeIsNeeded:
+		return "no other node can stand in for " + r.awaited, start + " If that node is permanently lost, remove it from the cluster."
+	case waits.NoMajority:
+		return r.node + " has no majority, and may not decide alone", start + " Also start any other node that is down."
+	case waits.NotServing:
+		return r.node + " is not ready itself", `Run "mqadmin doctor" to see why ` + r.node + " is not ready."
+	case waits.Ending:
+	}
+	return r.node + " is already about to continue without " + r.awaited, "If the wait lasts, check the disk and the log of " + r.node + "."
+}
+
+// FormatSeconds returns an approximate duration, such as "70 s" or "3 h".
+func FormatSeconds(s float64) string {
+	const minute, hour, day = 60, 3600, 86400
+	switch {
+	case s < 2*minute:
+		return fmt.Sprintf("%.0f s", s)
+	case s < 2*hour:
+		return fmt.Sprintf("%.0f min", s/minute)
+	case s < 2*day:
+		return fmt.Sprintf("%.0f h", s/hour)
+	}
+	return fmt.Sprintf("%.0f d", s/day)
+}

@@ -1,0 +1,77 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/engine/waits"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+)
+
+// This file collects the work on this node that waits for other nodes. Every place where work can wait needs a case in findWaits.
+
+const (
+	// releaseTimeout is the time after which ReleaseWaits reports a wait as remaining, although it may still end.
+	releaseTimeout = 5 * time.Second
+	releasePoll    = 100 * time.Millisecond
+)
+
+func (c *Cluster) findWaits(k waits.Kind) (list waits.List) {
+	switch k {
+	case waits.HeldWork:
+		return c.Failover.ListHeldWork()
+	case waits.Takeover:
+		return c.Failover.ListTakeovers()
+	case waits.DispatchedJobs:
+		return c.Failover.ListDispatched()
+	case waits.TopicOrder:
+		return c.Failover.ListOrderWaits()
+	case waits.TopicGrant:
+		return c.cfg.Groups.ListGrantWaits()
+	case waits.MessageOrder:
+		c.gaps.AddWaits(&list)
+		c.receiver.AddOrderWaits(&list)
+	case waits.MovedQueue:
+		return c.receiver.ListMissingQueues()
+	case waits.Spool:
+		return c.Failover.ListSpool()
+	}
+	return list
+}
+
+func (c *Cluster) registerWaitMetrics() {
+	for _, k := range waits.ListKinds() {
+		c.cfg.Metrics.Gauge("cluster_waits", "Other nodes for which work on this node waits. The kind is held_work, takeover, dispatched_jobs, "+
+			"topic_order, topic_grant, message_order, moved_queue or spool. The command mqadmin doctor explains each wait.",
+			func() int64 { return int64(len(c.findWaits(k))) }, metrics.Label{Name: "kind", Value: string(k)})
+	}
+}
+
+// ListWaits returns the work on this node that waits for other nodes. It must be called outside of a transaction.
+func (c *Cluster) ListWaits() (list waits.List) {
+	for _, k := range waits.ListKinds() {
+		found := c.findWaits(k)
+		slices.SortFunc(found, func(a, b waits.Wait) int { return cmp.Compare(a.For, b.For) })
+		for _, w := range found {
+			list = append(list, c.Failover.CompleteWait(w))
+		}
+	}
+	return list
+}
+
+// ReleaseWaits ends some waits that have no obstacle, and returns all waits that are left afterwards.
+func (c *Cluster) ReleaseWaits(ctx context.Context, released waits.List) (remaining waits.List, err error) {
+	if err := c.Failover.Release(ctx, released); err != nil {
+		return nil, err
+	}
+	waiting, cancel := context.WithTimeout(ctx, releaseTimeout)
+	defer cancel()
+	cadence.Await(waiting, releasePoll, func() bool {
+		remaining = c.ListWaits()
+		return !slices.ContainsFunc(remaining, func(w waits.Wait) bool { return slices.ContainsFunc(released, w.IsSameAs) })
+	})
+	return remaining, ctx.Err()
+}
