@@ -282,6 +282,8 @@ type Group struct {
 	Qos0Members []*GroupMember `protobuf:"bytes,34,rep,name=qos0_members,json=qos0Members,proto3" json:"qos0_members,omitempty"`
 	// Number of members that get no jobs, because a message that they publish waits for room.
 	PublishingMembers int64 `protobuf:"varint,35,opt,name=publishing_members,json=publishingMembers,proto3" json:"publishing_members,omitempty"`
+	// Number of connected members that have subscribed with QoS 2, and get one job at a time.
+	SingleJobMembers int64 `protobuf:"varint,45,opt,name=single_job_members,json=singleJobMembers,proto3" json:"single_job_members,omitempty"`
 	// The type of the sink that delivers the jobs. It is empty unless the group belongs to a sink.
 	SinkType string `protobuf:"bytes,50,opt,name=sink_type,json=sinkType,proto3" json:"sink_type,omitempty"`
 	// The state of that sink on each node.
@@ -574,6 +576,13 @@ func (x *Group) GetQos0Members() []*GroupMember {
 func (x *Group) GetPublishingMembers() int64 {
 	if x != nil {
 		return x.PublishingMembers
+	}
+	return 0
+}
+
+func (x *Group) GetSingleJobMembers() int64 {
+	if x != nil {
+		return x.SingleJobMembers
 	}
 	return 0
 }
@@ -1191,10 +1200,16 @@ type GroupJob struct {
 	GroupTopic string `protobuf:"bytes,16,opt,name=group_topic,json=groupTopic,proto3" json:"group_topic,omitempty"`
 	// Mountpoint of that group.
 	Mountpoint string `protobuf:"bytes,17,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
-	// What a sink or `mqadmin group work` has reported about the last attempt at a dead letter.
+	// What a sink or `mqadmin group work` has reported about the last attempt at a dead letter. With
+	// the reason unconfirmed, it says how the exchange ended.
 	Error string `protobuf:"bytes,18,opt,name=error,proto3" json:"error,omitempty"`
 	// When a retrying job gets its next attempt.
-	DueAt         *timestamppb.Timestamp `protobuf:"bytes,19,opt,name=due_at,json=dueAt,proto3" json:"due_at,omitempty"`
+	DueAt *timestamppb.Timestamp `protobuf:"bytes,19,opt,name=due_at,json=dueAt,proto3" json:"due_at,omitempty"`
+	// What the broker knows about the last delivery of a dead letter. With failed, the job reached no
+	// worker, failed, was taken back by an operator, or its receipt was never confirmed. With completed,
+	// the worker completed the QoS 2 exchange on a later connection, so it has done the job unless it was
+	// restarted in between. With unknown, the work may have been done. Older brokers do not send the field.
+	Outcome       string `protobuf:"bytes,20,opt,name=outcome,proto3" json:"outcome,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1360,6 +1375,13 @@ func (x *GroupJob) GetDueAt() *timestamppb.Timestamp {
 		return x.DueAt
 	}
 	return nil
+}
+
+func (x *GroupJob) GetOutcome() string {
+	if x != nil {
+		return x.Outcome
+	}
+	return ""
 }
 
 // GroupSample has the figures of a group at a past time.
@@ -2366,7 +2388,9 @@ type ShowDeadLettersRequest struct {
 	// Selects the jobs that became dead letters at this time or later.
 	Since *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=since,proto3" json:"since,omitempty"`
 	// Selects the jobs that became dead letters before this time.
-	Until         *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=until,proto3" json:"until,omitempty"`
+	Until *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=until,proto3" json:"until,omitempty"`
+	// Selects the dead letters with this outcome: failed, completed or unknown. See GroupJob.outcome.
+	Outcome       *string `protobuf:"bytes,12,opt,name=outcome,proto3,oneof" json:"outcome,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2478,6 +2502,13 @@ func (x *ShowDeadLettersRequest) GetUntil() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *ShowDeadLettersRequest) GetOutcome() string {
+	if x != nil && x.Outcome != nil {
+		return *x.Outcome
+	}
+	return ""
+}
+
 // ShowDeadLettersResponse contains a page of dead letters.
 type ShowDeadLettersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2566,7 +2597,9 @@ type ReplayDeadLettersRequest struct {
 	// Selects the jobs that became dead letters at this time or later.
 	Since *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=since,proto3" json:"since,omitempty"`
 	// Selects the jobs that became dead letters before this time.
-	Until         *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=until,proto3" json:"until,omitempty"`
+	Until *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=until,proto3" json:"until,omitempty"`
+	// Selects the dead letters with this outcome: failed, completed or unknown. See GroupJob.outcome.
+	Outcome       *string `protobuf:"bytes,11,opt,name=outcome,proto3,oneof" json:"outcome,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2671,6 +2704,13 @@ func (x *ReplayDeadLettersRequest) GetUntil() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *ReplayDeadLettersRequest) GetOutcome() string {
+	if x != nil && x.Outcome != nil {
+		return *x.Outcome
+	}
+	return ""
+}
+
 // ReplayDeadLettersResponse reports the change.
 type ReplayDeadLettersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2768,7 +2808,9 @@ type DeleteDeadLettersRequest struct {
 	// Selects the jobs that became dead letters at this time or later.
 	Since *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=since,proto3" json:"since,omitempty"`
 	// Selects the jobs that became dead letters before this time.
-	Until         *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=until,proto3" json:"until,omitempty"`
+	Until *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=until,proto3" json:"until,omitempty"`
+	// Selects the dead letters with this outcome: failed, completed or unknown. See GroupJob.outcome.
+	Outcome       *string `protobuf:"bytes,11,opt,name=outcome,proto3,oneof" json:"outcome,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2873,6 +2915,13 @@ func (x *DeleteDeadLettersRequest) GetUntil() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *DeleteDeadLettersRequest) GetOutcome() string {
+	if x != nil && x.Outcome != nil {
+		return *x.Outcome
+	}
+	return ""
+}
+
 // DeleteDeadLettersResponse reports the change.
 type DeleteDeadLettersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2949,7 +2998,9 @@ type SearchDeadLettersRequest struct {
 	// Selects the jobs that became dead letters at this time or later.
 	Since *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=since,proto3" json:"since,omitempty"`
 	// Selects the jobs that became dead letters before this time.
-	Until         *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=until,proto3" json:"until,omitempty"`
+	Until *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=until,proto3" json:"until,omitempty"`
+	// Selects the dead letters with this outcome: failed, completed or unknown. See GroupJob.outcome.
+	Outcome       *string `protobuf:"bytes,10,opt,name=outcome,proto3,oneof" json:"outcome,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3045,6 +3096,13 @@ func (x *SearchDeadLettersRequest) GetUntil() *timestamppb.Timestamp {
 		return x.Until
 	}
 	return nil
+}
+
+func (x *SearchDeadLettersRequest) GetOutcome() string {
+	if x != nil && x.Outcome != nil {
+		return *x.Outcome
+	}
+	return ""
 }
 
 // SearchDeadLettersResponse contains a page of dead letters.
@@ -3470,7 +3528,7 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"_on_rejectB\x0e\n" +
 	"\f_unconfirmedB\x10\n" +
 	"\x0e_dead_overflowB\x17\n" +
-	"\x15_unconfirmed_overflow\"\xb5\r\n" +
+	"\x15_unconfirmed_overflow\"\xe3\r\n" +
 	"\x05Group\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -3512,7 +3570,8 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\x18last_unconfirmed_seconds\x18  \x01(\x01H\x03R\x16lastUnconfirmedSeconds\x88\x01\x01\x12*\n" +
 	"\x11qos0_member_count\x18! \x01(\x03R\x0fqos0MemberCount\x12:\n" +
 	"\fqos0_members\x18\" \x03(\v2\x17.mqadmin.v1.GroupMemberR\vqos0Members\x12-\n" +
-	"\x12publishing_members\x18# \x01(\x03R\x11publishingMembers\x12\x1b\n" +
+	"\x12publishing_members\x18# \x01(\x03R\x11publishingMembers\x12,\n" +
+	"\x12single_job_members\x18- \x01(\x03R\x10singleJobMembers\x12\x1b\n" +
 	"\tsink_type\x182 \x01(\tR\bsinkType\x129\n" +
 	"\fsink_runners\x183 \x03(\v2\x16.mqadmin.v1.SinkRunnerR\vsinkRunners\x12\x1e\n" +
 	"\n" +
@@ -3579,7 +3638,7 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	" \x01(\rH\x00R\x03qos\x88\x01\x01\x12#\n" +
 	"\ris_publishing\x18\v \x01(\bR\fisPublishing\x12\x14\n" +
 	"\x05error\x18\f \x01(\tR\x05errorB\x06\n" +
-	"\x04_qos\"\x9c\x05\n" +
+	"\x04_qos\"\xb6\x05\n" +
 	"\bGroupJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x14\n" +
@@ -3607,7 +3666,8 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"mountpoint\x18\x11 \x01(\tR\n" +
 	"mountpoint\x12\x14\n" +
 	"\x05error\x18\x12 \x01(\tR\x05error\x121\n" +
-	"\x06due_at\x18\x13 \x01(\v2\x1a.google.protobuf.TimestampR\x05dueAt\"\x92\x01\n" +
+	"\x06due_at\x18\x13 \x01(\v2\x1a.google.protobuf.TimestampR\x05dueAt\x12\x18\n" +
+	"\aoutcome\x18\x14 \x01(\tR\aoutcome\"\x92\x01\n" +
 	"\vGroupSample\x12\x1f\n" +
 	"\vage_seconds\x18\x01 \x01(\rR\n" +
 	"ageSeconds\x12\x17\n" +
@@ -3694,7 +3754,7 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\x0e_message_topic\"u\n" +
 	"\x12PurgeGroupResponse\x12*\n" +
 	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\x123\n" +
-	"\bfailures\x18\x02 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\xa6\x03\n" +
+	"\bfailures\x18\x02 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\xd7\x03\n" +
 	"\x16ShowDeadLettersRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -3711,13 +3771,16 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\rmessage_topic\x18\t \x01(\tB\x04\xe8\xc1\x18\x02H\x01R\fmessageTopic\x88\x01\x01\x126\n" +
 	"\x05since\x18\n" +
 	" \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe8\xc1\x18\x02R\x05since\x126\n" +
-	"\x05until\x18\v \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe8\xc1\x18\x02R\x05untilB\t\n" +
+	"\x05until\x18\v \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe8\xc1\x18\x02R\x05until\x12#\n" +
+	"\aoutcome\x18\f \x01(\tB\x04\xe8\xc1\x18\x05H\x02R\aoutcome\x88\x01\x01B\t\n" +
 	"\a_reasonB\x10\n" +
-	"\x0e_message_topic\"\xaf\x01\n" +
+	"\x0e_message_topicB\n" +
+	"\n" +
+	"\b_outcome\"\xaf\x01\n" +
 	"\x17ShowDeadLettersResponse\x127\n" +
 	"\fdead_letters\x18\x01 \x03(\v2\x14.mqadmin.v1.GroupJobR\vdeadLetters\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x123\n" +
-	"\bfailures\x18\x03 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\x98\x03\n" +
+	"\bfailures\x18\x03 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\xc9\x03\n" +
 	"\x18ReplayDeadLettersRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -3732,15 +3795,18 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\rmessage_topic\x18\b \x01(\tB\x04\xe8\xc1\x18\x02H\x02R\fmessageTopic\x88\x01\x01\x126\n" +
 	"\x05since\x18\t \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe8\xc1\x18\x02R\x05since\x126\n" +
 	"\x05until\x18\n" +
-	" \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe8\xc1\x18\x02R\x05untilB\x05\n" +
+	" \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe8\xc1\x18\x02R\x05until\x12#\n" +
+	"\aoutcome\x18\v \x01(\tB\x04\xe8\xc1\x18\x05H\x03R\aoutcome\x88\x01\x01B\x05\n" +
 	"\x03_idB\t\n" +
 	"\a_reasonB\x10\n" +
-	"\x0e_message_topic\"\xaa\x01\n" +
+	"\x0e_message_topicB\n" +
+	"\n" +
+	"\b_outcome\"\xaa\x01\n" +
 	"\x19ReplayDeadLettersResponse\x12*\n" +
 	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\x123\n" +
 	"\bfailures\x18\x02 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\x12\x18\n" +
 	"\askipped\x18\x03 \x01(\x04R\askipped\x12\x12\n" +
-	"\x04left\x18\x04 \x01(\x04R\x04left\"\x98\x03\n" +
+	"\x04left\x18\x04 \x01(\x04R\x04left\"\xc9\x03\n" +
 	"\x18DeleteDeadLettersRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -3755,13 +3821,16 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\rmessage_topic\x18\b \x01(\tB\x04\xe8\xc1\x18\x02H\x02R\fmessageTopic\x88\x01\x01\x126\n" +
 	"\x05since\x18\t \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe8\xc1\x18\x02R\x05since\x126\n" +
 	"\x05until\x18\n" +
-	" \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe8\xc1\x18\x02R\x05untilB\x05\n" +
+	" \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe8\xc1\x18\x02R\x05until\x12#\n" +
+	"\aoutcome\x18\v \x01(\tB\x04\xe8\xc1\x18\x05H\x03R\aoutcome\x88\x01\x01B\x05\n" +
 	"\x03_idB\t\n" +
 	"\a_reasonB\x10\n" +
-	"\x0e_message_topic\"|\n" +
+	"\x0e_message_topicB\n" +
+	"\n" +
+	"\b_outcome\"|\n" +
 	"\x19DeleteDeadLettersResponse\x12*\n" +
 	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\x123\n" +
-	"\bfailures\x18\x02 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\xdd\x02\n" +
+	"\bfailures\x18\x02 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\x8e\x03\n" +
 	"\x18SearchDeadLettersRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1e\n" +
 	"\n" +
@@ -3774,9 +3843,13 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\x06reason\x18\x06 \x01(\tH\x00R\x06reason\x88\x01\x01\x12(\n" +
 	"\rmessage_topic\x18\a \x01(\tH\x01R\fmessageTopic\x88\x01\x01\x120\n" +
 	"\x05since\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x120\n" +
-	"\x05until\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\x05untilB\t\n" +
+	"\x05until\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12#\n" +
+	"\aoutcome\x18\n" +
+	" \x01(\tB\x04\xe8\xc1\x18\x05H\x02R\aoutcome\x88\x01\x01B\t\n" +
 	"\a_reasonB\x10\n" +
-	"\x0e_message_topic\"\xb1\x01\n" +
+	"\x0e_message_topicB\n" +
+	"\n" +
+	"\b_outcome\"\xb1\x01\n" +
 	"\x19SearchDeadLettersResponse\x127\n" +
 	"\fdead_letters\x18\x01 \x03(\v2\x14.mqadmin.v1.GroupJobR\vdeadLetters\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x123\n" +
