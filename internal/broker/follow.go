@@ -54,10 +54,17 @@ func (b *Broker) routerSettings(c *config.Config) *router.Settings {
 		Groups: group.Settings{
 			Refuses: c.Enum("shared_subscription_overflow") == "refuse", LookAhead: c.Int("shared_subscription_look_ahead"),
 			HasChosenOnlineBytes: c.IsSet("max_online_bytes"),
+			AllowsBatches:        hasRaisedInflightLimit(c),
 			MaxDeadLetters:       c.Int("max_dead_letters"), MaxDeadLetterBytes: c.Bytes("max_dead_letter_bytes"),
 			MaxDelayed: c.Int("max_delayed_messages"), MaxDelayedBytes: c.Bytes("max_delayed_bytes"), CatchUpRate: c.Int("delayed_catch_up_rate"),
 		},
 	}
+}
+
+// hasRaisedInflightLimit ignores a setting with the default value, because the files of VerneMQ and of the packages contain it.
+func hasRaisedInflightLimit(c *config.Config) bool {
+	limit := c.Int("max_inflight_messages")
+	return limit == 0 || limit > config.DefaultMaxInflight
 }
 
 // setLogLevel is log.console.level and log.syslog.level, bounded by log.level.

@@ -1,11 +1,17 @@
 package config
 
+import "strconv"
+
+// DefaultMaxInflight is the default of max_inflight_messages.
+const DefaultMaxInflight = 20
+
 func flowControlSettings() []Setting {
 	return append([]Setting{
 		{
-			Key: "max_inflight_messages", Type: TypeInt, Min: 0, Max: 65535, Default: "20", Runtime: true, Connect: true,
+			Key: "max_inflight_messages", Type: TypeInt, Min: 0, Max: 65535, Default: strconv.Itoa(DefaultMaxInflight), Runtime: true, Connect: true,
 			Doc: "The maximum number of unacknowledged QoS 1 and 2 messages sent to an MQTT 3 client. " +
-				"With the value 0, the only limit is the number of available packet identifiers.",
+				"With the value 0, the only limit is the number of available packet identifiers. " +
+				"A value above the default, or 0, also lets shared groups send many QoS 2 jobs to a worker of any MQTT version that acknowledges in batches.",
 		},
 		{
 			Key: "max_inflight_bytes", Type: TypeBytes, Default: "0", Runtime: true, Connect: true,

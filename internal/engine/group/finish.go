@@ -32,7 +32,7 @@ func (m *Manager) FinishJob(tx *txn.Tx, member message.SessionID, job *msgstore.
 	}
 	hasEndedNormally := isConfirmed || end.Event == fate.Downgraded
 	if hasEndedNormally && isKnown {
-		a.RecordCompletion(dispatched, describeCompletion(tx, job, end.Timing))
+		a.RecordCompletion(dispatched, a.describeCompletion(tx, job, end.Timing))
 	}
 	m.settle(tx, id, !hasEndedNormally || a.declared != nil) // the counters of a declared group have to survive a crash
 }

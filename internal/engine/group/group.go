@@ -65,6 +65,8 @@ type Settings struct {
 	Refuses bool
 	// HasChosenOnlineBytes: an operator has set queue.Options.MaxOnlineBytes, so it also limits a group that follows the disk.
 	HasChosenOnlineBytes bool
+	// AllowsBatches: an operator has raised max_inflight_messages, so a QoS 2 member that acknowledges in batches may hold many jobs.
+	AllowsBatches bool
 	// MaxDeadLetters and MaxDeadLetterBytes limit the dead letters of a partition. Only the second is off with 0.
 	MaxDeadLetters     int
 	MaxDeadLetterBytes int64

@@ -29,6 +29,8 @@ type account struct {
 	builtIn    builtIn
 	// lastWindow is the window at the last call of issueCredit.
 	lastWindow int
+	// allowsBatches is Settings.AllowsBatches as of the last review.
+	allowsBatches bool
 
 	declared  *groupinfo.Declaration // as of the last review; may be nil
 	completed uint64
@@ -55,7 +57,7 @@ func (m *Manager) findAccount(tx *txn.Tx, id message.SessionID, k Key) *account 
 			m.accounts[id] = map[Key]*account{}
 			m.hasAccounts.Store(true)
 		}
-		a = &account{id: id, key: k, declared: m.findDeclaration(k)}
+		a = &account{id: id, key: k, declared: m.findDeclaration(k), allowsBatches: m.cfg.Settings.GroupSettings().AllowsBatches}
 		m.accounts[id][k] = a
 	}
 	m.scheduleAccount(tx, a)
@@ -102,10 +104,11 @@ func (m *Manager) issueCredit(tx *txn.Tx, a *account) {
 
 func toTicketTime(d time.Duration) ticket.Time { return ticket.Time(d.Microseconds()) }
 
-func describeCompletion(tx *txn.Tx, job *msgstore.Stored, t queue.JobTiming) dispatch.Completion {
+func (a *account) describeCompletion(tx *txn.Tx, job *msgstore.Stored, t queue.JobTiming) dispatch.Completion {
 	return dispatch.Completion{
 		At: tx.Time(), DiskWait: toTicketTime(t.DiskWait), TurnWait: toTicketTime(t.TurnWait), RoundTrip: toTicketTime(t.RoundTrip),
-		IsBound: job.Entry.QoS == 2,
+		IsBound: job.Entry.QoS == 2, AllowsBatches: a.allowsBatches,
+		ReceiptWait: toTicketTime(t.ReceiptWait), ReceivedAt: toTicketTime(t.ReceivedAt.Sub(0)),
 	}
 }
 
@@ -204,9 +207,10 @@ func (m *Manager) reviewAccounts() {
 	var overdue []queue.CurrentJob
 	var absent []*account
 	m.cfg.Txns.Do(func(tx *txn.Tx) {
+		allowsBatches := m.cfg.Settings.GroupSettings().AllowsBatches
 		for id, accounts := range m.accounts {
 			for k, a := range accounts {
-				a.declared = m.findDeclaration(k)
+				a.declared, a.allowsBatches = m.findDeclaration(k), allowsBatches
 				if m.reviewOldest(tx, a) {
 					overdue = append(overdue, a.oldest)
 				}

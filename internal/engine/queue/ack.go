@@ -3,6 +3,7 @@ package queue
 import (
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/monotonic"
 	"github.com/mqadmin/mqadmin/internal/engine/group/fate"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
@@ -90,11 +91,13 @@ func (e *entry) recordAnswer(code packet.Reason) {
 		return
 	}
 	var took time.Duration
+	now := monotonic.Now()
 	if e.sentAt != 0 {
-		took = time.Since(e.sentAt.Time())
+		took = now.Sub(e.sentAt)
 	}
 	if e.state == entrySent {
 		e.timing.RoundTrip, e.isReceivedHere = took, true
+		e.timing.ReceiptWait, e.timing.ReceivedAt = took, now
 	} else {
 		e.timing.RoundTrip = min(e.timing.RoundTrip, took)
 	}

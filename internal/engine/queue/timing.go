@@ -7,7 +7,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// JobTiming has the parts of a job's time in a queue that were not the client's work.
+// JobTiming has the parts of a job's time in a queue that were not the client's work, and the time of the client's PUBREC.
 type JobTiming struct {
 	// DiskWait is the time for which the packets of the job have waited until their state was durable, on all copies.
 	DiskWait time.Duration
@@ -15,6 +15,9 @@ type JobTiming struct {
 	TurnWait time.Duration
 	// RoundTrip is the shorter half of a QoS 2 exchange. Each half takes one round trip, and a client works during only one of them.
 	RoundTrip time.Duration
+	// ReceiptWait is the first half, and ReceivedAt its end.
+	ReceiptWait time.Duration
+	ReceivedAt  monotonic.Instant
 }
 
 // stopwatch measures the JobTiming of one job. Its waits do not overlap, because only a packet that is ready can be parked.

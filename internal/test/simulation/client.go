@@ -40,6 +40,8 @@ type Client struct {
 	Window uint16
 	// Work is how long the application needs for a message. The acknowledgement waits for it.
 	Work time.Duration
+	// Flush is the interval at which the client sends the PUBRECs for all messages that it has, as Telegraf does; 0 for none.
+	Flush time.Duration
 	// DeliversAtRelease passes a QoS 2 message to the application only at PUBREL, as Paho does.
 	DeliversAtRelease bool
 	// Rejects is a payload that the client answers with an error code.

@@ -111,6 +111,8 @@ func (cl *Client) onPublish(conn *Conn, p *packet.Publish) {
 		cl.send(conn, &packet.Ack{Kind: packet.TypePuback + packet.Type(p.QoS-1), PacketID: p.PacketID, Reason: packet.UnspecifiedError})
 	case p.QoS == 1:
 		cl.acknowledge(conn, cl.busyUntil, packet.TypePuback, in)
+	case cl.Flush > 0:
+		cl.acknowledge(conn, ready.Truncate(cl.Flush).Add(cl.Flush), packet.TypePubrec, in)
 	case cl.DeliversAtRelease:
 		cl.acknowledge(conn, ready, packet.TypePubrec, in)
 	default:

@@ -37,11 +37,17 @@ type Completion struct {
 	// IsBound: the job was sent with QoS 2. Only such a job shows the RoundTrip to the client.
 	IsBound   bool
 	RoundTrip ticket.Time
+	// ReceiptWait is the time from its PUBLISH to its PUBREC, and ReceivedAt the time of that PUBREC. ReceivedAt may have another
+	// origin than At.
+	ReceiptWait, ReceivedAt ticket.Time
+	// AllowsBatches: the operator accepts that a slow member holds several bound jobs; see batching.
+	AllowsBatches bool
 }
 
 // Account divides the window of a member among the partitions.
 type Account struct {
 	window      window
+	batching    batching
 	drainer     drainer
 	jobs        map[ticket.ID]Job
 	bytes       int64
@@ -124,6 +130,10 @@ func (a *Account) Close(id ticket.ID) (Job, bool) {
 
 // RecordCompletion follows Close for a job that the member has completed.
 func (a *Account) RecordCompletion(job Job, c Completion) {
+	if a.batching.recordCompletion(job, c, len(a.jobs)+1, a.window.progressAt) {
+		a.window.progressAt = c.At
+		return
+	}
 	supplyDelay := a.findDispatcher(job.Dispatcher).supply.delay
 	a.window.recordCompletion(job, c, supplyDelay)
 	a.drainer.recordCompletion(c, supplyDelay, a.window.jobTime)
@@ -133,6 +143,9 @@ func (a *Account) RecordCompletion(job Job, c Completion) {
 // has not answered. It is called only if no job has been completed for long.
 func (a *Account) Review(now ticket.Time, measureUnanswered func() ticket.Time) {
 	a.window.review(len(a.jobs), now, measureUnanswered)
+	if a.batching.earned > 0 && len(a.jobs) > 0 && elapsed(a.window.progressAt, now) > a.window.patience() {
+		a.batching.isOverdue = true
+	}
 }
 
 // Has reports whether the member holds a job.
@@ -171,12 +184,17 @@ type Limits struct {
 
 // Window returns the number of jobs that the member may be sent at a time.
 func (a *Account) Window(limits Limits) int {
-	return min(cmp.Or(limits.Fixed, a.window.size()), limits.Jobs)
+	return min(cmp.Or(limits.Fixed, a.countAdapted()), limits.Jobs)
 }
+
+// countAdapted returns the window of a member without limits.
+func (a *Account) countAdapted() int { return max(a.window.size(), a.batching.size()) }
+
+func (a *Account) needsStandby() bool { return a.batching.size() == 0 && a.window.needsStandby() }
 
 // countCapacity returns the window plus the standby place, in which the next job of a slow member waits unsent on its node.
 func (a *Account) countCapacity(limits Limits) int {
-	if limits.Fixed == 0 && a.window.needsStandby() {
+	if limits.Fixed == 0 && a.needsStandby() {
 		return min(a.window.size()+1, limits.Jobs)
 	}
 	return a.Window(limits)
@@ -223,8 +241,9 @@ func (a *Account) ratePlaces(room int, limits Limits) places {
 	if len(a.jobs) == 0 {
 		p.slow--
 	}
-	if limits.Fixed == 0 && (a.window.trial > 0 || a.window.needsStandby()) {
-		proven := a.window.size() - a.window.trial
+	trial := max(a.window.trial, a.batching.countTrial())
+	if limits.Fixed == 0 && (trial > 0 || a.needsStandby()) {
+		proven := a.countAdapted() - trial
 		p.trial = min(max(len(a.jobs)+room-proven, 0), p.slow)
 	}
 	return p

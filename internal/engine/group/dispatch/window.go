@@ -24,7 +24,8 @@ const (
 // a fast member grows by itself. The rate counts only the member's own time; otherwise a member that waits for the cluster would
 // seem slow, and would get even fewer jobs.
 //
-// A slow member may be distant, or work in parallel or in batches. Only a trial with twice the window shows that.
+// A slow member may be distant, or work in parallel or in batches. Only a trial with twice the window shows that. With QoS 2,
+// type batching makes that trial.
 type window struct {
 	// extra is the size minus 1, so that the zero value is the first window.
 	extra int
@@ -160,7 +161,7 @@ func (w *window) resize() {
 	default:
 		size = min(wanted, 2*size)
 		if w.trial > 0 {
-			w.lastRest = min(max(4*w.lastRest, firstRest), maxRest)
+			w.lastRest = extendRest(w.lastRest)
 			w.rest = w.lastRest
 		}
 	}
@@ -170,3 +171,6 @@ func (w *window) resize() {
 		w.trial = min(size, maxWindow-size)
 	}
 }
+
+// extendRest returns the number of rounds after a failed trial.
+func extendRest(last int) int { return min(max(4*last, firstRest), maxRest) }
