@@ -88,6 +88,9 @@ func (m *Monitor) describeGroup(g *group, now time.Time) *pb.Group {
 		if member.IsPublishing {
 			out.PublishingMembers++
 		}
+		if getsSingleJobs(member) {
+			out.SingleJobMembers++
+		}
 		if member.QoS == 0 {
 			out.Qos0MemberCount++
 		}

@@ -62,6 +62,7 @@ func addFigures(g, part *pb.Group) {
 	g.LastDeadSeconds = earlier(g.LastDeadSeconds, part.LastDeadSeconds)
 	g.Qos0MemberCount += part.GetQos0MemberCount()
 	g.PublishingMembers += part.GetPublishingMembers()
+	g.SingleJobMembers += part.GetSingleJobMembers()
 	g.NextRetrySeconds = earlier(g.NextRetrySeconds, part.NextRetrySeconds)
 	g.LastUnconfirmedSeconds = earlier(g.LastUnconfirmedSeconds, part.LastUnconfirmedSeconds)
 }

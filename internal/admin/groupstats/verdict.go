@@ -163,6 +163,7 @@ func judgeLimit(g *pb.Group) *pb.GroupFinding {
 	if isSink(g) {
 		f.Help = "Raise the limit. " + sinkAdvice
 	}
+	f.Help = addWindowAdvice(f.GetHelp(), g)
 	return f
 }
 
@@ -174,7 +175,7 @@ func judgeTrend(g *pb.Group) *pb.GroupFinding {
 		if g.GetFullInSeconds() > 0 {
 			text += ", and reaches its limit in " + FormatSeconds(g.GetFullInSeconds())
 		}
-		return &pb.GroupFinding{Kind: "growing", IsProblem: isServed(g) && g.GetOldestSeconds() >= burstSeconds, Text: text + ".", Help: adviseWorkers(g)}
+		return &pb.GroupFinding{Kind: "growing", IsProblem: isServed(g) && g.GetOldestSeconds() >= burstSeconds, Text: text + ".", Help: addWindowAdvice(adviseWorkers(g), g)}
 	case g.EmptyInSeconds != nil:
 		return &pb.GroupFinding{Kind: "shrinking", Text: fmt.Sprintf("The backlog shrinks by %s, and will be empty in %s.",
 			formatRate(g.GetOutRate()-g.GetInRate()), FormatSeconds(g.GetEmptyInSeconds()))}
