@@ -16,6 +16,8 @@ const (
 	Revision3Prefix = "r3."
 	// Revision4Prefix is for revision 4, which came with release 0.7.
 	Revision4Prefix = "r4."
+	// Revision5Prefix is for revision 5, which came with release 0.8.
+	Revision5Prefix = "r5."
 )
 
 // findRevision returns the highest revision of the fields that a request, or a message in it, sets. It is 0 if none has the option.

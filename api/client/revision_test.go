@@ -16,6 +16,7 @@ func TestNewFieldsGoToTheRevisionName(t *testing.T) {
 	}{
 		{&pb.DeleteDeadLettersRequest{Name: "g", Id: new("1"), DryRun: true}, "/m"},
 		{&pb.DeleteDeadLettersRequest{Name: "g", Reason: new("")}, "/r2.m"},
+		{&pb.DeleteDeadLettersRequest{Name: "g", Reason: new("unconfirmed"), Outcome: new("completed")}, "/r5.m"},
 		{&pb.SetGroupRequest{Settings: &pb.GroupSettings{AckTimeout: durationpb.New(1)}}, "/m"},
 		{&pb.SetGroupRequest{Settings: &pb.GroupSettings{RetryDelay: durationpb.New(0)}}, "/r2.m"},
 		{&pb.SetGroupRequest{Settings: &pb.GroupSettings{OnReject: new("dead"), DeadOverflow: new("stop")}}, "/r3.m"},

@@ -32,7 +32,9 @@ func (v groupService) visitSelected(ctx context.Context, k groupinfo.Key, s grou
 }
 
 func (v groupService) ReplayDeadLetters(ctx context.Context, req *pb.ReplayDeadLettersRequest) (*pb.ReplayDeadLettersResponse, error) {
-	s, err := v.readSelection(groupspec.Selector{ID: req.Id, Reason: req.Reason, MessageTopic: req.MessageTopic, Since: req.GetSince(), Until: req.GetUntil()})
+	s, err := v.readSelection(groupspec.Selector{
+		ID: req.Id, Reason: req.Reason, Outcome: req.Outcome, MessageTopic: req.MessageTopic, Since: req.GetSince(), Until: req.GetUntil(),
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -81,7 +83,9 @@ func (v groupService) planReplay(ctx context.Context, k groupinfo.Key, s groupin
 }
 
 func (v groupService) DeleteDeadLetters(ctx context.Context, req *pb.DeleteDeadLettersRequest) (*pb.DeleteDeadLettersResponse, error) {
-	s, err := v.readSelection(groupspec.Selector{ID: req.Id, Reason: req.Reason, MessageTopic: req.MessageTopic, Since: req.GetSince(), Until: req.GetUntil()})
+	s, err := v.readSelection(groupspec.Selector{
+		ID: req.Id, Reason: req.Reason, Outcome: req.Outcome, MessageTopic: req.MessageTopic, Since: req.GetSince(), Until: req.GetUntil(),
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"slices"
@@ -41,7 +42,9 @@ func checkListSize(ctx context.Context, resp proto.Message) error {
 }
 
 func (v groupService) readListSelection(req *pb.ShowDeadLettersRequest) (groupinfo.Selection, error) {
-	s, err := v.readSelection(groupspec.Selector{Reason: req.Reason, MessageTopic: req.MessageTopic, Since: req.GetSince(), Until: req.GetUntil()})
+	s, err := v.readSelection(groupspec.Selector{
+		Reason: req.Reason, Outcome: req.Outcome, MessageTopic: req.MessageTopic, Since: req.GetSince(), Until: req.GetUntil(),
+	})
 	s.ID = req.GetId()
 	return s, err
 }
@@ -72,6 +75,7 @@ func (v groupService) collectDeadLetters(ctx context.Context, g groupScope, req 
 	}
 	for _, j := range letters {
 		j.Group, j.GroupTopic, j.Mountpoint = g.Name, g.Filter, g.Mountpoint
+		j.Outcome = cmp.Or(j.GetOutcome(), groupinfo.FindOutcome(j.GetReason(), j.GetError())) // older nodes do not send it
 	}
 	return &pb.ShowDeadLettersResponse{DeadLetters: letters, NextPageToken: next, Failures: failures}, err
 }
@@ -97,7 +101,7 @@ func (v groupService) describeDeadLetter(d *groupinfo.DeadLetter, isWhole bool) 
 	}
 	j := v.describeJob(d.Job, maxPayload)
 	j.Reason, j.Member, j.DeadAt, j.Code = d.Reason, d.Member, timestamp(d.Died), uint32(d.Code)
-	j.Error = d.Error
+	j.Error, j.Outcome = d.Error, groupinfo.FindOutcome(d.Reason, d.Error)
 	if d.Message.Expires != 0 {
 		j.ExpiresAt = timestamp(v.s.cfg.Clock.ToWall(time.UnixMilli(d.Message.Expires)))
 	}
@@ -131,7 +135,9 @@ func describeProperties(p *message.Properties) *pb.MessageProperties {
 
 // SearchDeadLetters has page tokens of the form GROUP.ID, where GROUP is a token of ShowGroups.
 func (v groupService) SearchDeadLetters(ctx context.Context, req *pb.SearchDeadLettersRequest) (*pb.SearchDeadLettersResponse, error) {
-	page := &pb.ShowDeadLettersRequest{Id: req.GetId(), Reason: req.Reason, MessageTopic: req.MessageTopic, Since: req.GetSince(), Until: req.GetUntil()}
+	page := &pb.ShowDeadLettersRequest{
+		Id: req.GetId(), Reason: req.Reason, Outcome: req.Outcome, MessageTopic: req.MessageTopic, Since: req.GetSince(), Until: req.GetUntil(),
+	}
 	if _, err := v.readListSelection(page); err != nil {
 		return nil, err
 	}

@@ -33,7 +33,7 @@ func oneIf(changed bool) int {
 }
 
 // guardPrefixes precede the names of services that older nodes do not serve.
-var guardPrefixes = []string{client.DryRunPrefix, client.RevisionPrefix, client.Revision3Prefix, client.Revision4Prefix}
+var guardPrefixes = []string{client.DryRunPrefix, client.RevisionPrefix, client.Revision3Prefix, client.Revision4Prefix, client.Revision5Prefix}
 
 // guardedNames registers each service under its own name and with each of guardPrefixes.
 type guardedNames struct{ grpc.ServiceRegistrar }

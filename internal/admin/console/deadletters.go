@@ -16,7 +16,9 @@ import (
 type letterFilter groupspec.SelectorText
 
 func readLetterFilter(v url.Values) letterFilter {
-	return letterFilter{Reason: v.Get("reason"), MessageTopic: v.Get("message_topic"), Since: v.Get("since"), Until: v.Get("until")}
+	return letterFilter{
+		Reason: v.Get("reason"), Outcome: v.Get("outcome"), MessageTopic: v.Get("message_topic"), Since: v.Get("since"), Until: v.Get("until"),
+	}
 }
 
 // IsSet reports whether the filter has a condition.
@@ -25,8 +27,11 @@ func (f letterFilter) IsSet() bool { return f != letterFilter{} }
 // Reasons returns the choices for Reason.
 func (letterFilter) Reasons() []string { return groupinfo.Reasons() }
 
+// Outcomes returns the choices for Outcome.
+func (letterFilter) Outcomes() []string { return groupinfo.Outcomes() }
+
 func (f letterFilter) listParameters() []string {
-	return []string{"reason", f.Reason, "message_topic", f.MessageTopic, "since", f.Since, "until", f.Until}
+	return []string{"reason", f.Reason, "outcome", f.Outcome, "message_topic", f.MessageTopic, "since", f.Since, "until", f.Until}
 }
 
 func (f letterFilter) parseSelector() (groupspec.Selector, error) {
@@ -57,7 +62,7 @@ func (p *groupPage) loadDeadLetters(r *request, g groupspec.Named) error {
 	token := r.URL.Query().Get("page")
 	resp, err := pb.NewGroupServiceClient(r.conn).ShowDeadLetters(r.Context(), &pb.ShowDeadLettersRequest{
 		Name: g.GetName(), Topic: g.GetTopic(), Mountpoint: g.GetMountpoint(), Limit: pageRows, PageToken: token,
-		Reason: s.Reason, MessageTopic: s.MessageTopic, Since: s.Since, Until: s.Until,
+		Reason: s.Reason, Outcome: s.Outcome, MessageTopic: s.MessageTopic, Since: s.Since, Until: s.Until,
 	})
 	if err != nil {
 		return err
@@ -83,7 +88,9 @@ func (s *Console) replayDeadLetters(r *request) error {
 	if err != nil {
 		return err
 	}
-	req := &pb.ReplayDeadLettersRequest{Id: selector.ID, Reason: selector.Reason, MessageTopic: selector.MessageTopic, Since: selector.Since, Until: selector.Until}
+	req := &pb.ReplayDeadLettersRequest{
+		Id: selector.ID, Reason: selector.Reason, Outcome: selector.Outcome, MessageTopic: selector.MessageTopic, Since: selector.Since, Until: selector.Until,
+	}
 	req.Name, req.Topic, req.Mountpoint = r.readGroup()
 	r.removeDeadlines()
 	resp, err := pb.NewGroupServiceClient(r.conn).ReplayDeadLetters(r.Context(), req)
@@ -98,7 +105,9 @@ func (s *Console) deleteDeadLetters(r *request) error {
 	if err != nil {
 		return err
 	}
-	req := &pb.DeleteDeadLettersRequest{Id: selector.ID, Reason: selector.Reason, MessageTopic: selector.MessageTopic, Since: selector.Since, Until: selector.Until}
+	req := &pb.DeleteDeadLettersRequest{
+		Id: selector.ID, Reason: selector.Reason, Outcome: selector.Outcome, MessageTopic: selector.MessageTopic, Since: selector.Since, Until: selector.Until,
+	}
 	req.Name, req.Topic, req.Mountpoint = r.readGroup()
 	resp, err := pb.NewGroupServiceClient(r.conn).DeleteDeadLetters(r.Context(), req)
 	if err != nil {

@@ -60,7 +60,7 @@ func TestReleaseNamesTheMember(t *testing.T) {
 func TestReplayKeepsTheSelectionOfThePage(t *testing.T) {
 	a := &api{id: "g"}
 	v := enter(t, newConsole(a, keyRing(), 1), "boss")
-	_, page := v.page("group?name=g&reason=rejected&since=1h&message_topic=" + url.QueryEscape("a/#"))
+	_, page := v.page("group?name=g&reason=rejected&outcome=failed&since=1h&message_topic=" + url.QueryEscape("a/#"))
 	shown := time.Now()
 	_, form, _ := strings.Cut(page, "Replay or delete the selection")
 	v.submitFrom(form, "group/replay")
@@ -69,7 +69,7 @@ func TestReplayKeepsTheSelectionOfThePage(t *testing.T) {
 	}
 	req := a.replayed[0]
 	isFixed := req.GetSince() != nil && !req.GetSince().AsTime().After(shown.Add(-time.Hour))
-	if req.GetReason() != "rejected" || req.GetMessageTopic() != "a/#" || !isFixed || req.Id != nil || req.GetUntil() != nil {
+	if req.GetReason() != "rejected" || req.GetOutcome() != "failed" || req.GetMessageTopic() != "a/#" || !isFixed || req.Id != nil || req.GetUntil() != nil {
 		t.Errorf("got %v", req)
 	}
 }

@@ -10,8 +10,8 @@ import (
 
 // Selector has the fields with which a request selects dead letters. A nil field is no condition.
 type Selector struct {
-	ID, Reason, MessageTopic *string
-	Since, Until             *timestamppb.Timestamp
+	ID, Reason, Outcome, MessageTopic *string
+	Since, Until                      *timestamppb.Timestamp
 }
 
 // IsEmpty reports whether s selects all dead letters.
@@ -23,7 +23,7 @@ func (s Selector) ToSelection() (out groupinfo.Selection, _ error) {
 	for _, f := range []struct {
 		key      string
 		from, to *string
-	}{{"id", s.ID, &out.ID}, {"reason", s.Reason, &out.Reason}, {"message_topic", s.MessageTopic, &out.Topic}} {
+	}{{"id", s.ID, &out.ID}, {"reason", s.Reason, &out.Reason}, {"outcome", s.Outcome, &out.Outcome}, {"message_topic", s.MessageTopic, &out.Topic}} {
 		if f.from == nil {
 			continue
 		}
@@ -49,12 +49,15 @@ func (s Selector) ToSelection() (out groupinfo.Selection, _ error) {
 }
 
 // SelectorText has conditions for dead letters as an operator writes them. An empty value was not given.
-type SelectorText struct{ Reason, MessageTopic, Since, Until string }
+type SelectorText struct{ Reason, Outcome, MessageTopic, Since, Until string }
 
 // Parse returns the given conditions, or a *groupinfo.FieldError. ToSelection checks their values.
 func (t SelectorText) Parse(now time.Time) (s Selector, err error) {
 	if t.Reason != "" {
 		s.Reason = &t.Reason
+	}
+	if t.Outcome != "" {
+		s.Outcome = &t.Outcome
 	}
 	if t.MessageTopic != "" {
 		s.MessageTopic = &t.MessageTopic

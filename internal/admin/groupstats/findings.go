@@ -10,6 +10,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
 	"github.com/mqadmin/mqadmin/internal/base/plural"
 	"github.com/mqadmin/mqadmin/internal/base/shellword"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
 
 // This file has the findings about single members, and about jobs that wait for something other than a free member.
@@ -21,6 +22,9 @@ const (
 	maxCommandBytes = 1000
 	// subscribeAdvice has an example, because most libraries use QoS 0 unless the call names another.
 	subscribeAdvice = "Subscribe with QoS 1 or 2, as in subscribe(topic, qos=1)."
+	// outcomeAdvice goes with formatReplay.
+	outcomeAdvice = "Replay those with outcome=failed. Those with outcome=completed were done, unless their worker was restarted during the job. " +
+		"Check these and those with outcome=unknown, and then delete or replay them."
 )
 
 // formatCommand returns a command line for a group, or "" if a name cannot be copied from a screen. start ends with the key
@@ -35,6 +39,11 @@ func formatCommand(start string, g *pb.Group, more ...string) string {
 		return ""
 	}
 	return line
+}
+
+// formatReplay returns the command that replays the dead letters of a group, except those whose work has probably been done.
+func formatReplay(g *pb.Group) string {
+	return formatCommand("dead-letter replay group", g, "outcome="+groupinfo.OutcomeFailed)
 }
 
 func listNodes(g *pb.Group, isAffected func(*pb.GroupPartition) bool) (nodes []string) {
@@ -68,8 +77,8 @@ func judgeDeadLetterLimit(g *pb.Group) *pb.GroupFinding {
 	return &pb.GroupFinding{
 		Kind: KindDeadLettersFull, IsProblem: true,
 		Text:    "The group has stopped on " + strings.Join(nodes, ", ") + ": its dead letters have reached their limit, so the members there get no jobs.",
-		Help:    `Raise max_dead_letters or max_dead_letter_bytes, or fix the cause that "mqadmin dead-letter show" lists and replay the dead letters.`,
-		Command: formatCommand("dead-letter replay group", g),
+		Help:    `Raise max_dead_letters or max_dead_letter_bytes, or fix the cause that "mqadmin dead-letter show" lists and replay the dead letters. ` + outcomeAdvice,
+		Command: formatReplay(g),
 	}
 }
 
@@ -78,8 +87,8 @@ func judgeDeadLetters(g *pb.Group) *pb.GroupFinding {
 		return nil
 	}
 	f := &pb.GroupFinding{
-		Kind: KindDeadLetters, Text: "The group has " + plural.Count(g.GetDeadLetters(), "dead letter") + ".", Command: formatCommand("dead-letter replay group", g),
-		Help: `List them with "mqadmin dead-letter show". Delete those whose work was done, and replay the others.`,
+		Kind: KindDeadLetters, Text: "The group has " + plural.Count(g.GetDeadLetters(), "dead letter") + ".", Command: formatReplay(g),
+		Help: `List them with "mqadmin dead-letter show". ` + outcomeAdvice,
 	}
 	if g.LastDeadSeconds != nil && g.GetLastDeadSeconds() < recentSeconds {
 		f.IsProblem = true
@@ -186,7 +195,8 @@ func judgeUnconfirmed(g *pb.Group) *pb.GroupFinding {
 		f.Text += " A worker was last interrupted " + FormatSeconds(g.GetLastUnconfirmedSeconds()) + " ago."
 	}
 	if groupspec.BuriesUnconfirmed(g.GetSettings()) {
-		f.Help = subscribeAdvice + " The group keeps such jobs as dead letters, within max_dead_letters."
+		f.Help = subscribeAdvice + " The group keeps such jobs as dead letters, within max_dead_letters. " +
+			"A library that works before it confirms the receipt, such as paho.golang, may also have done those with outcome=failed."
 		return f
 	}
 	verb := "set"

@@ -28,8 +28,8 @@ func judgeRetirement(g *pb.Group) *pb.GroupFinding {
 		f.Help = `Give the jobs to another group with "mqadmin group move", or delete them with "mqadmin group purge".`
 	case g.GetDeadLetters() > 0:
 		f.Text = cause + ", and has left " + plural.Count(g.GetDeadLetters(), "dead letter") + "."
-		f.Help = `Delete them with "mqadmin dead-letter delete", or replay them, so that they can move to another group.`
-		f.Command = formatCommand("dead-letter replay group", g)
+		f.Help = `Delete them with "mqadmin dead-letter delete", or replay them, so that they can move to another group. ` + outcomeAdvice
+		f.Command = formatReplay(g)
 	case g.GetMembers() > 0 && g.GetNewTopic() != "":
 		successor := groupinfo.Key{Name: g.GetName(), Filter: g.GetNewTopic()}
 		f.Text = cause + ", but the former topic still has " + plural.Count(g.GetMembers(), "member") + "."

@@ -165,7 +165,7 @@ func fromStatus(st *status.Status, program string) *Failure {
 		case strings.Contains(f.Message, client.DryRunPrefix):
 			f.Message = "the broker's version is too old for a dry run of this command; nothing was changed"
 		case strings.HasPrefix(f.Message, "unknown service "+client.RevisionPrefix), strings.HasPrefix(f.Message, "unknown service "+client.Revision3Prefix),
-			strings.HasPrefix(f.Message, "unknown service "+client.Revision4Prefix):
+			strings.HasPrefix(f.Message, "unknown service "+client.Revision4Prefix), strings.HasPrefix(f.Message, "unknown service "+client.Revision5Prefix):
 			f.Message, f.Hint = "the broker runs an older version that does not support an argument of this command; nothing was changed", "upgrade all nodes first"
 		case strings.HasPrefix(f.Message, "unknown service "), strings.HasPrefix(f.Message, "unknown method "): // the texts of gRPC
 			f.Message, f.Hint = "the broker's version is too old for this command", "upgrade the broker; to see its version, run: "+program+" node status"

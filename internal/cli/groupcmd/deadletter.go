@@ -25,25 +25,29 @@ func NewDeadLetter(f *command.Factory) *cobra.Command {
 
 const selectionHelp = "A dead letter is selected if it meets all given conditions. topic= identifies the group, and\n" +
 	"message-topic= is a filter for the topics of the jobs. since= and until= apply to the time at which a\n" +
-	"job became a dead letter. Each is a duration before now, such as 2h, or a time in RFC 3339."
+	"job became a dead letter. Each is a duration before now, such as 2h, or a time in RFC 3339.\n\n" +
+	"outcome=failed selects the jobs that failed, or whose receipt no worker confirmed. With completed, the\n" +
+	"worker completed the QoS 2 exchange on a later connection, so it has done the job unless it was\n" +
+	"restarted in between. With unknown, the work may have been done."
 
 // letters selects dead letters.
 type letters struct {
 	target
-	id, reason, messageTopic, since, until string
+	id, reason, outcome, messageTopic, since, until string
 }
 
 func (l *letters) listArgs(f *command.Factory) []kv.Arg {
 	return append(l.target.listArgs(f, "group"),
 		kv.Arg{Key: "id", Usage: "id of one dead letter (default: all)", Value: &l.id},
 		kv.Arg{Key: "reason", Usage: "why the job was given up", Value: &l.reason, Enum: groupinfo.Reasons()},
+		kv.Arg{Key: "outcome", Usage: "what the broker knows about the last delivery", Value: &l.outcome, Enum: groupinfo.Outcomes()},
 		kv.Arg{Key: "message-topic", Usage: "filter for the topic of the job", Value: &l.messageTopic},
 		kv.Arg{Key: "since", Usage: "given up at this time or later, such as 2h or 2026-05-17T08:00:00Z", Value: &l.since},
 		kv.Arg{Key: "until", Usage: "given up before this time", Value: &l.until})
 }
 
 func (l *letters) parseSelector() (groupspec.Selector, error) {
-	s, err := groupspec.SelectorText{Reason: l.reason, MessageTopic: l.messageTopic, Since: l.since, Until: l.until}.Parse(time.Now())
+	s, err := groupspec.SelectorText{Reason: l.reason, Outcome: l.outcome, MessageTopic: l.messageTopic, Since: l.since, Until: l.until}.Parse(time.Now())
 	if l.id != "" {
 		s.ID = &l.id
 	}
@@ -60,7 +64,7 @@ func newReplayDead(f *command.Factory) *cobra.Command {
 			"whose message has expired is skipped and kept.\n\n" +
 			"If the group is full, the command waits for room as long as the group has workers. There is no time\n" +
 			"limit, unless you set --timeout. If the command stops early, it says how many dead letters are left.\n\n" + selectionHelp,
-		Example: "  mqadmin dead-letter replay group=billing\n  mqadmin dead-letter replay group=billing reason=rejected since=2h",
+		Example: "  mqadmin dead-letter replay group=billing outcome=failed\n  mqadmin dead-letter replay group=billing reason=rejected since=2h",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			s, err := l.parseSelector()
 			if err != nil {
@@ -71,7 +75,7 @@ func newReplayDead(f *command.Factory) *cobra.Command {
 				call: func(ctx context.Context, c pb.GroupServiceClient, isDryRun bool) (effectResponse, error) {
 					return c.ReplayDeadLetters(ctx, &pb.ReplayDeadLettersRequest{
 						Name: l.name, Topic: l.topic, Mountpoint: l.mountpoint, DryRun: isDryRun,
-						Id: s.ID, Reason: s.Reason, MessageTopic: s.MessageTopic, Since: s.Since, Until: s.Until,
+						Id: s.ID, Reason: s.Reason, Outcome: s.Outcome, MessageTopic: s.MessageTopic, Since: s.Since, Until: s.Until,
 					})
 				},
 			}.run(cmd.Context(), f)
@@ -99,7 +103,7 @@ func newDeleteDead(f *command.Factory) *cobra.Command {
 				call: func(ctx context.Context, c pb.GroupServiceClient, isDryRun bool) (effectResponse, error) {
 					return c.DeleteDeadLetters(ctx, &pb.DeleteDeadLettersRequest{
 						Name: l.name, Topic: l.topic, Mountpoint: l.mountpoint, DryRun: isDryRun,
-						Id: s.ID, Reason: s.Reason, MessageTopic: s.MessageTopic, Since: s.Since, Until: s.Until,
+						Id: s.ID, Reason: s.Reason, Outcome: s.Outcome, MessageTopic: s.MessageTopic, Since: s.Since, Until: s.Until,
 					})
 				},
 			}

@@ -27,8 +27,8 @@ func newShowDead(f *command.Factory) *cobra.Command {
 		Use:   "show",
 		Short: "List dead letters with reason, member and attempts",
 		Long: "Lists the dead letters of one group or of all groups, the oldest job of each group first. code is the\n" +
-			"reason code with which a worker rejected the job, and error is what a sink or \"group work\" reported.\n" +
-			"--wide adds the times and the MQTT 5 properties.\n\n" +
+			"reason code with which a worker rejected the job, and error is what a sink or \"group work\" reported,\n" +
+			"or how the exchange of an unconfirmed job ended. --wide adds the times and the MQTT 5 properties.\n\n" +
 			"A list has at most the first 1,024 bytes of each payload. With id=, the command prints the whole\n" +
 			"payload and all details.\n\n" + selectionHelp,
 		Example: "  mqadmin dead-letter show group=billing\n  mqadmin dead-letter show reason=rejected since=1h --wide",
@@ -54,7 +54,7 @@ func showDead(cmd *cobra.Command, f *command.Factory, l letters, p paging) error
 		field: "dead_letters", none: "no dead letters were found", rowsOf: letterPage.GetDeadLetters,
 		columns: []string{
 			"id", "group", "group_topic", "mountpoint", "node", "accepted_at", "dead_at", "expires_at", "reason", "code", "member", "attempts", "topic",
-			"content_type", "response_topic", "correlation_data", "user_properties", "payload_size", "payload", "error",
+			"content_type", "response_topic", "correlation_data", "user_properties", "payload_size", "payload", "error", "outcome",
 		},
 		fetch: func(limit uint32, token string) (letterPage, error) {
 			return fetchLetters(cmd.Context(), f, l, s, limit, token)
@@ -76,12 +76,12 @@ func fetchLetters(ctx context.Context, f *command.Factory, l letters, s groupspe
 	if l.name == "" {
 		return command.Ask(ctx, f, pb.NewGroupServiceClient, pb.GroupServiceClient.SearchDeadLetters, &pb.SearchDeadLettersRequest{
 			Topic: l.topic, Mountpoint: l.mountpoint, Limit: limit, PageToken: token,
-			Id: l.id, Reason: s.Reason, MessageTopic: s.MessageTopic, Since: s.Since, Until: s.Until,
+			Id: l.id, Reason: s.Reason, Outcome: s.Outcome, MessageTopic: s.MessageTopic, Since: s.Since, Until: s.Until,
 		})
 	}
 	return command.Ask(ctx, f, pb.NewGroupServiceClient, pb.GroupServiceClient.ShowDeadLetters, &pb.ShowDeadLettersRequest{
 		Name: l.name, Topic: l.topic, Mountpoint: l.mountpoint, Limit: limit, PageToken: token,
-		Id: l.id, Reason: s.Reason, MessageTopic: s.MessageTopic, Since: s.Since, Until: s.Until,
+		Id: l.id, Reason: s.Reason, Outcome: s.Outcome, MessageTopic: s.MessageTopic, Since: s.Since, Until: s.Until,
 	})
 }
 
@@ -101,7 +101,7 @@ func listLetterCells(j *pb.GroupJob, isShort bool) []any {
 		j.GetId(), j.GetGroup(), j.GetGroupTopic(), j.GetMountpoint(), j.GetNode(),
 		output.Time(j.GetAcceptedAt()), output.Time(j.GetDeadAt()), output.Time(j.GetExpiresAt()), j.GetReason(), code, j.GetMember(), j.GetAttempts(), j.GetTopic(),
 		output.OrNone(p.GetContentType()), output.OrNone(p.GetResponseTopic()), correlation, output.OrNone(formatUserProperties(j)), j.GetPayloadSize(), payload,
-		output.OrNone(j.GetError()),
+		output.OrNone(j.GetError()), output.OrNone(j.GetOutcome()),
 	}
 }
 

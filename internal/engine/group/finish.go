@@ -6,6 +6,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
 	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/group/fate"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/outbox"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
@@ -49,8 +50,8 @@ func (p *partition) applyFate(tx *txn.Tx, f fate.Fate, member string, job *msgst
 	if f.IsUnconfirmed {
 		p.countUnconfirmed(tx, end.Event, member)
 	}
-	if end.Event == fate.Downgraded {
-		end.Error = downgradedText
+	if f.Reason == groupinfo.ReasonUnconfirmed {
+		end.Error = describeUnconfirmed(end.Event)
 	}
 	if f.ExcludesMember {
 		j.Refusers = append(slices.Clip(j.Refusers), dispatch.Hash(member))

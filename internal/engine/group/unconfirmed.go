@@ -13,16 +13,26 @@ import (
 
 // This file counts and logs the jobs that may not have been done. DESIGN.md explains why their dead letters are expendable.
 
-// downgradedText is the error of a dead letter that was sent at QoS 0. It identifies such a letter after a move or a restore, so
-// it must not change.
-const downgradedText = "sent at QoS 0; subscribe with QoS 1 or 2"
+// describeUnconfirmed returns the error for the dead letter of an unconfirmed job.
+func describeUnconfirmed(e fate.Event) string {
+	switch e {
+	case fate.Downgraded:
+		return groupinfo.DowngradedText
+	case fate.Acknowledged:
+		return groupinfo.CompletedText
+	case fate.Interrupted:
+		return groupinfo.InterruptedText
+	default:
+		return ""
+	}
+}
 
 // isExpendable reports whether a job is a dead letter that may use only the room that others leave.
 func (p *partition) isExpendable(j *msgstore.Job) bool {
 	if j.Death == nil || j.Death.Reason != groupinfo.ReasonUnconfirmed {
 		return false
 	}
-	if j.Death.Error == downgradedText {
+	if j.Death.Error == groupinfo.DowngradedText {
 		return true
 	}
 	d := p.m.findDeclaration(p.key)

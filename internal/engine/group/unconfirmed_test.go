@@ -6,6 +6,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/diskshare"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 func TestJobThatIsSentAtQoS0IsUnconfirmed(t *testing.T) {
@@ -102,4 +104,57 @@ func TestExpendableDeadLettersMakeRoomOnAFullDisk(t *testing.T) {
 		awaitTicks(2)
 		a.expectDead("0 rejected", "3 unconfirmed")
 	})
+}
+
+// makeUnconfirmed adds a dead letter of each kind, whose payload is its outcome.
+func (n *node) makeUnconfirmed() {
+	w := n.join("returning", durable2)
+	n.publish("completed")
+	w.expect("completed")
+	pid := w.held["completed"].PacketID
+	n.must(w.Pubrec(pid, packet.Success))
+	w.read()
+	w.disconnect()
+	w = n.join("returning", durable2)
+	w.read()
+	n.must(w.Pubcomp(pid))
+	w.read()
+	w.disconnect()
+	n.abandon(durable2, "failed")
+	n.cfg.Queues.Delete(message.SessionID{ClientID: "careless"})
+	n.abandon(profile{}, "unknown")
+}
+
+func TestUnconfirmedDeadLettersAreSelectedByOutcome(t *testing.T) {
+	all := []string{"completed", "failed", "unknown"}
+	for s, want := range map[groupinfo.Selection][]string{
+		{Reason: "unconfirmed"}: all, {Outcome: "completed"}: all[:1], {Outcome: "failed"}: all[1:2], {Outcome: "unknown"}: all[2:],
+	} {
+		withNode(t, func(c *testCluster, a *node) {
+			c.declare(groupinfo.Declaration{BuriesUnconfirmed: true, DropsOldUnconfirmed: true})
+			a.makeUnconfirmed()
+			a.restart()
+			a.releaseHeld()
+			a.expectDead("completed unconfirmed", "failed unconfirmed", "unknown unconfirmed")
+			_, err := a.ReplayDeadLetters(c.t.Context(), workKey, s)
+			a.must(err)
+			a.join("next", clean2).complete(want...)
+		})
+	}
+}
+
+func TestAllKindsOfUnconfirmedDeadLettersAreExpendable(t *testing.T) {
+	withNode(t, func(c *testCluster, a *node) {
+		a.set(func(c *conditions) { c.MaxDeadLetters = 3 })
+		c.declare(groupinfo.Declaration{BuriesUnconfirmed: true, DropsOldUnconfirmed: true})
+		a.makeUnconfirmed()
+		expectEqual(c.t, "unconfirmed jobs", a.report().Unconfirmed, 3)
+		a.addDead("1", "2", "3")
+		a.expectDead("1 rejected", "2 rejected", "3 rejected")
+	})
+}
+
+// Release 0.7 stored both kinds of interrupted jobs without an error.
+func TestUnconfirmedDeadLetterOfAnEarlierReleaseHasNoKnownOutcome(t *testing.T) {
+	expectEqual(t, "the outcome", groupinfo.FindOutcome("unconfirmed", ""), groupinfo.OutcomeUnknown)
 }

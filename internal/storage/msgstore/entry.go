@@ -57,7 +57,7 @@ type Death struct {
 	At             ticket.Time
 	// Code is the reason code with which the member has rejected the job, or 0.
 	Code byte
-	// Error is the error text that a sink or "group work" has reported for the last attempt.
+	// Error is the error text that a sink or "group work" has reported for the last attempt, or the kind of an unconfirmed job.
 	Error string
 }
 

@@ -55,6 +55,7 @@ func listWorkerRows() []row {
 			a.do(`List them with "mqadmin dead-letter show"`, func() { s.expectOutput("mqadmin dead-letter show", "delivery_limit") })
 			a.runCommand()
 		}},
+		{kind: finding.GroupDeadLetters, way: "reconnect", run: runReconnect},
 		{kind: finding.GroupRetrying, run: func(s *site) {
 			s.run("mqadmin group set billing retry-delay=20s")
 			hasFailed := false
@@ -101,6 +102,34 @@ func runUnconfirmed(s *site) {
 	s.expectOutput("mqadmin dead-letter show billing", "unconfirmed")
 	s.run("mqadmin dead-letter replay billing")
 	s.isRemarkLeft = true
+}
+
+// runReconnect makes a dead letter of a job that was done, and one of a job that was not. The advice must replay only the second.
+func runReconnect(s *site) {
+	s.run("mqadmin group set billing unconfirmed=dead")
+	s.worker.Work = time.Second
+	s.awaitJob(s.startWorker(s.worker, s.n1, 2))
+	s.worker.Work = 0
+	s.connect(s.worker, s.n2)
+	s.expectJobsDone()
+	s.leave(s.worker)
+
+	deaf := s.newWorker("deaf", 2)
+	deaf.AckOnly = -1
+	s.startWorker(deaf, s.n1, 2)
+	s.publishJobs(s.n1, 1)
+	time.Sleep(time.Second)
+	deaf.Drop()
+	time.Sleep(time.Second)
+
+	a := s.find()
+	a.expectWords("outcome=completed were done")
+	a.runCommand()
+	s.expectJobsDone()
+	if done := s.worker.Done(); len(done) != len(s.jobs) {
+		s.fail("of %d jobs, the worker has done %q", len(s.jobs), done)
+	}
+	a.do("delete or replay them", func() { s.run("mqadmin dead-letter delete billing outcome=completed --yes --must-change") })
 }
 
 func listLimitRows() []row {
@@ -178,6 +207,15 @@ func listTrendRows() []row {
 					s.startWorker(w, s.n2, 2)
 				}
 			})
+			s.expectGone() // while the load lasts
+		}},
+		{kind: finding.GroupGrowing, way: "window", run: func(s *site) {
+			s.worker.Flush = 2 * time.Second
+			s.startWorker(s.worker, s.n1, 2)
+			stop := s.startLoad(350 * time.Millisecond)
+			defer stop()
+			time.Sleep(15 * time.Second)
+			s.find().do(`run "mqadmin group set" with window=N`, func() { s.run("mqadmin group set billing window=20") })
 			s.expectGone() // while the load lasts
 		}},
 		{kind: finding.GroupShrinking, nodes: 1, run: func(s *site) {

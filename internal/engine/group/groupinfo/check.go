@@ -25,7 +25,7 @@ func (k Key) ValidateNew(maxDepth int) error {
 
 // HasFilters reports whether s has a condition other than the ID.
 func (s Selection) HasFilters() bool {
-	return s.Reason != "" || s.Topic != "" || !s.Since.IsZero() || !s.Until.IsZero()
+	return s.Reason != "" || s.Outcome != "" || s.Topic != "" || !s.Since.IsZero() || !s.Until.IsZero()
 }
 
 // Validate returns a *FieldError if a condition is invalid.
@@ -33,6 +33,8 @@ func (s Selection) Validate() error {
 	switch filterErr := topic.ValidateFilter(s.Topic, 0); {
 	case s.Reason != "" && !slices.Contains(Reasons(), s.Reason):
 		return &FieldError{Field: "reason", Rule: "must be one of " + strings.Join(Reasons(), ", ")}
+	case s.Outcome != "" && !slices.Contains(Outcomes(), s.Outcome):
+		return &FieldError{Field: "outcome", Rule: "must be one of " + strings.Join(Outcomes(), ", ")}
 	case s.Topic != "" && filterErr != nil:
 		return &FieldError{Field: "message_topic", Rule: fmt.Sprintf("is not a valid filter: %v", filterErr)}
 	case topic.IsShared(s.Topic) || topic.HasQueuePrefix(s.Topic):

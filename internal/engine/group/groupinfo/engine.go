@@ -22,6 +22,8 @@ var (
 // Selection selects the dead letters that meet all conditions. An empty field is no condition.
 type Selection struct {
 	ID, Reason string
+	// Outcome is one of Outcomes.
+	Outcome string
 	// Topic is a topic filter.
 	Topic string
 	// Since and Until limit the time at which the job became a dead letter. Until itself is excluded.
@@ -33,6 +35,7 @@ func (s Selection) Matches(d *DeadLetter) bool {
 	switch {
 	case s.ID != "" && s.ID != d.ID,
 		s.Reason != "" && s.Reason != d.Reason,
+		s.Outcome != "" && s.Outcome != FindOutcome(d.Reason, d.Error),
 		s.Topic != "" && !topic.Match(s.Topic, d.Message.Topic),
 		d.Died.Before(s.Since):
 		return false

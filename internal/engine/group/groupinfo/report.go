@@ -97,7 +97,7 @@ type DeadLetter struct {
 	Reason string
 	// Code is the reason code with which a member has last rejected the job, or 0.
 	Code byte
-	// Error is the error text that a sink or "group work" has reported for the last attempt.
+	// Error is the error text that a sink or "group work" has reported for the last attempt, or the kind of an unconfirmed job.
 	Error string
 	// Member is the client id of the member that last held the job.
 	Member string
