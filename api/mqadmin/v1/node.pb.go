@@ -335,6 +335,9 @@ type GetNodeStatusResponse struct {
 	// The lines of the node's ACL file and the rules of the cluster that probably do not have the
 	// intended effect. The list is empty unless the request asks for it.
 	RuleWarnings []string `protobuf:"bytes,40,rep,name=rule_warnings,json=ruleWarnings,proto3" json:"rule_warnings,omitempty"`
+	// The subscriptions of the node's durable sessions that the ACL rules refuse, and the wide filters that they
+	// have refused in the last ten minutes. The list is empty unless the request asks for rule_warnings.
+	RefusedSubscriptions []*RefusedSubscription `protobuf:"bytes,45,rep,name=refused_subscriptions,json=refusedSubscriptions,proto3" json:"refused_subscriptions,omitempty"`
 	// The limits that are reached or nearly reached. The list is empty unless the request asks for it.
 	FullLimits []*FullLimit `protobuf:"bytes,50,rep,name=full_limits,json=fullLimits,proto3" json:"full_limits,omitempty"`
 	// For the name of each other member, the age of the oldest metadata change that it has not applied.
@@ -573,6 +576,13 @@ func (x *GetNodeStatusResponse) GetWaits() []*Wait {
 func (x *GetNodeStatusResponse) GetRuleWarnings() []string {
 	if x != nil {
 		return x.RuleWarnings
+	}
+	return nil
+}
+
+func (x *GetNodeStatusResponse) GetRefusedSubscriptions() []*RefusedSubscription {
+	if x != nil {
+		return x.RefusedSubscriptions
 	}
 	return nil
 }
@@ -1181,7 +1191,7 @@ var File_mqadmin_v1_node_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_node_proto_rawDesc = "" +
 	"\n" +
 	"\x15mqadmin/v1/node.proto\x12\n" +
-	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18mqadmin/v1/options.proto\x1a\x15mqadmin/v1/wait.proto\"0\n" +
+	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18mqadmin/v1/options.proto\x1a\x1dmqadmin/v1/subscription.proto\x1a\x15mqadmin/v1/wait.proto\"0\n" +
 	"\x0fStopNodeRequest\x12\x1d\n" +
 	"\adry_run\x18\x01 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"^\n" +
 	"\x10StopNodeResponse\x12\x12\n" +
@@ -1193,7 +1203,7 @@ const file_mqadmin_v1_node_proto_rawDesc = "" +
 	"\rrule_warnings\x18\n" +
 	" \x01(\bR\fruleWarnings\x12\x1f\n" +
 	"\vfull_limits\x18\v \x01(\bR\n" +
-	"fullLimits\"\xfc\v\n" +
+	"fullLimits\"\xd2\f\n" +
 	"\x15GetNodeStatusResponse\x12\x1d\n" +
 	"\n" +
 	"num_online\x18\x01 \x01(\x03R\tnumOnline\x12\x1f\n" +
@@ -1229,7 +1239,8 @@ const file_mqadmin_v1_node_proto_rawDesc = "" +
 	"\fcopy_missing\x18\x19 \x01(\bR\vcopyMissing\x12\"\n" +
 	"\rwork_held_for\x18! \x01(\tR\vworkHeldFor\x12&\n" +
 	"\x05waits\x18\" \x03(\v2\x10.mqadmin.v1.WaitR\x05waits\x12#\n" +
-	"\rrule_warnings\x18( \x03(\tR\fruleWarnings\x126\n" +
+	"\rrule_warnings\x18( \x03(\tR\fruleWarnings\x12T\n" +
+	"\x15refused_subscriptions\x18- \x03(\v2\x1f.mqadmin.v1.RefusedSubscriptionR\x14refusedSubscriptions\x126\n" +
 	"\vfull_limits\x182 \x03(\v2\x15.mqadmin.v1.FullLimitR\n" +
 	"fullLimits\x12X\n" +
 	"\rfollower_lags\x183 \x03(\v23.mqadmin.v1.GetNodeStatusResponse.FollowerLagsEntryR\ffollowerLags\x1a:\n" +
@@ -1338,7 +1349,8 @@ var file_mqadmin_v1_node_proto_goTypes = []any{
 	nil,                           // 14: mqadmin.v1.GetNodeStatusResponse.FollowerLagsEntry
 	(*timestamppb.Timestamp)(nil), // 15: google.protobuf.Timestamp
 	(*Wait)(nil),                  // 16: mqadmin.v1.Wait
-	(*durationpb.Duration)(nil),   // 17: google.protobuf.Duration
+	(*RefusedSubscription)(nil),   // 17: mqadmin.v1.RefusedSubscription
+	(*durationpb.Duration)(nil),   // 18: google.protobuf.Duration
 }
 var file_mqadmin_v1_node_proto_depIdxs = []int32{
 	15, // 0: mqadmin.v1.GetNodeStatusResponse.started_at:type_name -> google.protobuf.Timestamp
@@ -1349,24 +1361,25 @@ var file_mqadmin_v1_node_proto_depIdxs = []int32{
 	6,  // 5: mqadmin.v1.GetNodeStatusResponse.not_ready_reasons:type_name -> mqadmin.v1.NotReadyReason
 	7,  // 6: mqadmin.v1.GetNodeStatusResponse.autonomy:type_name -> mqadmin.v1.Autonomy
 	16, // 7: mqadmin.v1.GetNodeStatusResponse.waits:type_name -> mqadmin.v1.Wait
-	5,  // 8: mqadmin.v1.GetNodeStatusResponse.full_limits:type_name -> mqadmin.v1.FullLimit
-	14, // 9: mqadmin.v1.GetNodeStatusResponse.follower_lags:type_name -> mqadmin.v1.GetNodeStatusResponse.FollowerLagsEntry
-	0,  // 10: mqadmin.v1.FullLimit.kind:type_name -> mqadmin.v1.FullLimit.Kind
-	15, // 11: mqadmin.v1.PingNodeResponse.time:type_name -> google.protobuf.Timestamp
-	17, // 12: mqadmin.v1.PingNodeResponse.clock_step:type_name -> google.protobuf.Duration
-	17, // 13: mqadmin.v1.PingNodeResponse.clock_step_age:type_name -> google.protobuf.Duration
-	17, // 14: mqadmin.v1.GetNodeStatusResponse.FollowerLagsEntry.value:type_name -> google.protobuf.Duration
-	3,  // 15: mqadmin.v1.NodeService.GetNodeStatus:input_type -> mqadmin.v1.GetNodeStatusRequest
-	1,  // 16: mqadmin.v1.NodeService.StopNode:input_type -> mqadmin.v1.StopNodeRequest
-	10, // 17: mqadmin.v1.NodeService.PingNode:input_type -> mqadmin.v1.PingNodeRequest
-	4,  // 18: mqadmin.v1.NodeService.GetNodeStatus:output_type -> mqadmin.v1.GetNodeStatusResponse
-	2,  // 19: mqadmin.v1.NodeService.StopNode:output_type -> mqadmin.v1.StopNodeResponse
-	11, // 20: mqadmin.v1.NodeService.PingNode:output_type -> mqadmin.v1.PingNodeResponse
-	18, // [18:21] is the sub-list for method output_type
-	15, // [15:18] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	17, // 8: mqadmin.v1.GetNodeStatusResponse.refused_subscriptions:type_name -> mqadmin.v1.RefusedSubscription
+	5,  // 9: mqadmin.v1.GetNodeStatusResponse.full_limits:type_name -> mqadmin.v1.FullLimit
+	14, // 10: mqadmin.v1.GetNodeStatusResponse.follower_lags:type_name -> mqadmin.v1.GetNodeStatusResponse.FollowerLagsEntry
+	0,  // 11: mqadmin.v1.FullLimit.kind:type_name -> mqadmin.v1.FullLimit.Kind
+	15, // 12: mqadmin.v1.PingNodeResponse.time:type_name -> google.protobuf.Timestamp
+	18, // 13: mqadmin.v1.PingNodeResponse.clock_step:type_name -> google.protobuf.Duration
+	18, // 14: mqadmin.v1.PingNodeResponse.clock_step_age:type_name -> google.protobuf.Duration
+	18, // 15: mqadmin.v1.GetNodeStatusResponse.FollowerLagsEntry.value:type_name -> google.protobuf.Duration
+	3,  // 16: mqadmin.v1.NodeService.GetNodeStatus:input_type -> mqadmin.v1.GetNodeStatusRequest
+	1,  // 17: mqadmin.v1.NodeService.StopNode:input_type -> mqadmin.v1.StopNodeRequest
+	10, // 18: mqadmin.v1.NodeService.PingNode:input_type -> mqadmin.v1.PingNodeRequest
+	4,  // 19: mqadmin.v1.NodeService.GetNodeStatus:output_type -> mqadmin.v1.GetNodeStatusResponse
+	2,  // 20: mqadmin.v1.NodeService.StopNode:output_type -> mqadmin.v1.StopNodeResponse
+	11, // 21: mqadmin.v1.NodeService.PingNode:output_type -> mqadmin.v1.PingNodeResponse
+	19, // [19:22] is the sub-list for method output_type
+	16, // [16:19] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_node_proto_init() }
@@ -1375,6 +1388,7 @@ func file_mqadmin_v1_node_proto_init() {
 		return
 	}
 	file_mqadmin_v1_options_proto_init()
+	file_mqadmin_v1_subscription_proto_init()
 	file_mqadmin_v1_wait_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

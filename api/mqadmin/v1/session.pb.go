@@ -1911,9 +1911,11 @@ type ImportSessionResponse struct {
 	// Outcome of the import.
 	Outcome ImportOutcome `protobuf:"varint,1,opt,name=outcome,proto3,enum=mqadmin.v1.ImportOutcome" json:"outcome,omitempty"`
 	// Node that has the session.
-	Node          string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Node string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
+	// The subscriptions that the ACL rules will or may refuse when the client connects.
+	RefusedSubscriptions []*RefusedSubscription `protobuf:"bytes,3,rep,name=refused_subscriptions,json=refusedSubscriptions,proto3" json:"refused_subscriptions,omitempty"`
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
 }
 
 func (x *ImportSessionResponse) Reset() {
@@ -1960,12 +1962,19 @@ func (x *ImportSessionResponse) GetNode() string {
 	return ""
 }
 
+func (x *ImportSessionResponse) GetRefusedSubscriptions() []*RefusedSubscription {
+	if x != nil {
+		return x.RefusedSubscriptions
+	}
+	return nil
+}
+
 var File_mqadmin_v1_session_proto protoreflect.FileDescriptor
 
 const file_mqadmin_v1_session_proto_rawDesc = "" +
 	"\n" +
 	"\x18mqadmin/v1/session.proto\x12\n" +
-	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\"\xd2\x02\n" +
+	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\x1a\x1dmqadmin/v1/subscription.proto\"\xd2\x02\n" +
 	"\x13ShowSessionsRequest\x12\x16\n" +
 	"\x06fields\x18\x01 \x03(\tR\x06fields\x12,\n" +
 	"\afilters\x18\x02 \x03(\v2\x12.mqadmin.v1.FilterR\afilters\x12\x14\n" +
@@ -2186,10 +2195,11 @@ const file_mqadmin_v1_session_proto_rawDesc = "" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x10\n" +
 	"\x03qos\x18\x02 \x01(\rR\x03qos\x12\x19\n" +
 	"\bno_local\x18\x03 \x01(\bR\anoLocal\x12.\n" +
-	"\x13retain_as_published\x18\x04 \x01(\bR\x11retainAsPublished\"`\n" +
+	"\x13retain_as_published\x18\x04 \x01(\bR\x11retainAsPublished\"\xb6\x01\n" +
 	"\x15ImportSessionResponse\x123\n" +
 	"\aoutcome\x18\x01 \x01(\x0e2\x19.mqadmin.v1.ImportOutcomeR\aoutcome\x12\x12\n" +
-	"\x04node\x18\x02 \x01(\tR\x04node*\x9e\x01\n" +
+	"\x04node\x18\x02 \x01(\tR\x04node\x12T\n" +
+	"\x15refused_subscriptions\x18\x03 \x03(\v2\x1f.mqadmin.v1.RefusedSubscriptionR\x14refusedSubscriptions*\x9e\x01\n" +
 	"\rImportOutcome\x12\x1e\n" +
 	"\x1aIMPORT_OUTCOME_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16IMPORT_OUTCOME_CREATED\x10\x01\x12\x1a\n" +
@@ -2245,6 +2255,7 @@ var file_mqadmin_v1_session_proto_goTypes = []any{
 	(*Order)(nil),                      // 22: mqadmin.v1.Order
 	(*NodeFailure)(nil),                // 23: mqadmin.v1.NodeFailure
 	(*Effect)(nil),                     // 24: mqadmin.v1.Effect
+	(*RefusedSubscription)(nil),        // 25: mqadmin.v1.RefusedSubscription
 }
 var file_mqadmin_v1_session_proto_depIdxs = []int32{
 	20, // 0: mqadmin.v1.ShowSessionsRequest.filters:type_name -> mqadmin.v1.Filter
@@ -2262,25 +2273,26 @@ var file_mqadmin_v1_session_proto_depIdxs = []int32{
 	24, // 12: mqadmin.v1.UnsubscribeSessionResponse.effect:type_name -> mqadmin.v1.Effect
 	18, // 13: mqadmin.v1.ImportSessionRequest.subscriptions:type_name -> mqadmin.v1.ImportedSubscription
 	0,  // 14: mqadmin.v1.ImportSessionResponse.outcome:type_name -> mqadmin.v1.ImportOutcome
-	1,  // 15: mqadmin.v1.SessionService.ShowSessions:input_type -> mqadmin.v1.ShowSessionsRequest
-	5,  // 16: mqadmin.v1.SessionService.DisconnectSession:input_type -> mqadmin.v1.DisconnectSessionRequest
-	7,  // 17: mqadmin.v1.SessionService.DisconnectSessions:input_type -> mqadmin.v1.DisconnectSessionsRequest
-	11, // 18: mqadmin.v1.SessionService.SubscribeSession:input_type -> mqadmin.v1.SubscribeSessionRequest
-	13, // 19: mqadmin.v1.SessionService.UnsubscribeSession:input_type -> mqadmin.v1.UnsubscribeSessionRequest
-	15, // 20: mqadmin.v1.SessionService.ReauthorizeSession:input_type -> mqadmin.v1.ReauthorizeSessionRequest
-	17, // 21: mqadmin.v1.SessionService.ImportSession:input_type -> mqadmin.v1.ImportSessionRequest
-	2,  // 22: mqadmin.v1.SessionService.ShowSessions:output_type -> mqadmin.v1.ShowSessionsResponse
-	6,  // 23: mqadmin.v1.SessionService.DisconnectSession:output_type -> mqadmin.v1.DisconnectSessionResponse
-	8,  // 24: mqadmin.v1.SessionService.DisconnectSessions:output_type -> mqadmin.v1.DisconnectSessionsResponse
-	12, // 25: mqadmin.v1.SessionService.SubscribeSession:output_type -> mqadmin.v1.SubscribeSessionResponse
-	14, // 26: mqadmin.v1.SessionService.UnsubscribeSession:output_type -> mqadmin.v1.UnsubscribeSessionResponse
-	16, // 27: mqadmin.v1.SessionService.ReauthorizeSession:output_type -> mqadmin.v1.ReauthorizeSessionResponse
-	19, // 28: mqadmin.v1.SessionService.ImportSession:output_type -> mqadmin.v1.ImportSessionResponse
-	22, // [22:29] is the sub-list for method output_type
-	15, // [15:22] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	25, // 15: mqadmin.v1.ImportSessionResponse.refused_subscriptions:type_name -> mqadmin.v1.RefusedSubscription
+	1,  // 16: mqadmin.v1.SessionService.ShowSessions:input_type -> mqadmin.v1.ShowSessionsRequest
+	5,  // 17: mqadmin.v1.SessionService.DisconnectSession:input_type -> mqadmin.v1.DisconnectSessionRequest
+	7,  // 18: mqadmin.v1.SessionService.DisconnectSessions:input_type -> mqadmin.v1.DisconnectSessionsRequest
+	11, // 19: mqadmin.v1.SessionService.SubscribeSession:input_type -> mqadmin.v1.SubscribeSessionRequest
+	13, // 20: mqadmin.v1.SessionService.UnsubscribeSession:input_type -> mqadmin.v1.UnsubscribeSessionRequest
+	15, // 21: mqadmin.v1.SessionService.ReauthorizeSession:input_type -> mqadmin.v1.ReauthorizeSessionRequest
+	17, // 22: mqadmin.v1.SessionService.ImportSession:input_type -> mqadmin.v1.ImportSessionRequest
+	2,  // 23: mqadmin.v1.SessionService.ShowSessions:output_type -> mqadmin.v1.ShowSessionsResponse
+	6,  // 24: mqadmin.v1.SessionService.DisconnectSession:output_type -> mqadmin.v1.DisconnectSessionResponse
+	8,  // 25: mqadmin.v1.SessionService.DisconnectSessions:output_type -> mqadmin.v1.DisconnectSessionsResponse
+	12, // 26: mqadmin.v1.SessionService.SubscribeSession:output_type -> mqadmin.v1.SubscribeSessionResponse
+	14, // 27: mqadmin.v1.SessionService.UnsubscribeSession:output_type -> mqadmin.v1.UnsubscribeSessionResponse
+	16, // 28: mqadmin.v1.SessionService.ReauthorizeSession:output_type -> mqadmin.v1.ReauthorizeSessionResponse
+	19, // 29: mqadmin.v1.SessionService.ImportSession:output_type -> mqadmin.v1.ImportSessionResponse
+	23, // [23:30] is the sub-list for method output_type
+	16, // [16:23] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_session_proto_init() }
@@ -2291,6 +2303,7 @@ func file_mqadmin_v1_session_proto_init() {
 	file_mqadmin_v1_effect_proto_init()
 	file_mqadmin_v1_options_proto_init()
 	file_mqadmin_v1_query_proto_init()
+	file_mqadmin_v1_subscription_proto_init()
 	file_mqadmin_v1_session_proto_msgTypes[3].OneofWrappers = []any{}
 	file_mqadmin_v1_session_proto_msgTypes[7].OneofWrappers = []any{
 		(*DisconnectSessionsResponse_Progress)(nil),
