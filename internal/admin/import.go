@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -47,7 +48,20 @@ func (ss sessionService) ImportSession(ctx context.Context, req *pb.ImportSessio
 		}
 	}
 	outcome, err := ss.s.cfg.LocalSessions.Import(ctx, id, subs, req.GetValidateOnly())
-	return &pb.ImportSessionResponse{Outcome: importOutcomes[outcome], Node: ss.s.cfg.Name}, err
+	resp := &pb.ImportSessionResponse{Outcome: importOutcomes[outcome], Node: ss.s.cfg.Name}
+	if err == nil && outcome != message.ImportKept && ss.s.cfg.Access != nil {
+		resp.RefusedSubscriptions = ss.s.cfg.Access.CheckImportedFilters(id, subs)
+	}
+	return resp, err
+}
+
+// describeInvalidTopic returns the text for a topic or filter that is not valid. It names the setting if that is the cause.
+func (s *Server) describeInvalidTopic(name string, err error) string {
+	text := fmt.Sprintf("topic %q: %v", name, err)
+	if errors.Is(err, topic.ErrLevels) {
+		text += fmt.Sprintf("; raise topic_max_depth, which is %d", s.cfg.MaxTopicDepth())
+	}
+	return text
 }
 
 func importedSubscriptions(list []*pb.ImportedSubscription) ([]message.Subscription, error) {
@@ -83,7 +97,7 @@ func (rs retainService) ImportRetained(ctx context.Context, req *pb.ImportRetain
 		return nil, badQoS(req.GetQos())
 	}
 	if err := topic.ValidateName(req.GetTopic(), rs.s.cfg.MaxTopicDepth()); err != nil {
-		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, fmt.Sprintf("topic %q: %v", req.GetTopic(), err), "argument", "topic")
+		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, rs.s.describeInvalidTopic(req.GetTopic(), err), "argument", "topic")
 	}
 	m := &message.Message{
 		Mountpoint: req.GetMountpoint(), Topic: req.GetTopic(), Payload: req.GetPayload(), QoS: byte(req.GetQos()), Properties: properties(req.GetProperties()),

@@ -124,7 +124,7 @@ func (s *Server) checkImportedPacket(p *pb.ImportedPacket) error {
 		return refusePackets(fmt.Sprintf("invalid subscription identifier: valid values are 1 to %d", maxVariableInteger))
 	}
 	if err := topic.ValidateName(p.GetTopic(), s.cfg.MaxTopicDepth()); err != nil {
-		return refusePackets(fmt.Sprintf("topic %q: %v", p.GetTopic(), err))
+		return refusePackets(s.describeInvalidTopic(p.GetTopic(), err))
 	}
 	return nil
 }

@@ -23,6 +23,7 @@ func (n nodeService) GetNodeStatus(ctx context.Context, req *pb.GetNodeStatusReq
 	}
 	if req.GetRuleWarnings() && n.s.cfg.Access != nil {
 		status.RuleWarnings = n.s.cfg.Access.ListRuleMistakes()
+		status.RefusedSubscriptions = n.s.cfg.Access.ListRefusedSubscriptions()
 	}
 	if req.GetFullLimits() && n.s.cfg.ListFullLimits != nil {
 		status.FullLimits = n.s.cfg.ListFullLimits()

@@ -103,7 +103,7 @@ func (s *Server) checkSubscribed(filter string) error {
 		err = topic.ErrShare
 	}
 	if err != nil {
-		return apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, fmt.Sprintf("topic %q: %v", filter, err), "argument", "topic")
+		return apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, s.describeInvalidTopic(filter, err), "argument", "topic")
 	}
 	return nil
 }

@@ -37,6 +37,10 @@ type AccessChecker interface {
 	ListRuleMistakes() []string
 	// CheckAccess finds the rule that lets a client publish to a topic or, without write, subscribe to it.
 	CheckAccess(c *hook.Client, write bool, topic string) *pb.CheckAccessResponse
+	// ListRefusedSubscriptions describes the subscriptions of this node's clients that the rules refuse.
+	ListRefusedSubscriptions() []*pb.RefusedSubscription
+	// CheckImportedFilters does the same for a session whose user is not known yet.
+	CheckImportedFilters(id message.SessionID, subs []message.Subscription) []*pb.RefusedSubscription
 }
 
 // The default and the largest number of users or rules in one response.

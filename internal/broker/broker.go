@@ -143,6 +143,7 @@ type Broker struct {
 	files            atomic.Pointer[watch.Watcher] // nil until listeners are open
 	kinds            []plugin.Kind
 	plugins          pluginSet
+	refusedFilters   recentRefusals
 	secrets          []otherSecrets
 	tracer           *trace.Tracer
 	admin            *admin.Server
@@ -387,6 +388,7 @@ func (b *Broker) openEngine() (err error) {
 		Banned:      b.banned.findReason, Events: b.events, Losses: b.losses, Metrics: b.metrics, Logger: b.log.With("part", "session"),
 		ExplainUnavailable: b.explainUnavailable, IsForSink: b.router.IsForSink, Quotas: b.quotas,
 		FinishTimeout: b.finishTimeout(), AnnounceClosing: func(ctx context.Context) { b.cluster.Failover.AnnounceClosing(ctx) },
+		SupportsWideFilters: b.supportsWideFilters, IsNarrowed: b.isNarrowed, OnFilterRefused: b.refusedFilters.add,
 		Verifier: func() session.Verifier { return b.cluster.Verifier },
 		CheckReservation: func(ctx context.Context, id message.SessionID, u message.User) error {
 			return b.cluster.CheckReservation(ctx, id, u)

@@ -190,6 +190,7 @@ func liveCases(dir string) map[string]liveCase {
 		"retry_interval":                        atConnect("3s", "RetryInterval"),
 		"suppress_lwt_on_session_takeover":      atConnect("on", "SuppressWillOnTakeover"),
 		"reauthorize_on_resume":                 atConnect("off", "ReauthorizeOnResume"),
+		"allow_wide_subscriptions":              atConnect("on", "AllowWideSubscriptions"),
 		"reserve_sessions":                      atConnect("on", "ReserveSessions"),
 		"max_subscription_suspension":           atConnect("90s", "MaxSuspension"),
 		"topic_alias_max_broker":                atConnect("4", "TopicAliasMaxBroker"),

@@ -39,6 +39,9 @@ func (o offlineSource) RulesEdition() uint64 {
 // ReauthorizesOnResume implements session.OfflineSource.
 func (o offlineSource) ReauthorizesOnResume() bool { return o.b.settings.load().ReauthorizeOnResume }
 
+// AcceptsWideFilters implements session.OfflineSource.
+func (o offlineSource) AcceptsWideFilters() bool { return o.b.acceptsWideFilters() }
+
 // openChains creates the chains of the configured listeners. Messages from other nodes arrive before the listeners start, and
 // session.OfflineRules must then know all ways in which a client can return.
 func (b *Broker) openChains() error {

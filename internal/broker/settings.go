@@ -85,6 +85,7 @@ func sessionSettings(c *config.Config) *session.Settings {
 		MaxLastWillDelay:         willDelay(c.Duration("max_last_will_delay")),
 		TopicMaxDepth:            c.Int("topic_max_depth"),
 		ReauthorizeOnResume:      c.Flag("reauthorize_on_resume"),
+		AllowWideSubscriptions:   c.Flag("allow_wide_subscriptions"),
 		ReserveSessions:          c.Flag(config.ReserveSessions),
 		MaxSuspension:            c.Duration("max_subscription_suspension"),
 		SuppressWillOnTakeover:   c.Flag("suppress_lwt_on_session_takeover"),

@@ -20,6 +20,8 @@ type clusterUsers struct {
 	b      *Broker
 	plugin *users.Plugin
 	review provision.Review
+
+	forecasts forecastCache
 }
 
 func newClusterUsers(b *Broker) *clusterUsers {

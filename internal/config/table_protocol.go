@@ -88,7 +88,14 @@ func protocolSettings() []Setting {
 		{
 			Key: "reauthorize_on_resume", Type: TypeFlag, Default: on, Runtime: true, Connect: true,
 			Doc: "Check the subscriptions of a session whenever its client reconnects, and suspend those that are no longer allowed. " +
-				"Regardless of this setting, the broker checks them if the client has another user name, or a token with permissions.",
+				"Regardless of this setting, the broker checks them if the client has another user name, or a token with permissions. " +
+				"It also checks them if the session has lost a subscription, or has had a wide filter.",
+		},
+		{
+			Key: "allow_wide_subscriptions", Type: TypeFlag, Default: off, Runtime: true, Connect: true,
+			Doc: "Accept a topic filter of which the ACL rules allow only some topics, and deliver only those, as mosquitto does. " +
+				"The broker then checks each message before it is sent, and counts the withheld ones as not_authorized. " +
+				"The setting has no effect until the cluster is finalized on release 0.8 or later.",
 		},
 		{
 			Key: "max_subscription_suspension", Type: TypeDuration, Unit: Seconds, Words: []string{infinity}, Min: 1000, Max: 365 * 24 * 3600 * 1000,

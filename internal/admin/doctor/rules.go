@@ -23,6 +23,7 @@ func (e *examination) checkRules(ctx context.Context) {
 	onEachNode(ctx, e.dataNodes, func(ctx context.Context, node string) {
 		// The other checks report a node that does not answer.
 		status, _ := pb.NewNodeServiceClient(e.conn).GetNodeStatus(ctx, &pb.GetNodeStatusRequest{RuleWarnings: true})
+		e.addRefusedSubscriptions(node, status.GetRefusedSubscriptions())
 		mu.Lock()
 		defer mu.Unlock()
 		for _, text := range status.GetRuleWarnings() {

@@ -96,6 +96,12 @@ const (
 	WorkWaiting Kind = "work_waiting"
 )
 
+// Findings of doctor about subscriptions that the ACL rules refuse.
+const (
+	FilterWide    Kind = "filter_wide"
+	FilterRefused Kind = "filter_refused"
+)
+
 // Findings of doctor about limits, which name the largest consumer.
 const (
 	RetainedFull  Kind = "retained_full"

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/remedy"
 	"github.com/mqadmin/mqadmin/internal/cluster/account"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
@@ -47,6 +48,9 @@ func (s *Service) ImportUsers(ctx context.Context, r *pb.ImportUsersRequest) (*p
 		}
 		p.report.Warnings = slices.Concat(p.report.Warnings, s.findWarnings(len(accounts) > 0, len(rules) > 0), aboutUsers.List(), aboutRules.List(),
 			p.findConflicts(rules))
+		if len(rules) > 0 {
+			p.report.Warnings = append(p.report.Warnings, s.warnOfRefusedFilters(p)...)
+		}
 		if slices.ContainsFunc(accounts, isSCRAM) {
 			p.report.Warnings = append(p.report.Warnings,
 				"users with SCRAM entries can log in with their password, but to use the method SCRAM-SHA-256 they must also remain in the password file")
@@ -64,6 +68,15 @@ func (s *Service) findWarnings(hasUsers, hasRules bool) (warnings []string) {
 		warnings = append(warnings, s.Node.RuleWarnings()...)
 	}
 	return slices.Compact(warnings) // both return the same single warning if the plugin is off
+}
+
+// warnOfRefusedFilters names the existing subscriptions that the rules would refuse after the plan.
+func (s *Service) warnOfRefusedFilters(p *plan) (warnings []string) {
+	_, after := p.findRevocations()
+	for _, r := range s.Node.PredictRefusals(p.view, after) {
+		warnings = append(warnings, "the ACL rules will refuse "+r.GetText()+"; "+remedy.AdviseOnRefusedFilter(r.GetWide()))
+	}
+	return warnings
 }
 
 func isSCRAM(u account.User) bool { return strings.HasPrefix(u.Hash, authfile.SCRAMMethod+"$") }

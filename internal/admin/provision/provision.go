@@ -36,6 +36,8 @@ type Node interface {
 	// deleted user, or empty.
 	UserWarnings(name string) []string
 	RuleWarnings() []string
+	// PredictRefusals describes the subscriptions of durable sessions that the node would refuse with these rules.
+	PredictRefusals(v *state.View, rules *account.Table) []*pb.RefusedSubscription
 	// ApplySettings makes the cluster-wide settings take effect on this node, which otherwise happens a moment later.
 	ApplySettings()
 }

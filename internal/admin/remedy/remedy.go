@@ -31,6 +31,7 @@ const (
 	Revocation       = "docs/guides/tls.md#revoking-certificates"
 	AuthFiles        = "docs/guides/access.md#password-and-acl-files"
 	Rules            = "docs/guides/users.md#warnings-about-rules"
+	WideFilters      = "docs/guides/users.md#wide-filters"
 	Bridge           = "docs/guides/bridges.md#when-messages-are-not-forwarded"
 	Backlog          = "docs/guides/work-queues.md#watch-the-rates"
 	GroupFull        = "docs/guides/work-queues.md#when-the-group-is-full"

@@ -38,5 +38,8 @@ const (
 	TopicGrants         Feature = "the order of a topic across nodes"
 )
 
-// SplitPayloads is a stored format of release 0.8.
-const SplitPayloads Feature = "large payloads that are stored in parts"
+// These are the features of release 0.8.
+const (
+	SplitPayloads Feature = "large payloads that are stored in parts"
+	WideFilters   Feature = "allow_wide_subscriptions"
+)

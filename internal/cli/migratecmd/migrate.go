@@ -220,6 +220,7 @@ func run(ctx context.Context, f *command.Factory, o *options) error {
 	if err := in.importSessions(ctx, sessions, o.queues); err != nil {
 		return err
 	}
+	in.noteRefusedFilters(sessions)
 	if !o.queues {
 		in.noteWaiting(sessions)
 	} else if err := mover.moveQueues(ctx, sessions); err != nil {

@@ -39,6 +39,8 @@ type table struct {
 
 	denySources      []DenySource
 	clientIDCheckers []ClientIDChecker
+	readRuleSources  []ReadRuleSource
+	deliveryCheckers []subscriber[DeliveryChecker]
 
 	authOnRegister      []subscriber[AuthOnRegister]
 	authOnPublish       []publishAuthorizer

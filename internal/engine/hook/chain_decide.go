@@ -170,6 +170,9 @@ func (c *Chain) AuthOnSubscribe(ctx context.Context, s *Subscribe) Result {
 	if t == nil {
 		return exhausted("")
 	}
+	if s.Client.AcceptsWideFilters {
+		s.grants = map[string]Grant{}
+	}
 	res, decided := c.authOnSubscribe(ctx, t, s)
 	s.Cause = res.Cause
 	if decided || len(s.Subscriptions) < 2 {
@@ -216,6 +219,9 @@ func (c *Chain) authOnSubscribe(ctx context.Context, t *table, s *Subscribe) (re
 			}
 			m.apply(s)
 		}
+		if res.Verdict == OK {
+			s.recordRuleGrant(sub.call)
+		}
 		if undecided { // an earlier plugin might have allowed it
 			res.Undecided, res.Cause = true, cause
 		}
@@ -226,6 +232,9 @@ func (c *Chain) authOnSubscribe(ctx context.Context, t *table, s *Subscribe) (re
 		if undecided || cause == "" {
 			cause = res.Cause
 		}
+	}
+	if !undecided && t.grantWideFilter(s) {
+		return Allow(), true
 	}
 	res = exhausted(cause)
 	res.Undecided = undecided

@@ -184,6 +184,9 @@ type Client struct {
 	// Version is the protocol level: 3, 4 or 5; 0 without a connection, as for
 	// offline messages.
 	Version byte
+	// AcceptsWideFilters says that each message for the client is checked with Chain.HasReadRule. The chain then also
+	// grants a filter of which the rules allow only some topics.
+	AcceptsWideFilters bool
 	// Connection is nil for a session without a connection.
 	Connection *Connection
 }
@@ -326,6 +329,8 @@ type Subscribe struct {
 	Reasons []packet.Reason
 	// Cause is the Result.Cause of the first refusal. The chain sets it.
 	Cause string
+
+	grants map[string]Grant // see GrantOf
 }
 
 // SubscribeModifiers replace the filters of a SUBSCRIBE.

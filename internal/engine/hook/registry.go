@@ -227,6 +227,7 @@ func (r *Registry) build(c *Chain) *table {
 		t.authOnPublish = append(t.authOnPublish, publishAuthorizer{s, try, mayWait(s.call, PointAuthOnPublish)})
 	}
 	t.authOnSubscribe = subscribers[AuthOnSubscribe](authz, PointAuthOnSubscribe)
+	t.addDeliveryChecks(authz)
 	t.onRegister = subscribers[OnRegister](r.plugins, PointOnRegister)
 	t.onPublish = subscribers[OnPublish](r.plugins, PointOnPublish)
 	t.onSubscribe = subscribers[OnSubscribe](r.plugins, PointOnSubscribe)

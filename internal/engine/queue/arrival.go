@@ -72,12 +72,19 @@ func (in *arrival) acceptMessage() (bool, error) {
 		return in.acceptJob(), nil
 	case d.Group != "" && (!q.isReceiving() || q.backlog.blocked.isForbidden(d.Message.Topic, d.Group, d.Filter)):
 		return false, ErrNoSession
+	case d.Group != "" && q.isWithheld(d.subject()):
+		q.m.withheld.Inc()
+		return false, ErrNoSession
 	case q.att == nil && (in.qos == 0 || q.m.cfg.Settings.IsOnlineOnly(d.Message.Topic)):
 		q.m.unhandled.Inc()
 		q.reportLoss(loss.Offline, d.Message)
 		return false, nil
 	case q.isExcluded(d): // not a loss: the subscription excludes the topic
 		q.m.withheld.Inc()
+		return false, nil
+	case q.isArrivalWithheld(d):
+		q.m.withheld.Inc()
+		q.reportLoss(loss.NotAuthorized, d.Message)
 		return false, nil
 	case d.Message.IsImmediate && q.att == nil, d.Message.Expires != 0 && d.Message.Expired(q.m.clock().Millis()):
 		q.reportDrop(loss.Expired, d.Message)

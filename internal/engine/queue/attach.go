@@ -21,6 +21,7 @@ type Attachment struct {
 	timesOwnJobs  bool // see DisableAckTimeout
 	isPublishing  bool
 	willRetryRead bool
+	screen        *screen // usually nil
 }
 
 // wake wakes the connection. A session without one has a nil Attachment.

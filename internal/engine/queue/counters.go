@@ -37,7 +37,7 @@ func (m *Manager) registerMetrics(r *metrics.Registry) {
 		"The count also includes messages that the broker does not queue for offline sessions. "+
 		"These are QoS 0 messages and messages that match online_only_topics.")
 	m.withheld = r.Counter("mqtt_publish_withheld", "Times that a message was not sent because the client was not authorized for "+
-		"its subscription. A QoS 1 or 2 message stays in the queue, and is counted again whenever it is checked.")
+		"its subscription or its topic. A QoS 1 or 2 message of a suspended subscription stays in the queue, and is counted again whenever it is checked.")
 	m.purged = r.Counter("queue_message_purged", "Queued messages that were deleted with `mqadmin queue purge`.")
 	m.storeErrors = r.Counter("queue_store_errors", "Queue updates that the message store failed to write.")
 	m.sharedLost = r.Counter("queue_shared_message_lost", "QoS 2 messages of shared subscriptions that were in flight when their session ended.")

@@ -76,6 +76,7 @@ type pull struct {
 	instant   monotonic.Instant // the same time, for retries
 	bytes     int               // size of the payloads
 	publishes int               // number of PUBLISHes that are not counted yet
+	screen    *screen           // that of the Attachment
 }
 
 // pullBytes is the approximate size of the packets that one Pull returns, whatever its

@@ -21,6 +21,9 @@ func (w *inflight) sendQueued(p *pull) {
 				w.sendPubrels(p)
 				return
 			}
+			if p.screen != nil && !p.screen.admitQueued(w, p.limit) {
+				return
+			}
 			w.sendPacket(next, p)
 		}
 		w.toSend.PopFront()

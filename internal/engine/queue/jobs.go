@@ -166,6 +166,9 @@ func (in *arrival) acceptJob() bool {
 		}
 		return true
 	}
+	if event == fate.Forbidden {
+		q.m.withheld.Inc()
+	}
 	e.entryOrigin = q.originFor(d)
 	q.finishJob(e, event)
 	return false
@@ -176,7 +179,7 @@ func (q *Queue) findObstacle(m *message.Message, group, filter string) fate.Even
 	switch h := q.backlog.blocked; {
 	case !q.isReceiving() || q.att.isDrained || h.isGroupForbidden(group, filter):
 		return fate.Unavailable
-	case h.isForbidden(m.Topic, group, filter):
+	case h.isForbidden(m.Topic, group, filter) || q.isWithheld(Subject{group, filter, m.Topic}):
 		return fate.Forbidden
 	}
 	return fate.None

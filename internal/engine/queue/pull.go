@@ -34,6 +34,10 @@ func (a *Attachment) pull(dst []Out, limit int, mayRead bool) (packets []Out, is
 			q.mu.Unlock()
 			return p.packets, true
 		}
+		if p.screen == nil {
+			p.screen = a.screen
+			p.screen.reset()
+		}
 		isStopping := !a.isSending()
 		if isStopping {
 			q.inflight.unpark()
@@ -63,6 +67,12 @@ func (a *Attachment) pull(dst []Out, limit int, mayRead bool) (packets []Out, is
 		if p.bytes >= pullBytes {
 			a.consumer.Wake()
 		}
+		if p.screen.isStopped() {
+			if mayRead && a.resolveScreen(&p) {
+				continue
+			}
+			return p.packets, mayRead
+		}
 		if !read || !mayRead || !a.readPage() {
 			return p.packets, !read || mayRead
 		}
@@ -75,6 +85,9 @@ func (a *Attachment) pull(dst []Out, limit int, mayRead bool) (packets []Out, is
 func (a *Attachment) sendWaiting(p *pull) {
 	q, b := a.q, &a.q.backlog
 	for !p.isFull() && b.memory.Len() > 0 {
+		if p.screen != nil && !p.screen.admitWaiting(q, p.limit) {
+			break
+		}
 		e := b.order.next(&b.memory)
 		expired := e.msg.Expired(p.now)
 		if needsSlot := e.qos > 0 && !expired; needsSlot {

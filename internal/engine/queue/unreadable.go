@@ -23,6 +23,8 @@ import (
 type OfflineRules interface {
 	// IsDenied reports whether a current deny rule forbids a session to read a topic.
 	IsDenied(id message.SessionID, topic string) bool
+	// IsWithheld reports whether a session has only wide filters for a topic, and no current rule lets it read that topic.
+	IsWithheld(id message.SessionID, topic string) bool
 	// FindLimits returns nil if the session may read all its messages, or if that is unknown.
 	FindLimits(id message.SessionID) ReadLimits
 	// Edition changes whenever FindLimits may have another result for the same registration and subscriptions.

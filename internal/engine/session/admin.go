@@ -36,6 +36,9 @@ func (m *Manager) Subscribe(ctx context.Context, id message.SessionID, sub messa
 		return false, err
 	}
 	defer unlock()
+	for _, c := range m.connsOf(id) {
+		c.findDeliveryCheck().setGrant(sub.Filter, hook.GrantedByPlugin)
+	}
 	results, err := m.subscribe(ctx, s, sub)
 	return err == nil && results[0].Existed, err
 }
@@ -135,7 +138,7 @@ func (m *Manager) Reauthorize(ctx context.Context, id message.SessionID, usernam
 		return nil, nil, err
 	}
 	defer unlock()
-	chain, client := m.chainOf(id), hook.Client{ID: id}
+	chain, client := m.chainOf(id), m.newOfflineClient(id)
 	if c := m.newestConn(id); c != nil {
 		client = c.client
 	}
@@ -167,6 +170,7 @@ type decision struct {
 	subscription message.Subscription   // as the plugins have changed it
 	further      []message.Subscription // also granted, if plugins replace one filter by several
 	isGranted    bool
+	grant        hook.Grant
 	err          error // wraps hook.ErrUndecided
 }
 
@@ -177,6 +181,7 @@ func authorizeSubscription(ctx context.Context, chain *hook.Chain, client hook.C
 	d := decision{subscription: sub}
 	if res.Allowed() && (len(h.Reasons) == 0 || !h.Reasons[0].Failed()) {
 		d.subscription, d.isGranted = h.Subscriptions[0], true
+		d.grant = h.GrantOf(sub.Filter)
 		for i := 1; i < len(h.Subscriptions); i++ {
 			if len(h.Reasons) == 0 || !h.Reasons[i].Failed() {
 				d.further = append(d.further, h.Subscriptions[i])
@@ -216,6 +221,7 @@ func (m *Manager) storeSubscriptions(id message.SessionID, filters ...string) {
 	m.cfg.Queues.SetSubscriptions(id, filters, m.cfg.Router.Subscription)
 	if len(filters) > 0 {
 		for _, c := range m.connsOf(id) {
+			c.forgetRemovedGrants(filters)
 			c.updatePermissions()
 		}
 	}

@@ -15,7 +15,7 @@ func (m *Manager) CheckAuthorization(ctx context.Context, id message.SessionID, 
 	if _, err := m.subjectOf(id, false); err != nil || id.IsBridge() {
 		return nil, nil, err
 	}
-	chain, client := m.chainOf(id), hook.Client{ID: id}
+	chain, client := m.chainOf(id), m.newOfflineClient(id)
 	if c := m.newestConn(id); c != nil {
 		client = c.client
 	}

@@ -177,7 +177,7 @@ type Registration struct {
 	OnResetSeen  func()
 	HandoverWait *HandoverWait // nil if the session has not moved
 	OtherUser    bool          // the subscriptions were authorized for another or an unknown user
-	// SubscriptionsRemoved: subscriptions were removed, and the queue may still have messages for them.
+	// SubscriptionsRemoved: subscriptions were removed or are wide, so the queue may have messages that the client may not read.
 	SubscriptionsRemoved bool
 	// Rank is for Quotas.CheckRank.
 	Rank Rank

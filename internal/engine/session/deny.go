@@ -16,6 +16,7 @@ func (m *Manager) FollowDenyRules(ctx context.Context, changes <-chan struct{}) 
 		case <-changes:
 			for _, c := range m.clientConns() {
 				c.updateDenials()
+				c.followDeliveryCheckers()
 			}
 		case <-ctx.Done():
 			return

@@ -75,6 +75,8 @@ type Settings struct {
 	ReserveSessions     bool          // reserve_sessions
 	MaxSuspension       time.Duration // max_subscription_suspension; 0: no limit
 
+	AllowWideSubscriptions bool // allow_wide_subscriptions
+
 	// Wills.
 	MaxLastWillDelay       time.Duration // max_last_will_delay; negative: no limit
 	SuppressWillOnTakeover bool          // suppress_lwt_on_session_takeover
@@ -122,6 +124,12 @@ type Config struct {
 	ExplainUnavailable func() string
 	// IsForSink reports whether a subscription would join the group of a sink, which clients may not do. It may be nil.
 	IsForSink func(mountpoint, filter string) bool
+	// SupportsWideFilters is false while the cluster may have a node that would deliver their messages unchecked. It may be nil.
+	SupportsWideFilters func() bool
+	// IsNarrowed returns the current value of Registration.SubscriptionsRemoved. It may be nil.
+	IsNarrowed func(message.SessionID) bool
+	// OnFilterRefused is called for each filter that a client is refused or loses for lack of a permission. It may be nil.
+	OnFilterRefused func(c *hook.Client, filter string)
 	// Events records connects, disconnects and refusals; may be nil.
 	Events *event.Log
 	// Announcer publishes connects and disconnects; may be nil.
@@ -340,6 +348,7 @@ func (m *Manager) Disconnect(id message.SessionID, o DisconnectOptions) bool {
 func (m *Manager) SetEpoch(id message.SessionID, e message.Epoch) {
 	for _, c := range m.connsOf(id) {
 		c.epoch.Store(&e)
+		c.checkMergedSession()
 	}
 	m.cfg.Queues.SetEpoch(id, e)
 }

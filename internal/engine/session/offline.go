@@ -21,6 +21,8 @@ type OfflineSource interface {
 	RulesEdition() uint64
 	// ReauthorizesOnResume returns Settings.ReauthorizeOnResume.
 	ReauthorizesOnResume() bool
+	// AcceptsWideFilters reports whether allow_wide_subscriptions is in effect. It is cheap while the setting is off.
+	AcceptsWideFilters() bool
 }
 
 // OfflineRules implements queue.OfflineRules. It predicts the permissions that a session will have when its user returns. The
@@ -32,7 +34,10 @@ type OfflineRules struct {
 
 // Edition implements queue.OfflineRules.
 func (o OfflineRules) Edition() uint64 {
-	edition := 2 * (o.Hooks.Edition() + o.Source.RulesEdition())
+	edition := 4 * (o.Hooks.Edition() + o.Source.RulesEdition())
+	if o.Source.AcceptsWideFilters() {
+		edition += 2
+	}
 	if o.Source.ReauthorizesOnResume() {
 		edition++
 	}
@@ -57,6 +62,36 @@ func (o OfflineRules) IsDenied(id message.SessionID, name string) bool {
 	return o.Source.HasCurrentRules()
 }
 
+// IsWithheld implements queue.OfflineRules. The messages of a subscription without any permission are kept, as for a suspended one.
+func (o OfflineRules) IsWithheld(id message.SessionID, name string) bool {
+	if !o.Source.AcceptsWideFilters() {
+		return false
+	}
+	client, _ := o.findClient(id)
+	chains := o.Hooks.Chains()
+	if client == nil || len(chains) == 0 || slices.ContainsFunc(chains, func(c *hook.Chain) bool { return mayGrantTopic(c, client, name) }) {
+		return false
+	}
+	isMatched := false
+	for _, sub := range o.Source.Subscriptions(id) {
+		f := splitFilter(sub.Filter)
+		if !f.matches(queue.Subject{Topic: name}) {
+			continue
+		}
+		if !slices.ContainsFunc(chains, func(c *hook.Chain) bool { return hasReadableTopic(c, client, f) }) {
+			return false
+		}
+		isMatched = true
+	}
+	return isMatched && o.Source.HasCurrentRules()
+}
+
+// mayGrantTopic is false only if the rules alone decide, and none of them lets the client read the topic.
+func mayGrantTopic(chain *hook.Chain, client *hook.Client, name string) bool {
+	hasRule, undecided := chain.HasReadRule(client, "", name)
+	return hasRule || undecided != nil || !chain.SubscribesByRules()
+}
+
 // FindLimits implements queue.OfflineRules.
 func (o OfflineRules) FindLimits(id message.SessionID) queue.ReadLimits {
 	client, isNarrowed := o.findClient(id)
@@ -67,7 +102,7 @@ func (o OfflineRules) FindLimits(id message.SessionID) queue.ReadLimits {
 	var limits offlineLimits
 	for _, c := range chains {
 		p := o.predictPermissions(c, client, isNarrowed)
-		if p.allowsAll && p.denials == nil {
+		if p.allowsAll && p.denials == nil && p.readRules == nil {
 			return nil
 		}
 		limits = append(limits, p)
@@ -81,7 +116,7 @@ func (o OfflineRules) findClient(id message.SessionID) (_ *hook.Client, isNarrow
 	if user == nil || id.IsBridge() {
 		return nil, false
 	}
-	return &hook.Client{ID: id, Username: user.Name, HasUsername: user.Named}, isNarrowed
+	return &hook.Client{ID: id, Username: user.Name, HasUsername: user.Named, AcceptsWideFilters: o.Source.AcceptsWideFilters()}, isNarrowed
 }
 
 // predictPermissions returns what a connection would get from startRestriction. Plugins that need the connection, or may
@@ -89,7 +124,7 @@ func (o OfflineRules) findClient(id message.SessionID) (_ *hook.Client, isNarrow
 func (o OfflineRules) predictPermissions(chain *hook.Chain, client *hook.Client, isNarrowed bool) *permissions {
 	subs := o.Source.Subscriptions(client.ID)
 	granted := subs
-	if chain.SubscribesByRules() && o.Source.ReauthorizesOnResume() {
+	if chain.SubscribesByRules() && (isNarrowed || o.Source.ReauthorizesOnResume()) {
 		granted = slices.DeleteFunc(slices.Clone(subs), func(s message.Subscription) bool {
 			d := authorizeSubscription(context.Background(), chain, *client, s)
 			return !d.isGranted && d.err == nil
@@ -101,6 +136,9 @@ func (o OfflineRules) predictPermissions(chain *hook.Chain, client *hook.Client,
 		slices.Sort(p.wild) // for Equal
 	}
 	p.client, p.denials = client, chain.FindDenials(client)
+	if client.AcceptsWideFilters && chain.SubscribesByRules() {
+		p.readRules = chain
+	}
 	return p
 }
 
@@ -109,7 +147,10 @@ type offlineLimits []*permissions
 
 // Forbids implements queue.ReadLimits.
 func (l offlineLimits) Forbids(name string) bool {
-	return !slices.ContainsFunc(l, func(p *permissions) bool { return p.AllowsTopic(name) && !p.Denies("", name) })
+	return !slices.ContainsFunc(l, func(p *permissions) bool {
+		hasRule := p.readRules == nil || mayGrantTopic(p.readRules, p.client, name)
+		return hasRule && p.AllowsTopic(name) && !p.Denies("", name)
+	})
 }
 
 // Denies implements queue.ReadLimits.
@@ -122,6 +163,7 @@ func (l offlineLimits) Equal(other queue.ReadLimits) bool {
 	o, _ := other.(offlineLimits)
 	return slices.EqualFunc(l, o, func(p, q *permissions) bool {
 		hasSameFilters := p.allowsAll == q.allowsAll && maps.Equal(p.exact, q.exact) && slices.Equal(p.wild, q.wild)
-		return hasSameFilters && slices.Equal(p.denials, q.denials)
+		isImmutable := p.readRules == nil && q.readRules == nil
+		return hasSameFilters && isImmutable && slices.Equal(p.denials, q.denials)
 	})
 }

@@ -20,7 +20,7 @@ func (c *conn) expandStoredQueues() {
 			continue
 		}
 		d := authorizeSubscription(c.ctx, c.listener.Chain, c.client, sub)
-		if !d.isGranted || d.err != nil {
+		if !d.isGranted || d.isWide() || d.err != nil {
 			c.m.log.Warn("a stored $queue subscription is not authorized as a shared subscription, and receives nothing",
 				"client", c.client.ID.String(), "filter", old.Filter)
 			continue

@@ -150,6 +150,7 @@ func (c *conn) openQueue(r *hook.Register, p *packet.Connect, other *conn, onOwn
 // attachToQueue attaches c to the queue of its session, and returns when the will is on disk. isNew: CONNACK must
 // have session present = 0.
 func (c *conn) attachToQueue(registration *Registration, checkSubscriptions bool) (isNew bool, res hook.Result) {
+	c.prepareDeliveryCheck(registration)
 	if registration.Present {
 		isNew, res = c.authorizeResumed(registration, checkSubscriptions)
 		if !res.Allowed() {

@@ -98,6 +98,9 @@ func (m *Manager) reportDeniedPublish(i incident, topic string) {
 // reportDeniedFilters reports the refused filters of SUBSCRIBEs.
 func (c *conn) reportDeniedFilters(filters []requestedFilter) {
 	for _, f := range filters {
+		if f.reason == packet.NotAuthorized {
+			c.reportRefusedFilter(f.Filter)
+		}
 		if f.reason.Failed() {
 			i := c.newIncident(subscribeDenied, cmp.Or(f.cause, f.reason.String()))
 			i.detail = slog.String("filter", f.Filter)

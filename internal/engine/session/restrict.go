@@ -18,6 +18,8 @@ import (
 type restriction struct {
 	// isNarrowed limits the connection to the messages of its current subscriptions, except for the suspended ones.
 	isNarrowed atomic.Bool
+	// check is nil unless each message is checked.
+	check atomic.Pointer[deliveryCheck]
 
 	mu sync.Mutex // guards the fields below, and orders the calls of Attachment.Restrict
 	// attachment is nil until the connection has its queue.
@@ -73,6 +75,9 @@ func (c *conn) updatePermissions() {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if k := r.check.Load(); k != nil && r.attachment != nil {
+		r.attachment.CheckDeliveries(k)
+	}
 	denials, isNarrowed := c.findDenials(), r.isNarrowed.Load()
 	if r.attachment == nil || !isNarrowed && slices.Equal(denials, r.denials) {
 		return
@@ -118,6 +123,8 @@ type permissions struct {
 	allowsAll bool
 	client    *hook.Client
 	denials   hook.Denials
+	// readRules is set only by OfflineRules, for a session whose messages each need a rule.
+	readRules *hook.Chain
 }
 
 type sharedFilter struct{ group, filter string }

@@ -18,6 +18,7 @@ type requestedFilter struct {
 	SubscribeResult
 	reason packet.Reason // for SUBACK
 	cause  string        // of a refusal, for the log; empty if the reason has no more to it
+	grant  hook.Grant
 }
 
 // processSubscribes authorizes and adds the subscriptions of several SUBSCRIBEs, answers each packet, and then
@@ -42,6 +43,7 @@ func (c *conn) processSubscribes(batch []packet.Packet) {
 	c.limitSubscriptions(filters, memory)
 	c.limitDurableFilters(filters)
 	c.applyProbation(filters)
+	c.admitWideFilters(filters)
 	joinsGroup := slices.ContainsFunc(filters, func(f requestedFilter) bool { return topic.IsShared(f.Filter) })
 	if joinsGroup {
 		c.attachment.DeferJobs(true)
@@ -85,7 +87,7 @@ func (c *conn) authorizeSubscribe(list []requestedFilter, h *hook.Subscribe) (_ 
 	}
 	list = slices.Grow(list, len(h.Subscriptions))
 	for i, sub := range h.Subscriptions {
-		f := requestedFilter{Subscription: sub}
+		f := requestedFilter{Subscription: sub, grant: h.GrantOf(sub.Filter)}
 		switch {
 		case !res.Allowed():
 			f.reason = res.Reason

@@ -63,10 +63,11 @@ func (c *conn) checkSubscriptions(subs []message.Subscription) (undecided error)
 	suspended, hasChanged := c.listSuspended(), false
 	var rejoined []message.Subscription
 	for _, sub := range subs {
-		d := authorizeSubscription(c.ctx, c.listener.Chain, c.client, sub)
+		d := c.keepIfWide(authorizeSubscription(c.ctx, c.listener.Chain, c.client, sub))
 		if c.ctx.Err() != nil { // plugins refuse everything after the end of the connection
 			return c.ctx.Err()
 		}
+		c.applyDecision(sub, d)
 		undecided = cmp.Or(undecided, d.err)
 		switch _, isSuspended := suspended[sub.Filter]; {
 		case !d.isGranted && !isSuspended:

@@ -27,7 +27,8 @@ func (c *conn) authorizeResumed(registration *Registration, check bool) (isNew b
 		c.restrict()
 	}
 	if !registration.OtherUser && !check {
-		if c.settings.ReauthorizeOnResume && c.listener.Internal == nil {
+		mayHaveWideFilters := registration.SubscriptionsRemoved
+		if (c.settings.ReauthorizeOnResume || mayHaveWideFilters) && c.listener.Internal == nil {
 			if err := c.checkSubscriptions(c.m.cfg.Router.Subscriptions(c.client.ID)); err != nil {
 				return false, deny(packet.ServerUnavailable, "the subscriptions of the session could not be reauthorized: %v", err)
 			}
@@ -46,13 +47,19 @@ func (c *conn) authorizeResumed(registration *Registration, check bool) (isNew b
 			return false, deny(packet.ServerUnavailable, "the client's permissions have changed, and its in-flight messages could not be reset")
 		}
 	}
+	hasWideFilter := c.hasUnrecordedWideFilter()
+	if hasWideFilter && !registration.OtherUser {
+		if err := c.recordWideFilters(); err != nil {
+			return false, deny(packet.ServerUnavailable, "%v", err)
+		}
+	}
 	if !registration.OtherUser {
 		return isNew, hook.Allow()
 	}
 	s, user := c.subject(true), c.user()
 	isUnrecorded, isIncomplete := c.isNarrowed() && !isNew, registration.PreviousIncomplete
 	c.spawn(func() { // until this is stored, each CONNECT authorizes the subscriptions again
-		narrowed := isUnrecorded && (isIncomplete || c.hasUnsubscribedMessages())
+		narrowed := hasWideFilter || isUnrecorded && (isIncomplete || c.hasUnsubscribedMessages())
 		if err := c.m.cfg.Registrar.NoteUser(c.ctx, s, &user, narrowed); err != nil && c.ctx.Err() == nil {
 			c.m.log.Debug("cannot store the user name of a session", "client", c.client.ID.String(), "error", err)
 		}
@@ -71,7 +78,7 @@ func (c *conn) mayReadEverything() bool {
 	}
 	all := message.Subscription{Filter: "#"}
 	d := authorizeSubscription(c.ctx, c.listener.Chain, c.client, all)
-	return d.isGranted && d.subscription == all
+	return d.isGranted && !d.isWide() && d.subscription == all
 }
 
 // hasUnsubscribedMessages reports whether the queue may have a message that no subscription matches. A former user
@@ -107,6 +114,9 @@ func (c *conn) removeRefusedSubscriptions(replace bool) (hasRemoved bool, _ hook
 	}
 	c.m.log.Info("subscriptions were removed, because the client's user or token does not allow them",
 		"client", c.client.ID.String(), "user", c.client.Username, "removed", len(removed))
+	for _, filter := range removed {
+		c.reportRefusedFilter(filter)
+	}
 	c.spawn(func() { c.listener.Chain.OnTopicUnsubscribed(c.client.ID, removed) })
 	return true, hook.Allow()
 }
@@ -158,6 +168,9 @@ func (m *Manager) reauthorizeSubscriptions(
 	}
 	if ctx.Err() != nil { // plugins refuse everything after the end of ctx
 		return nil, replaced, ctx.Err()
+	}
+	if err := m.applyDecisions(ctx, s, client, subs, decisions); err != nil {
+		return nil, replaced, err
 	}
 	if len(obsolete) == 0 {
 		return nil, replaced, nil

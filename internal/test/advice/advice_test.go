@@ -37,6 +37,7 @@ func listRows() []row {
 		listMemberRows(),
 		listLinkRows(),
 		listCheckRows(),
+		listFilterRows(),
 		listClockRows(),
 		listClientRows(),
 		listConsumerRows(),

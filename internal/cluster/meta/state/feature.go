@@ -31,6 +31,8 @@ func LevelOfFeature(f feature.Feature) uint32 {
 		return LevelV06
 	case feature.UnconfirmedOverflow, feature.CarriedCounts, feature.TopicGrants:
 		return LevelV07
+	case feature.WideFilters:
+		return LevelV08
 	}
 	return Level
 }

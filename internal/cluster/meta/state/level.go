@@ -111,6 +111,8 @@ func FeatureOfSetting(key string) feature.Feature {
 		return feature.Quotas
 	case "reserve_sessions":
 		return feature.AccessLimits
+	case "allow_wide_subscriptions":
+		return feature.WideFilters
 	}
 	return feature.Settings
 }

@@ -131,8 +131,8 @@ type Session struct {
 	// ResetPending: the client may not have received the answer of Forgotten, so the next CONNACK has to repeat it.
 	// It is false below levelResets.
 	ResetPending bool
-	// SubscriptionsRemoved: the user may not have some subscriptions. Queued messages are delivered only
-	// if they match one of the remaining ones.
+	// SubscriptionsRemoved: the user may not have some subscriptions, or has had a wide filter. Queued messages are
+	// delivered only if they match a subscription that is allowed.
 	SubscriptionsRemoved bool
 	// Large: the session has so many subscriptions that its routes do not name its node; they would
 	// take too long to change with each move. Members may disagree on this.

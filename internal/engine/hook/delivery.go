@@ -1,0 +1,129 @@
+package hook
+
+import (
+	"context"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
+)
+
+// This file has the check at delivery, which decides about each message instead of its subscription. In its arguments,
+// group is empty except for a shared subscription.
+
+// ReadRuleSource is a RuleSource that can tell which topics of a filter a client may read.
+type ReadRuleSource interface {
+	// HasReadRule reports whether a rule lets the client read a topic, or at least one topic of a filter. It ignores deny
+	// rules, and does not wait. The error is ErrUndecided if the plugin does not have its rules yet.
+	HasReadRule(c *Client, group, filter string) (bool, error)
+}
+
+// DeliveryChecker is implemented by plugins that decide about each message before it is sent. They can only withhold
+// messages that the subscriptions and the rules allow.
+type DeliveryChecker interface {
+	// MayDeliver is called without a lock, so a slow call delays only this client. Messages that are sent together and
+	// have the same topic share one call, and a message that has to wait can cause several. ctx ends with the connection.
+	MayDeliver(ctx context.Context, c *Client, group, topic string) bool
+}
+
+// Grant says on what grounds a filter was granted.
+type Grant uint8
+
+const (
+	// GrantedByPlugin means that a plugin without read rules has allowed all topics of the filter.
+	GrantedByPlugin Grant = iota
+	// GrantedByRule means that one rule allows all topics of the filter.
+	GrantedByRule
+	// GrantedInPart means that the filter is wide: the rules allow only some of its topics.
+	GrantedInPart
+)
+
+// GrantOf returns the grounds for a filter that the chain has granted. It is always GrantedByPlugin unless the client
+// has AcceptsWideFilters.
+func (s *Subscribe) GrantOf(filter string) Grant { return s.grants[filter] }
+
+// recordRuleGrant records the grounds for the filters of s if the plugin that has allowed them has read rules.
+func (s *Subscribe) recordRuleGrant(plugin any) {
+	if _, hasRules := plugin.(ReadRuleSource); hasRules && s.grants != nil {
+		for _, sub := range s.Subscriptions {
+			s.grants[sub.Filter] = GrantedByRule
+		}
+	}
+}
+
+// grantWideFilter reports whether it has granted the only filter of s, about which no plugin has decided.
+func (t *table) grantWideFilter(s *Subscribe) bool {
+	if !s.Client.AcceptsWideFilters || len(s.Subscriptions) != 1 {
+		return false
+	}
+	filter := s.Subscriptions[0].Filter
+	group, inner, _ := topic.SplitShare(filter)
+	isGranted, _ := t.hasReadRule(&s.Client, group, inner)
+	if isGranted {
+		s.grants[filter] = GrantedInPart
+	}
+	return isGranted
+}
+
+// HasReadRule asks each ReadRuleSource that decides about subscriptions. The error is nil if one of them has a rule.
+func (c *Chain) HasReadRule(client *Client, group, filter string) (bool, error) {
+	t := c.load()
+	if t == nil {
+		return false, nil
+	}
+	return t.hasReadRule(client, group, filter)
+}
+
+func (t *table) hasReadRule(c *Client, group, filter string) (_ bool, undecided error) {
+	for _, source := range t.readRuleSources {
+		found, err := source.HasReadRule(c, group, filter)
+		if found {
+			return true, nil
+		}
+		if err != nil {
+			undecided = err
+		}
+	}
+	return false, undecided
+}
+
+// IsReadDenied reports whether a current deny rule forbids the client to read a topic.
+func (c *Chain) IsReadDenied(client *Client, group, name string) bool {
+	t := c.load()
+	return t != nil && isReadDenied(t.denySources, client, group, name)
+}
+
+// HasDeliveryCheckers reports whether each message needs a call of MayDeliver.
+func (c *Chain) HasDeliveryCheckers() bool {
+	t := c.load()
+	return t != nil && len(t.deliveryCheckers) > 0
+}
+
+// MayDeliver reports whether every DeliveryChecker allows a message. A panic withholds it. The caller must hold no lock.
+func (c *Chain) MayDeliver(ctx context.Context, client *Client, group, name string) bool {
+	t := c.load()
+	if t == nil {
+		return false
+	}
+	for _, s := range t.deliveryCheckers {
+		isAllowed, _ := guard(c, s, PointOnDeliver, func(h DeliveryChecker) (bool, Result) {
+			return h.MayDeliver(ctx, client, group, name), Pass()
+		})
+		if !isAllowed {
+			return false
+		}
+	}
+	return true
+}
+
+// addDeliveryChecks completes a table whose authOnSubscribe is set.
+func (t *table) addDeliveryChecks(authz []*plugin) {
+	for _, s := range t.authOnSubscribe {
+		if source, ok := s.call.(ReadRuleSource); ok {
+			t.readRuleSources = append(t.readRuleSources, source)
+		}
+	}
+	for _, p := range authz {
+		if checker, ok := p.value.(DeliveryChecker); ok {
+			t.deliveryCheckers = append(t.deliveryCheckers, subscriber[DeliveryChecker]{p, checker})
+		}
+	}
+}

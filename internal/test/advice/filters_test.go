@@ -1,0 +1,44 @@
+package advice
+
+import (
+	"crypto/tls"
+
+	"github.com/mqadmin/mqadmin/internal/admin/finding"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/test/kit/mqtttest"
+)
+
+// subscribe connects ann's durable client, and subscribes it to places/+.
+func (h *host) subscribe() error {
+	dialer := tls.Dialer{Config: &tls.Config{RootCAs: h.certificate.Pool(), ServerName: "localhost"}}
+	conn, err := dialer.DialContext(h.t.Context(), "tcp", h.address)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	c := mqtttest.New(conn, packet.V311)
+	connect := &packet.Connect{Version: packet.V311, ClientID: "phone", Username: "ann", HasUsername: true, Password: []byte("secret"), HasPassword: true}
+	if _, err := c.Connect(connect); err != nil {
+		return err
+	}
+	return c.Subscribe("places/+", 1)
+}
+
+func listFilterRows() []row {
+	return []row{
+		{kind: finding.FilterWide, runReal: func(h *host) {
+			h.check(h.subscribe())
+			h.writeFile("acl", "topic places/bob\n")
+			a := h.find()
+			a.expectWords("places/+")
+			a.runCommand()
+			h.check(h.subscribe())
+		}},
+		{kind: finding.FilterRefused, runReal: func(h *host) {
+			h.check(h.subscribe())
+			h.writeFile("acl", "topic other\n")
+			h.find().do("Add a rule that allows it", func() { h.run("mqadmin acl add user=ann topic=places/+ access=read") })
+			h.check(h.subscribe())
+		}},
+	}
+}
