@@ -38,7 +38,7 @@ const (
 	TopicGrants         Feature = "the order of a topic across nodes"
 )
 
-// These are the features of release 0.8.
+// The features of release 0.8.
 const (
 	SplitPayloads Feature = "large payloads that are stored in parts"
 	WideFilters   Feature = "allow_wide_subscriptions"

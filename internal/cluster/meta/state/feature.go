@@ -23,15 +23,13 @@ func LevelOfFeature(f feature.Feature) uint32 {
 		return LevelFineLimits
 	case feature.Witnesses, feature.ResumedCopies, feature.MessageOrigins, feature.UnwantedJobs, feature.DeferredGroups, feature.BackupsV06:
 		return LevelV06
-	case feature.SplitPayloads:
-		return LevelV08
 	case feature.Sinks:
 		return LevelSinks
 	case feature.Quotas, feature.StopReservations, feature.ConditionalImports, feature.RetiredGroups, feature.MovingPins:
 		return LevelV06
 	case feature.UnconfirmedOverflow, feature.CarriedCounts, feature.TopicGrants:
 		return LevelV07
-	case feature.WideFilters:
+	case feature.SplitPayloads, feature.WideFilters:
 		return LevelV08
 	}
 	return Level
