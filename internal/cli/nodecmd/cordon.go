@@ -88,10 +88,10 @@ func newDrain(f *command.Factory) *cobra.Command {
 		Short: "Cordon a node and disconnect its clients gradually",
 		Long: "Makes the node refuse new clients, like \"node cordon\", and disconnects its clients so that they\n" +
 			"reconnect to other nodes. Each client first finishes its messages in flight, as it does when the\n" +
-			"node stops. Each session moves to the node that its client reconnects to. The broker\n" +
-			"publishes the will messages of the disconnected clients. MQTT 5 clients get the reason code 0x9C\n" +
-			"(use another server). Offline sessions and bridges stay on the node, and the node stays in the\n" +
-			"cluster. If none of the other nodes accepts clients, the command fails unless you add --yes.\n\n" +
+			"node stops. Each session moves to the node that its client reconnects to. The broker publishes the\n" +
+			"will messages of the disconnected clients. MQTT 5 clients get the reason code 0x9C (use another\n" +
+			"server). Offline sessions and bridges stay on the node, and the node stays in the cluster. If none\n" +
+			"of the other nodes accepts clients, the command fails unless you add --yes.\n\n" +
 			"To abort the drain, press Ctrl-C or run \"node uncordon\". After Ctrl-C, the node continues to refuse\n" +
 			"new clients.",
 		Example: "  mqadmin node drain\n  mqadmin node drain --rate 100 --redirect mqtt2.example.com:1883",
