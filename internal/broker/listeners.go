@@ -166,18 +166,30 @@ func (s *sessionListeners) find(c *listener.Config) *session.Listener {
 	return l.Listener
 }
 
+// FindAddress returns the address that a listener has bound, or "" if there is no such listener. key is that of its setting.
+func (b *Broker) FindAddress(key string) string {
+	for _, st := range b.listeners.List() {
+		if st.Config.Key.String() == key {
+			return formatAddress(st)
+		}
+	}
+	return ""
+}
+
+func formatAddress(st listener.Status) string {
+	if st.Port == 0 {
+		return st.Address
+	}
+	return net.JoinHostPort(st.Address, strconv.Itoa(st.Port))
+}
+
 // mqttAddresses lists where clients connect.
 func (b *Broker) mqttAddresses() string {
 	var out []string
 	for _, st := range b.listeners.List() {
-		if !st.Config.Type.MQTT() {
-			continue
+		if st.Config.Type.MQTT() {
+			out = append(out, formatAddress(st))
 		}
-		address := st.Address
-		if st.Port > 0 {
-			address = net.JoinHostPort(st.Address, strconv.Itoa(st.Port))
-		}
-		out = append(out, address)
 	}
 	if len(out) == 0 {
 		return "no listener"

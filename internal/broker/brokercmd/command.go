@@ -47,6 +47,7 @@ type command struct {
 	stdio                           Stdio
 	config, dataDir, runDir, logDir string
 	isForService                    bool // the command acts on the Windows service, and has its flags
+	isTemporary                     bool // console --temporary
 }
 
 // Main runs the command line args (program name first) and returns the exit
@@ -116,7 +117,7 @@ func (c *command) root() *cobra.Command {
 			RunE: func(cmd *cobra.Command, _ []string) error { return run(cmd) },
 		})
 	}
-	add("console", "Run the broker in the foreground", "console --config broker.conf", c.console)
+	root.AddCommand(c.consoleCommand())
 	add("start", "Start the broker in the background and wait until it is ready", "start --config broker.conf", c.withService(c.startUnlessRunning))
 	add("stop", "Stop the broker that runs in the background", "stop --config broker.conf", c.withService(c.stop))
 	add("restart", "Stop the broker and start it again", "restart --config broker.conf", c.withService(c.restart))

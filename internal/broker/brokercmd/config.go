@@ -64,7 +64,7 @@ func (c *command) configCommand() *cobra.Command {
 // called as vernemq, or the installed broker's unless a directory says that
 // another one is meant. "" means none.
 func (c *command) configFile() string {
-	if c.config != "" {
+	if c.config != "" || c.isTemporary {
 		return c.config
 	}
 	for _, kv := range c.stdio.Environ {
@@ -97,6 +97,9 @@ func (c *command) load() (*config.Config, error) {
 		if v != "" {
 			flags[key] = v
 		}
+	}
+	if c.isTemporary {
+		chooseFreePorts(flags)
 	}
 	var environ []string
 	for _, kv := range c.stdio.Environ {

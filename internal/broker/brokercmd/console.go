@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"strings"
 	"sync"
 	"time"
 
@@ -90,7 +91,7 @@ func (c *command) console(cmd *cobra.Command) (err error) {
 		} else if err != nil {
 			return err
 		}
-		if err := run(cmd, cfg, log, b, notify, reloads); !errors.Is(err, broker.ErrReopen) {
+		if err := c.run(cmd, cfg, log, b, notify, reloads); !errors.Is(err, broker.ErrReopen) {
 			return err
 		}
 		log.Warn("the broker is restarting")
@@ -131,7 +132,9 @@ func onTerminal(console string) string {
 }
 
 // run serves until a signal or an error ends it.
-func run(cmd *cobra.Command, cfg *config.Config, log *logging.Logger, b *broker.Broker, notify *daemon.Notifier, reloads <-chan os.Signal) error {
+func (c *command) run(
+	cmd *cobra.Command, cfg *config.Config, log *logging.Logger, b *broker.Broker, notify *daemon.Notifier, reloads <-chan os.Signal,
+) error {
 	ctx, stop := context.WithCancel(cmd.Context())
 	defer stop()
 	reportStop := sync.OnceFunc(func() { notify.Stopping(readStopTimeout(cfg)) })
@@ -153,11 +156,14 @@ func run(cmd *cobra.Command, cfg *config.Config, log *logging.Logger, b *broker.
 	defer close(ended)
 	go endAfterFailure(ended, cfg, log, b)
 	err := b.Run(ctx, func(text string) {
-		fmt.Fprintln(cmd.OutOrStdout(), text)
-		log.Info(text, "version", version.String())
 		notes := b.DescribeConsole()
+		if c.isTemporary {
+			printAddresses(cmd.OutOrStdout(), cfg, b)
+		} else {
+			fmt.Fprintln(cmd.OutOrStdout(), strings.Join(append([]string{text}, notes...), "\n"))
+		}
+		log.Info(text, "version", version.String())
 		for _, line := range notes {
-			fmt.Fprintln(cmd.OutOrStdout(), line)
 			log.Info(line)
 		}
 		daemon.ReportReady(ctx)
