@@ -53,13 +53,26 @@ func (c *callConn) Write(b []byte) (int, error) {
 	return c.conn.Write(b)
 }
 
-// frameCursor is a position in a sequence of HTTP/2 frames. Each has a header that begins with the length of its payload.
+// These frames of HTTP/2 carry a block of headers, which no other frame may interrupt. Its last frame has flagEndHeaders.
+const (
+	frameHeaders      = 0x01
+	frameContinuation = 0x09
+	flagEndHeaders    = 0x04
+)
+
+// frameCursor is a position in a sequence of HTTP/2 frames. Each has a header that begins with the length of its payload, its type
+// and its flags.
 type frameCursor struct {
-	header  int // bytes of an incomplete header that have passed
-	payload int // bytes of the payload that have not
+	header      int // bytes of an incomplete header that have passed
+	payload     int // bytes of the payload that have not
+	kind, flags byte
 }
 
-func (f *frameCursor) isBetweenFrames() bool { return f.header == 0 && f.payload == 0 }
+// isBetweenFrames reports whether another frame may be inserted here.
+func (f *frameCursor) isBetweenFrames() bool {
+	isInBlock := (f.kind == frameHeaders || f.kind == frameContinuation) && f.flags&flagEndHeaders == 0
+	return f.header == 0 && f.payload == 0 && !isInBlock
+}
 
 // advance moves the cursor past b.
 func (f *frameCursor) advance(b []byte) {
@@ -70,8 +83,13 @@ func (f *frameCursor) advance(b []byte) {
 			f.payload, b = f.payload-n, b[n:]
 			continue
 		}
-		if f.header < lengthBytes {
+		switch {
+		case f.header < lengthBytes:
 			f.payload = f.payload<<8 | int(b[0])
+		case f.header == lengthBytes:
+			f.kind = b[0]
+		case f.header == lengthBytes+1:
+			f.flags = b[0]
 		}
 		f.header, b = (f.header+1)%headerBytes, b[1:]
 	}

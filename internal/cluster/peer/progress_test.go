@@ -188,3 +188,15 @@ func TestFrameCursorFindsTheEndsOfFrames(t *testing.T) {
 		}
 	}
 }
+
+func TestFrameCursorKeepsAHeaderBlockTogether(t *testing.T) {
+	var cursor frameCursor
+	for i, frame := range []struct {
+		kind, flags byte
+		isOpen      bool
+	}{{frameHeaders, 0x01, true}, {frameContinuation, 0, true}, {frameContinuation, flagEndHeaders, false}, {0, 0, false}, {frameHeaders, 0x05, false}} {
+		if cursor.advance([]byte{0, 0, 1, frame.kind, frame.flags, 0, 0, 0, 1, 'x'}); cursor.isBetweenFrames() == frame.isOpen {
+			t.Errorf("after frame %d: got %v", i, frame.isOpen)
+		}
+	}
+}
