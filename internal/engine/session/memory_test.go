@@ -24,7 +24,7 @@ func TestDeferredLargePacketsShareTheBudget(t *testing.T) {
 			go c.nc.Write(large)
 			synctest.Wait()
 		}
-		if received := int64(n.metric("bytes_received")); received > pool.Limit()+3*size || pool.Used() < size {
+		if received := n.metric("bytes_received"); received > pool.Limit()+3*size || pool.Used() < size {
 			t.Errorf("the node has read %d bytes and counts %d, with a share of %d", received, pool.Used(), pool.Limit())
 		}
 		n.m.PausePublishes(false, false)

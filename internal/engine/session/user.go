@@ -59,7 +59,10 @@ func (c *conn) authorizeResumed(registration *Registration, check bool) (isNew b
 	s, user := c.subject(true), c.user()
 	isUnrecorded, isIncomplete := c.isNarrowed() && !isNew, registration.PreviousIncomplete
 	c.spawn(func() { // until this is stored, each CONNECT authorizes the subscriptions again
-		narrowed := hasWideFilter || isUnrecorded && (isIncomplete || c.hasUnsubscribedMessages())
+		narrowed := hasWideFilter
+		if !narrowed && isUnrecorded {
+			narrowed = isIncomplete || c.hasUnsubscribedMessages()
+		}
 		if err := c.m.cfg.Registrar.NoteUser(c.ctx, s, &user, narrowed); err != nil && c.ctx.Err() == nil {
 			c.m.log.Debug("cannot store the user name of a session", "client", c.client.ID.String(), "error", err)
 		}
