@@ -22,6 +22,9 @@ func (m *Manager) FinishJob(tx *txn.Tx, member message.SessionID, job *msgstore.
 	k, id := keyOf(job), job.Entry.Job.DispatchID
 	a, p := m.findAccount(tx, member, k), m.findPartition(k)
 	dispatched, isKnown := m.closeJob(tx, a, id)
+	if dispatched.Topic != 0 && len(job.Entry.Job.Refusers) > 0 {
+		tx.Sync() // the next job of the topic is offered to a refuser again, which has to wait until this end is durable
+	}
 	isConfirmed := end.IsConfirmed()
 	if !isConfirmed { // only then does the fate depend on the declaration
 		a.declared = m.findDeclaration(k)

@@ -2,7 +2,6 @@ package simulation_test
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -68,23 +67,12 @@ func TestWithheldJobsReachTheOtherNode(t *testing.T) {
 			withWidePair(t, func(c *simulation.Cluster) {
 				n1, n2 := c.Nodes[0], c.Nodes[1]
 				runLines(n1, c, "set shared_subscription_policy="+policy+" --all")
-				if os.Getenv("DENY") != "" {
-					runLines(n1, c, "set allow_wide_subscriptions=off --all", "acl add user=ann topic=jobs/# access=read", "acl add user=ann topic=jobs/eve access=deny")
-				}
 				ann, eve := connectAsUser(c, "ann", "ann", n1), connectAsUser(c, "eve", "eve", n2)
 				subscribe(c, ann, "$share/g/jobs/#", 2)
 				subscribe(c, eve, "$share/g/jobs/#", 2)
 				publishForAnnAndEve(c, connectAsUser(c, "p1", "eve", n1), "a", 20)
 				publishForAnnAndEve(c, connectAsUser(c, "p2", "eve", n2), "b", 20)
-				time.Sleep(20 * time.Second)
-				for _, r := range eve.Got() {
-					fmt.Println(r.Payload, r.At.Format("04:05.000"))
-				}
-				time.Sleep(200 * time.Second)
-				fmt.Println("later", len(eve.Got()), len(ann.Got()))
-				for _, n := range c.Nodes {
-					fmt.Printf("%+v\n", n.Parts().Groups.Reports())
-				}
+				time.Sleep(5 * time.Second) // with by_topic, the 40 jobs that ann refuses must not each wait for a lazy sync
 				expectOnlyOwnTopic(c, ann)
 				all := slices.Sorted(slices.Values(append(payloads(ann), payloads(eve)...)))
 				if n := len(all); n != 80 || len(slices.Compact(all)) != n || len(c.Losses()) != 0 {
