@@ -41,8 +41,13 @@ type TakeJobsRequest struct {
 	// If true in the first request, a job that exceeds the ack timeout is named in overdue_number,
 	// and the call continues.
 	StopsOverdueJobs bool `protobuf:"varint,7,opt,name=stops_overdue_jobs,json=stopsOverdueJobs,proto3" json:"stops_overdue_jobs,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// If true in the first request, window is the number of jobs that the caller works on at once.
+	// While its jobs are quick, the caller gets up to 1,024 further ones in advance, as an MQTT
+	// worker does. It must begin them in the order of their arrival. Brokers before 0.8.0 ignore this
+	// field.
+	Prefetch      bool `protobuf:"varint,8,opt,name=prefetch,proto3" json:"prefetch,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TakeJobsRequest) Reset() {
@@ -124,13 +129,23 @@ func (x *TakeJobsRequest) GetStopsOverdueJobs() bool {
 	return false
 }
 
+func (x *TakeJobsRequest) GetPrefetch() bool {
+	if x != nil {
+		return x.Prefetch
+	}
+	return false
+}
+
 // WorkResult reports the end of an attempt.
 type WorkResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The number of the WorkJob.
 	Number uint64 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
 	// Why the attempt has failed. An empty value completes the job.
-	Error         string `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
+	Error string `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
+	// If true, the error makes the job a dead letter at once. Brokers before 0.8.0 ignore this field,
+	// and retry the job.
+	Rejected      bool `protobuf:"varint,3,opt,name=rejected,proto3" json:"rejected,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -177,6 +192,13 @@ func (x *WorkResult) GetError() string {
 		return x.Error
 	}
 	return ""
+}
+
+func (x *WorkResult) GetRejected() bool {
+	if x != nil {
+		return x.Rejected
+	}
+	return false
 }
 
 // TakeJobsResponse has exactly one of its fields.
@@ -377,7 +399,7 @@ var File_mqadmin_v1_work_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_work_proto_rawDesc = "" +
 	"\n" +
 	"\x15mqadmin/v1/work.proto\x12\n" +
-	"mqadmin.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18mqadmin/v1/options.proto\"\xe7\x01\n" +
+	"mqadmin.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18mqadmin/v1/options.proto\"\x83\x02\n" +
 	"\x0fTakeJobsRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -387,11 +409,13 @@ const file_mqadmin_v1_work_proto_rawDesc = "" +
 	"\x06window\x18\x04 \x01(\rR\x06window\x12.\n" +
 	"\x06result\x18\x05 \x01(\v2\x16.mqadmin.v1.WorkResultR\x06result\x12\x14\n" +
 	"\x05drain\x18\x06 \x01(\bR\x05drain\x12,\n" +
-	"\x12stops_overdue_jobs\x18\a \x01(\bR\x10stopsOverdueJobs\":\n" +
+	"\x12stops_overdue_jobs\x18\a \x01(\bR\x10stopsOverdueJobs\x12\x1a\n" +
+	"\bprefetch\x18\b \x01(\bR\bprefetch\"V\n" +
 	"\n" +
 	"WorkResult\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x14\n" +
-	"\x05error\x18\x02 \x01(\tR\x05error\"\xa0\x01\n" +
+	"\x05error\x18\x02 \x01(\tR\x05error\x12\x1a\n" +
+	"\brejected\x18\x03 \x01(\bR\brejected\"\xa0\x01\n" +
 	"\x10TakeJobsResponse\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12%\n" +
 	"\x03job\x18\x02 \x01(\v2\x13.mqadmin.v1.WorkJobR\x03job\x12!\n" +

@@ -37,6 +37,8 @@ type WorkServiceClient interface {
 	// failed attempt. If it cancels the call or loses its connection, the oldest of them is charged
 	// one. After UNAVAILABLE or ABORTED the jobs have returned too, and the caller should call again.
 	//
+	// An API key with the role worker may make this call too, for the groups that the key names.
+	//
 	// The call can fail with these status codes:
 	//
 	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
@@ -83,6 +85,8 @@ type WorkServiceServer interface {
 	// If the caller closes its side of the stream, its unfinished jobs return to the group without a
 	// failed attempt. If it cancels the call or loses its connection, the oldest of them is charged
 	// one. After UNAVAILABLE or ABORTED the jobs have returned too, and the caller should call again.
+	//
+	// An API key with the role worker may make this call too, for the groups that the key names.
 	//
 	// The call can fail with these status codes:
 	//
