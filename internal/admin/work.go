@@ -21,6 +21,9 @@ import (
 // payloadPartBytes keeps each response far below the limits of gRPC clients, and of a node that forwards the call.
 const payloadPartBytes = 256 << 10
 
+// maxPrefetch is the largest window that the broker gives an MQTT worker.
+const maxPrefetch = 1024
+
 // Workers adds built-in members to groups. *worker.Host implements it.
 type Workers interface {
 	Join(ctx context.Context, o worker.Options) (*worker.Member, error)
@@ -46,7 +49,7 @@ func (w workService) TakeJobs(stream workStream) error {
 	if err != nil {
 		return err
 	}
-	member, err := w.join(stream.Context(), d.Key, req.GetWindow())
+	member, err := w.join(stream.Context(), d.Key, req)
 	if err != nil {
 		return err
 	}
@@ -98,10 +101,14 @@ func (w workService) awaitNewTopic(ctx context.Context, k groupinfo.Key) bool {
 	})
 }
 
-func (w workService) join(ctx context.Context, k groupinfo.Key, window uint32) (*worker.Member, error) {
+func (w workService) join(ctx context.Context, k groupinfo.Key, req *pb.TakeJobsRequest) (*worker.Member, error) {
 	ctx, cancel := context.WithTimeout(ctx, w.s.cfg.CallTimeout)
 	defer cancel()
-	member, err := w.s.cfg.Workers.Join(ctx, worker.Options{Group: k, Name: "command", Window: int(cmp.Or(window, 1))})
+	o := worker.Options{Group: k, Name: "command", Window: int(cmp.Or(req.GetWindow(), 1))}
+	if req.GetPrefetch() {
+		o.Prefetch = maxPrefetch
+	}
+	member, err := w.s.cfg.Workers.Join(ctx, o)
 	if err != nil {
 		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NOT_READY, err.Error())
 	}

@@ -49,6 +49,8 @@ type workCall struct {
 	member           *worker.Member
 	group            groupinfo.Key
 	stopsOverdueJobs bool
+	// parallel is the number of jobs that the caller works on at once. Any further ones wait there.
+	parallel int
 	// outdated is closed when the group has got another topic.
 	outdated chan struct{}
 
@@ -67,11 +69,12 @@ type workCall struct {
 
 func newWorkCall(s *Server, stream workStream, member *worker.Member, group groupinfo.Key, first *pb.TakeJobsRequest) *workCall {
 	member.DisableAckTimeout()
-	pacer := worker.NewPacer(int(cmp.Or(first.GetWindow(), 1)))
+	parallel := int(cmp.Or(first.GetWindow(), 1))
+	pacer := worker.NewPacer(parallel)
 	pacer.Attach(member)
 	return &workCall{
 		s: s, stream: stream, member: member, group: group, stopsOverdueJobs: first.GetStopsOverdueJobs(), outdated: make(chan struct{}),
-		pacer: pacer, running: map[uint64]*worker.Attempt{}, overdue: map[uint64]time.Time{},
+		parallel: parallel, pacer: pacer, running: map[uint64]*worker.Attempt{}, overdue: map[uint64]time.Time{},
 	}
 }
 
@@ -204,6 +207,8 @@ func (c *workCall) applyRequest(req *pb.TakeJobsRequest) error {
 		return invalidArgument("result", fmt.Sprintf("the caller holds no job with the number %d", result.GetNumber()))
 	case result.GetError() == "":
 		c.finishJob(result.GetNumber(), blame.Outcome{Verdict: blame.Stored})
+	case result.GetRejected(): // IsUnsent, because the caller is certain, however many jobs it rejects
+		c.finishJob(result.GetNumber(), blame.Outcome{Verdict: blame.Rejected, Err: errors.New(result.GetError()), IsUnsent: true})
 	default:
 		c.finishJob(result.GetNumber(), blame.Outcome{Verdict: blame.Failed, Err: errors.New(result.GetError())})
 	}
@@ -222,10 +227,12 @@ func (c *workCall) finishJob(number uint64, o blame.Outcome) {
 }
 
 // applyAckTimeout asks the caller to stop a job that is overdue. The job stays with the caller until it has done so, and thus never runs
-// twice at once. As for any member, the time of a job begins when the earlier ones are finished.
+// twice at once. As for any member, the time of a job begins when the earlier ones are finished. It does not run while overdue
+// jobs occupy all places of the caller.
 func (c *workCall) applyAckTimeout(now time.Time) error {
 	var oldest uint64
-	for _, number := range slices.Sorted(maps.Keys(c.running)) {
+	numbers := slices.Sorted(maps.Keys(c.running))
+	for _, number := range numbers[:min(len(numbers), c.parallel)] {
 		since, isOverdue := c.overdue[number]
 		if !isOverdue {
 			oldest = number

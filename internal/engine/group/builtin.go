@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/feature"
+	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
@@ -12,6 +13,8 @@ import (
 // builtIn has the limits of a built-in member, which chooses its own window. It is zero for an MQTT client.
 type builtIn struct {
 	window int
+	// parallel is the part of the window that the member works on at once, or 0 if it takes no jobs in advance.
+	parallel int
 	// maxBytes is 0 for no limit.
 	maxBytes int64
 	// jobSize follows the size of the arriving jobs. It rises at once and falls slowly, and is 0 before the first job.
@@ -30,6 +33,20 @@ func (b *builtIn) findWindow() int {
 		return 1
 	}
 	return int(min(int64(b.window), b.maxBytes/b.jobSize+1))
+}
+
+// findBuiltInWindow returns 0 for an MQTT client. A member that takes jobs in advance gets as many as an MQTT client would, but only
+// while it is fast. The trials of a slow client are not needed, because the member has said how many jobs it works on.
+func (a *account) findBuiltInWindow() int {
+	window := a.builtIn.findWindow()
+	switch {
+	case a.builtIn.parallel == 0:
+		return window
+	case a.IsSlow():
+		return min(window, a.builtIn.parallel)
+	}
+	adapted := a.Window(dispatch.Limits{Jobs: window})
+	return min(window, max(a.builtIn.parallel, adapted))
 }
 
 // isOverloaded reports whether a further job has to return, because large jobs have used credit that was issued for small ones.

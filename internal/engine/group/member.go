@@ -74,7 +74,7 @@ func (m *Manager) scheduleAccount(tx *txn.Tx, a *account) {
 
 func (a *account) limitsOf(c queue.Capacity) dispatch.Limits {
 	limits := dispatch.Limits{Jobs: c.Limit, Bytes: c.MaxBytes, IsStalled: a.isStalled || a.isRefusing || c.IsPublishing}
-	limits.Fixed = a.builtIn.findWindow()
+	limits.Fixed = a.findBuiltInWindow()
 	if a.declared != nil {
 		limits.Fixed = cmp.Or(a.declared.Window, limits.Fixed)
 	}
@@ -87,6 +87,7 @@ func (m *Manager) issueCredit(tx *txn.Tx, a *account) {
 	a.isStalled = a.isStalled && (c.Waiting > 0 || c.InFlight >= c.Limit)
 	if a.id.IsWorker() && c.Limit > 0 {
 		a.builtIn.window, a.builtIn.maxBytes = c.Limit, c.MaxBytes
+		a.builtIn.parallel = c.Parallel
 	}
 	limits := a.limitsOf(c)
 	limits.IsStalled = limits.IsStalled || m.findPartition(a.key).hasNoRoomForDead()

@@ -22,6 +22,7 @@ type Attachment struct {
 	isPublishing  bool
 	willRetryRead bool
 	screen        *screen // usually nil
+	parallel      int     // see AllowPrefetch
 }
 
 // wake wakes the connection. A session without one has a nil Attachment.

@@ -34,6 +34,13 @@ func (a *Attachment) DisableAckTimeout() {
 	a.timesOwnJobs = true
 }
 
+// AllowPrefetch says that a built-in member works on only this many jobs at once. The rest of its window is for jobs in advance.
+func (a *Attachment) AllowPrefetch(parallel int) {
+	a.q.mu.Lock()
+	defer a.q.mu.Unlock()
+	a.parallel = parallel
+}
+
 // Drain returns the jobs that a built-in member has not been sent, and all that arrive later.
 func (a *Attachment) Drain() {
 	q := a.q

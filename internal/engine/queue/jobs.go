@@ -82,6 +82,8 @@ type Capacity struct {
 	Hidden int
 	// IsPublishing: see Attachment.SetPublishing.
 	IsPublishing bool
+	// Parallel is 0 unless the member has called Attachment.AllowPrefetch.
+	Parallel int
 }
 
 // Capacity describes a member of a group.
@@ -107,6 +109,7 @@ func (c *Capacity) addQueue(q *Queue, group, filter string) {
 		c.Limit, c.MaxBytes = c.Limit+cmp.Or(q.inflight.maxMessages, idsPerHalf)-q.inflight.retiredHere, q.inflight.maxBytes
 		c.Waiting += len(q.inflight.turns.parked) - q.backlog.blocked.len()
 		c.IsPublishing = c.IsPublishing || q.att.isPublishing
+		c.Parallel += q.att.parallel
 	}
 }
 

@@ -28,6 +28,7 @@ type Deferral = queue.Deferral
 // for a job is ignored, and so is any result after the end of the membership, because the job has then returned to the group.
 type Member struct {
 	clientID, filter string
+	parallel         int // see queue.Attachment.AllowPrefetch
 	conn             *connection
 	closed           latch.Latch // the node has deleted the session
 	done             latch.Latch
@@ -201,6 +202,7 @@ type receiver struct{ m *Member }
 
 // OnAttached implements session.Worker.
 func (r receiver) OnAttached(a *queue.Attachment) {
+	a.AllowPrefetch(r.m.parallel)
 	r.m.mu.Lock()
 	defer r.m.mu.Unlock()
 	r.m.attachment = a

@@ -63,6 +63,8 @@ type Options struct {
 	// Window is the number of jobs that the member holds at once. A smaller window of the group takes precedence. The member gets
 	// fewer jobs if their size exceeds max_inflight_bytes or, without that setting, max_online_bytes.
 	Window int
+	// Prefetch is the number of further jobs that the member may get in advance while it is fast.
+	Prefetch int
 }
 
 // Join adds a member to a group. ctx limits only this call. It fails whenever the node would refuse a client or its subscription,
@@ -75,12 +77,15 @@ func (h *Host) Join(ctx context.Context, o Options) (*Member, error) {
 		return nil, fmt.Errorf("joining the group: %w", err)
 	}
 	m := newMember(message.WorkerPrefix+o.Name+"/"+rand.Text()[:12], o.Group.Subscription())
+	if o.Prefetch > 0 {
+		m.parallel = o.Window
+	}
 	m.conn = newConnection(h.Dial(&session.Listener{
 		Name: o.Name, Type: "worker", Mountpoint: o.Group.Mountpoint, AllowedVersions: []byte{packet.V5},
 		Internal: &session.Internal{Worker: receiver{m}},
 	}, m.closed.Close))
 	stop := context.AfterFunc(ctx, m.conn.disconnect)
-	err := m.conn.subscribe(m.clientID, m.filter, uint16(o.Window))
+	err := m.conn.subscribe(m.clientID, m.filter, uint16(min(o.Window+o.Prefetch, MaxWindow)))
 	if !stop() {
 		err = cmp.Or(ctx.Err(), err)
 	}
