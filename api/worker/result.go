@@ -1,0 +1,87 @@
+package worker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"strings"
+)
+
+// maxErrorBytes keeps a result far below the size limit of a request. The broker shortens the text further.
+const maxErrorBytes = 4096
+
+// Reject wraps the error of a job that can never succeed. When a handler returns the result, also within another error, the job
+// becomes a dead letter at once. The dead letter shows the text of the handler's error. err may be nil.
+func Reject(err error) error { return &verdictError{rejected, err} }
+
+// Stop wraps an error for which the worker is at fault, and not the job. When a handler returns the result, also within another
+// error, the job returns to its group without a failed attempt. [Run] finishes the other running jobs and returns err, which may be nil.
+func Stop(err error) error { return &verdictError{stopped, err} }
+
+// verdict says how an attempt has ended.
+type verdict uint8
+
+const (
+	failed verdict = iota
+	completed
+	rejected
+	stopped
+)
+
+type verdictError struct {
+	verdict verdict
+	err     error
+}
+
+func (e *verdictError) Unwrap() error { return e.err }
+
+func (e *verdictError) Error() string {
+	switch {
+	case e.err != nil:
+		return e.err.Error()
+	case e.verdict == stopped:
+		return "the handler has stopped the worker"
+	}
+	return "the handler has rejected the job"
+}
+
+// result is the end of a call of the handler.
+type result struct {
+	verdict verdict
+	// text is the error for the broker. It is empty only if the job is completed.
+	text string
+	// stack is set after a panic.
+	stack string
+	// failure is the argument of Stop.
+	failure error
+}
+
+// callHandler calls report exactly once, also if the handler panics or ends its goroutine.
+func callHandler(ctx context.Context, handle Handler, job *Job, report func(result)) {
+	r := result{text: "the handler has called runtime.Goexit"}
+	defer func() {
+		if value := recover(); value != nil {
+			r = result{text: cleanText(fmt.Sprint("panic: ", value)), stack: string(debug.Stack())}
+		}
+		report(r)
+	}()
+	r = classifyError(handle(ctx, job))
+}
+
+func classifyError(err error) result {
+	if err == nil {
+		return result{verdict: completed}
+	}
+	r := result{text: cleanText(err.Error())}
+	if e, ok := errors.AsType[*verdictError](err); ok {
+		r.verdict, r.failure = e.verdict, e.err
+	}
+	return r
+}
+
+// cleanText returns a text that a request can carry. An empty one would complete the job, and invalid UTF-8 would end the call.
+func cleanText(text string) string {
+	return cmp.Or(strings.ToValidUTF8(text[:min(len(text), maxErrorBytes)], "\uFFFD"), "the handler has returned an error without a text")
+}
