@@ -1,13 +1,14 @@
 package groupcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os/exec"
 
 	"github.com/spf13/cobra"
 
-	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/api/worker"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 	"github.com/mqadmin/mqadmin/internal/cli/runner"
@@ -29,7 +30,8 @@ func newWork(f *command.Factory) *cobra.Command {
 			"ack-timeout, its program and that program's children get SIGTERM, and SIGKILL ten seconds later.\n" +
 			"\"group release\" does the same for all jobs.\n" +
 			"If COMMAND cannot be started, the worker ends, and no attempt is counted.\n\n" +
-			"The command requires the operator role. No MQTT login is needed, and ACL rules do not apply.",
+			"The command requires the operator role, or an API key with the role worker for this group. No MQTT\n" +
+			"login is needed, and ACL rules do not apply.",
 		Example: "  mqadmin group work name=billing --parallel 4 -- sh invoice.sh",
 		RunE: func(cmd *cobra.Command, words []string) error {
 			return work(cmd.Context(), f, t, parallel, words[cmd.ArgsLenAtDash():])
@@ -69,8 +71,10 @@ func work(ctx context.Context, f *command.Factory, t target, parallel uint32, pr
 	ctx, stop := f.UntilOutputCloses(ctx)
 	defer stop()
 	return runner.Run(ctx, runner.Config{
-		Open:    func(ctx context.Context) (runner.Stream, error) { return pb.NewWorkServiceClient(conn).TakeJobs(ctx) },
-		Request: &pb.TakeJobsRequest{Name: t.name, Topic: t.topic, Mountpoint: t.mountpoint, Window: parallel, StopsOverdueJobs: true},
-		Program: program, Stdout: f.IO.Out, Stderr: f.IO.Err, Note: f.Note, Limit: f.Context,
+		Worker: worker.Config{
+			Conn: conn, Group: t.name, Topic: t.topic, Mountpoint: t.mountpoint,
+			Concurrency: int(parallel), DisablePrefetch: true, ConfirmTimeout: cmp.Or(f.Timeout, command.DefaultTimeout),
+		},
+		Program: program, Stdout: f.IO.Out, Stderr: f.IO.Err, Note: f.Note,
 	})
 }
