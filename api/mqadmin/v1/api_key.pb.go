@@ -29,7 +29,7 @@ type CreateApiKeyRequest struct {
 	// The scope names the API that the key gives access to: mgmt, status, metrics, health, api2 or
 	// httppub. The default is mgmt, which is the admin API.
 	Scope string `protobuf:"bytes,1,opt,name=scope,proto3" json:"scope,omitempty"`
-	// Role of the key: viewer, operator or admin (the default). Only keys with
+	// Role of the key: worker, viewer, operator or admin (the default). Only keys with
 	// the scope mgmt have a role.
 	KeyRole string `protobuf:"bytes,2,opt,name=key_role,json=keyRole,proto3" json:"key_role,omitempty"`
 	// Expiry time. The field is absent if there is no expiry.
@@ -45,7 +45,10 @@ type CreateApiKeyRequest struct {
 	// brokers ignore expires_in. To support those brokers, set both expires_in and expires_at.
 	ExpiresIn *durationpb.Duration `protobuf:"bytes,6,opt,name=expires_in,json=expiresIn,proto3" json:"expires_in,omitempty"`
 	// If true, nothing is changed, and the response reports what would be done.
-	DryRun        bool `protobuf:"varint,7,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	DryRun bool `protobuf:"varint,7,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// Names of the groups whose jobs a key with the role worker may take. That role needs at least
+	// one, and the other roles allow none.
+	Groups        []string `protobuf:"bytes,8,rep,name=groups,proto3" json:"groups,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -129,6 +132,13 @@ func (x *CreateApiKeyRequest) GetDryRun() bool {
 	return false
 }
 
+func (x *CreateApiKeyRequest) GetGroups() []string {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
 // CreateApiKeyResponse contains the new key. No other response includes the
 // secret of the key.
 type CreateApiKeyResponse struct {
@@ -202,7 +212,7 @@ type ApiKey struct {
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// The API that the key gives access to.
 	Scope string `protobuf:"bytes,2,opt,name=scope,proto3" json:"scope,omitempty"`
-	// Role of the key: viewer, operator or admin. The field is empty unless the
+	// Role of the key: worker, viewer, operator or admin. The field is empty unless the
 	// scope is mgmt.
 	KeyRole string `protobuf:"bytes,3,opt,name=key_role,json=keyRole,proto3" json:"key_role,omitempty"`
 	// Expiry time. The field is absent if there is no expiry.
@@ -215,7 +225,9 @@ type ApiKey struct {
 	// Identity of the caller that created the key.
 	CreatedBy string `protobuf:"bytes,7,opt,name=created_by,json=createdBy,proto3" json:"created_by,omitempty"`
 	// Name of the key; empty if it has none.
-	Name          string `protobuf:"bytes,8,opt,name=name,proto3" json:"name,omitempty"`
+	Name string `protobuf:"bytes,8,opt,name=name,proto3" json:"name,omitempty"`
+	// Names of the groups whose jobs a key with the role worker may take.
+	Groups        []string `protobuf:"bytes,9,rep,name=groups,proto3" json:"groups,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -304,6 +316,13 @@ func (x *ApiKey) GetName() string {
 		return x.Name
 	}
 	return ""
+}
+
+func (x *ApiKey) GetGroups() []string {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
 }
 
 // DeleteApiKeyRequest identifies the key to delete.
@@ -514,7 +533,7 @@ var File_mqadmin_v1_api_key_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_api_key_proto_rawDesc = "" +
 	"\n" +
 	"\x18mqadmin/v1/api_key.proto\x12\n" +
-	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\"\x8b\x02\n" +
+	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\"\xa9\x02\n" +
 	"\x13CreateApiKeyRequest\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x19\n" +
 	"\bkey_role\x18\x02 \x01(\tR\akeyRole\x129\n" +
@@ -524,11 +543,12 @@ const file_mqadmin_v1_api_key_proto_rawDesc = "" +
 	"\x04name\x18\x05 \x01(\tR\x04name\x128\n" +
 	"\n" +
 	"expires_in\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\texpiresIn\x12\x1d\n" +
-	"\adry_run\x18\a \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"\x85\x01\n" +
+	"\adry_run\x18\a \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\x12\x1c\n" +
+	"\x06groups\x18\b \x03(\tB\x04\xe8\xc1\x18\x05R\x06groups\"\x85\x01\n" +
 	"\x14CreateApiKeyResponse\x12\x1b\n" +
 	"\x06secret\x18\x01 \x01(\tB\x03\x80\x01\x01R\x06secret\x12$\n" +
 	"\x03key\x18\x02 \x01(\v2\x12.mqadmin.v1.ApiKeyR\x03key\x12*\n" +
-	"\x06effect\x18\x03 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\x8c\x02\n" +
+	"\x06effect\x18\x03 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\xa4\x02\n" +
 	"\x06ApiKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x19\n" +
@@ -540,7 +560,8 @@ const file_mqadmin_v1_api_key_proto_rawDesc = "" +
 	"created_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\x1d\n" +
 	"\n" +
 	"created_by\x18\a \x01(\tR\tcreatedBy\x12\x12\n" +
-	"\x04name\x18\b \x01(\tR\x04name\"a\n" +
+	"\x04name\x18\b \x01(\tR\x04name\x12\x16\n" +
+	"\x06groups\x18\t \x03(\tR\x06groups\"a\n" +
 	"\x13DeleteApiKeyRequest\x12\x15\n" +
 	"\x03key\x18\x01 \x01(\tB\x03\x80\x01\x01R\x03key\x12\x14\n" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x1d\n" +

@@ -64,7 +64,7 @@ type ShowIdentityResponse struct {
 	// Name of the caller in the audit log, such as "uid 0 (root)" or "certificate
 	// ops".
 	Caller string `protobuf:"bytes,1,opt,name=caller,proto3" json:"caller,omitempty"`
-	// Role of the caller: viewer, operator or admin.
+	// Role of the caller: worker, viewer, operator or admin.
 	CallerRole string `protobuf:"bytes,2,opt,name=caller_role,json=callerRole,proto3" json:"caller_role,omitempty"`
 	// The API key that the caller sent. The field is absent if the caller sent no key.
 	Key *ApiKey `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`

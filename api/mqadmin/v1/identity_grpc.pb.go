@@ -30,7 +30,7 @@ const (
 type IdentityServiceClient interface {
 	// ShowIdentity returns the name and the role of the caller. This call is never forwarded to
 	// another node, because the node that receives it is the one that checked the caller's
-	// credentials.
+	// credentials. An API key with the role worker may make this call too.
 	//
 	// This call can fail only with the general errors that apply to every call.
 	ShowIdentity(ctx context.Context, in *ShowIdentityRequest, opts ...grpc.CallOption) (*ShowIdentityResponse, error)
@@ -62,7 +62,7 @@ func (c *identityServiceClient) ShowIdentity(ctx context.Context, in *ShowIdenti
 type IdentityServiceServer interface {
 	// ShowIdentity returns the name and the role of the caller. This call is never forwarded to
 	// another node, because the node that receives it is the one that checked the caller's
-	// credentials.
+	// credentials. An API key with the role worker may make this call too.
 	//
 	// This call can fail only with the general errors that apply to every call.
 	ShowIdentity(context.Context, *ShowIdentityRequest) (*ShowIdentityResponse, error)

@@ -648,7 +648,9 @@ type BackupHeader struct {
 	// A group has a sink, which an older version would omit. The file then has format 5.
 	HasSinks bool `protobuf:"varint,20,opt,name=has_sinks,json=hasSinks,proto3" json:"has_sinks,omitempty"`
 	// A user, setting or group needs release 0.6, as quotas and retired groups do. The file then has format 6.
-	NeedsV06      bool `protobuf:"varint,30,opt,name=needs_v06,json=needsV06,proto3" json:"needs_v06,omitempty"`
+	NeedsV06 bool `protobuf:"varint,30,opt,name=needs_v06,json=needsV06,proto3" json:"needs_v06,omitempty"`
+	// An API key has the role worker, which needs release 0.8. The file then has format 7.
+	HasWorkerKeys bool `protobuf:"varint,40,opt,name=has_worker_keys,json=hasWorkerKeys,proto3" json:"has_worker_keys,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -763,6 +765,13 @@ func (x *BackupHeader) GetHasSinks() bool {
 func (x *BackupHeader) GetNeedsV06() bool {
 	if x != nil {
 		return x.NeedsV06
+	}
+	return false
+}
+
+func (x *BackupHeader) GetHasWorkerKeys() bool {
+	if x != nil {
+		return x.HasWorkerKeys
 	}
 	return false
 }
@@ -1227,7 +1236,7 @@ const file_backup_proto_rawDesc = "" +
 	"\x05queue\x18\x05 \x01(\v2\x1d.mqadmin.cluster.v1.SessionIDH\x00R\x05queue\x12=\n" +
 	"\amessage\x18\x06 \x01(\v2!.mqadmin.cluster.v1.BackupMessageH\x00R\amessage\x12=\n" +
 	"\atrailer\x18\a \x01(\v2!.mqadmin.cluster.v1.BackupTrailerH\x00R\atrailerB\a\n" +
-	"\x05value\"\x90\x03\n" +
+	"\x05value\"\xb8\x03\n" +
 	"\fBackupHeader\x12\x18\n" +
 	"\acreated\x18\x01 \x01(\x03R\acreated\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\x06R\acluster\x12\x18\n" +
@@ -1241,7 +1250,8 @@ const file_backup_proto_rawDesc = "" +
 	"hasRetries\x12&\n" +
 	"\x0fhas_fine_limits\x18\x0e \x01(\bR\rhasFineLimits\x12\x1b\n" +
 	"\thas_sinks\x18\x14 \x01(\bR\bhasSinks\x12\x1b\n" +
-	"\tneeds_v06\x18\x1e \x01(\bR\bneedsV06\"\xca\x02\n" +
+	"\tneeds_v06\x18\x1e \x01(\bR\bneedsV06\x12&\n" +
+	"\x0fhas_worker_keys\x18( \x01(\bR\rhasWorkerKeys\"\xca\x02\n" +
 	"\rBackupSession\x12-\n" +
 	"\x02id\x18\x01 \x01(\v2\x1d.mqadmin.cluster.v1.SessionIDR\x02id\x12\x16\n" +
 	"\x06expiry\x18\x02 \x01(\rR\x06expiry\x12#\n" +

@@ -4416,14 +4416,16 @@ type Key struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Hash  []byte                 `protobuf:"bytes,1,opt,name=hash,proto3" json:"hash,omitempty"`
 	Scope string                 `protobuf:"bytes,2,opt,name=scope,proto3" json:"scope,omitempty"`
-	// viewer, operator or admin; empty for a scope without roles.
+	// worker, viewer, operator or admin; empty for a scope without roles.
 	Role string `protobuf:"bytes,3,opt,name=role,proto3" json:"role,omitempty"`
 	// Unix milliseconds; 0 for a key that does not expire.
 	Expires   int64  `protobuf:"varint,4,opt,name=expires,proto3" json:"expires,omitempty"`
 	Created   int64  `protobuf:"varint,5,opt,name=created,proto3" json:"created,omitempty"`
 	CreatedBy string `protobuf:"bytes,6,opt,name=created_by,json=createdBy,proto3" json:"created_by,omitempty"`
 	// Since level 12: a label for people; may be empty.
-	Name          string `protobuf:"bytes,7,opt,name=name,proto3" json:"name,omitempty"`
+	Name string `protobuf:"bytes,7,opt,name=name,proto3" json:"name,omitempty"`
+	// Since release 0.8: the groups of a key with the role worker, sorted.
+	Groups        []string `protobuf:"bytes,8,rep,name=groups,proto3" json:"groups,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4505,6 +4507,13 @@ func (x *Key) GetName() string {
 		return x.Name
 	}
 	return ""
+}
+
+func (x *Key) GetGroups() []string {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
 }
 
 // Session is the registry's entry of one session.
@@ -5657,7 +5666,7 @@ const file_command_proto_rawDesc = "" +
 	"created_by\x18\x05 \x01(\tR\tcreatedBy\"1\n" +
 	"\aSetting\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value\"\xaa\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value\"\xc2\x01\n" +
 	"\x03Key\x12\x12\n" +
 	"\x04hash\x18\x01 \x01(\fR\x04hash\x12\x14\n" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x12\n" +
@@ -5666,7 +5675,8 @@ const file_command_proto_rawDesc = "" +
 	"\acreated\x18\x05 \x01(\x03R\acreated\x12\x1d\n" +
 	"\n" +
 	"created_by\x18\x06 \x01(\tR\tcreatedBy\x12\x12\n" +
-	"\x04name\x18\a \x01(\tR\x04name\"\xee\x06\n" +
+	"\x04name\x18\a \x01(\tR\x04name\x12\x16\n" +
+	"\x06groups\x18\b \x03(\tR\x06groups\"\xee\x06\n" +
 	"\aSession\x12\x1e\n" +
 	"\n" +
 	"mountpoint\x18\x01 \x01(\tR\n" +
