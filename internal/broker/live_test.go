@@ -148,6 +148,7 @@ func liveCases(dir string) map[string]liveCase {
 		"max_inflight_bytes":                    atConnect("7MB", "MaxInflightBytes"),
 		"max_keepalive":                         atConnect("30", "ServerKeepAlive"),
 		"max_last_will_delay":                   atConnect("1h", "MaxLastWillDelay"),
+		"max_job_error_size":                    atConnect("9", "MaxJobErrorSize"),
 		"max_message_rate":                      atConnect("9", "MaxMessageRate"),
 		"max_message_rate_per_user":             atConnect("9", "MaxUserMessageRate"),
 		"max_concurrent_connects":               atConnect("7", "MaxConcurrentConnects"),

@@ -56,6 +56,7 @@ func sessionSettings(c *config.Config) *session.Settings {
 		MaxConnectRate:      c.Int("max_connect_rate"),
 		ConnectPause:        c.Duration("max_connect_rate_pause"),
 		MaxSubscriptions:    c.Int("max_subscriptions_per_client"),
+		MaxJobErrorSize:     c.Int("max_job_error_size"),
 		ReceiveMaxClient:    c.Int("receive_max_client"),
 		ReceiveMaxBroker:    c.Int("receive_max_broker"),
 		TopicAliasMaxClient: c.Int("topic_alias_max_client"),

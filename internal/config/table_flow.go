@@ -149,6 +149,11 @@ func overloadSettings() []Setting {
 				"0 means no limit.",
 		},
 		{
+			Key: "max_job_error_size", Type: TypeInt, Min: 0, Max: 4096, Default: "1024", Runtime: true,
+			Doc: "The maximum size in bytes of the error that an MQTT worker sends as the payload of `$job/retry/ID` or `$job/dead/ID`. " +
+				"The broker cuts a longer text. With 0, it keeps none.",
+		},
+		{
 			Key: "shared_subscription_look_ahead", Type: TypeInt, Min: 1, Max: atLeast, Default: "1000000", Runtime: true,
 			Doc: "With the policy `by_topic`, the maximum number of jobs of a group that a node passes over to find work for an idle member. " +
 				"Each takes about 30 bytes of memory, and each of their topics about 360. All groups share a sixteenth of memory_budget for that.",

@@ -16,7 +16,7 @@ type JobEnd struct {
 	Code byte
 	// Timing is valid for a completed job.
 	Timing JobTiming
-	// Error is the error text that a sink or "group work" has reported for the attempt.
+	// Error is the error text that the member has reported for the attempt.
 	Error string
 	// Deferral applies if the job returns to its group.
 	Deferral Deferral
@@ -38,6 +38,8 @@ func (end *JobEnd) IsConfirmed() bool {
 // attempt is what the node knows about the delivery of a job. It is not stored.
 type attempt struct {
 	stopwatch
+	// errorText has come with the client's request, or is nil. It is a pointer because few jobs have one.
+	errorText *string
 	// extensions counts the client's requests for more time.
 	extensions uint32
 	turn       turn
@@ -77,7 +79,11 @@ func (e *entry) describeEnd(event fate.Event) JobEnd {
 	} else if e.job.IsBound {
 		job.Stage = fate.Bound
 	}
-	return JobEnd{Event: event, Job: job, Code: e.code, Timing: e.timing}
+	end := JobEnd{Event: event, Job: job, Code: e.code, Timing: e.timing}
+	if e.errorText != nil && job.Request != fate.NoRequest {
+		end.Error = *e.errorText
+	}
+	return end
 }
 
 // JobRequest is a wish of a client about a job that it holds.
@@ -96,7 +102,8 @@ var ErrNoSuchJob = errors.New("the client holds no job of a shared group with th
 
 // RecordRequest applies a request to the job with a packet identifier. It accepts every job that the client could acknowledge, including
 // one from a former connection that has not been sent again. Otherwise that acknowledgement would complete a job that has failed.
-func (a *Attachment) RecordRequest(pid uint16, r JobRequest) error {
+// errorText is the client's reason for a retry or a dead letter.
+func (a *Attachment) RecordRequest(pid uint16, r JobRequest, errorText string) error {
 	q := a.q
 	defer a.wake() // the next Pull commits the change
 	q.lock()
@@ -108,8 +115,10 @@ func (a *Attachment) RecordRequest(pid uint16, r JobRequest) error {
 	switch r {
 	case RequestRetry:
 		q.setRequest(e, fate.WantsRetry)
+		e.errorText = new(errorText)
 	case RequestDeadLetter:
 		q.setRequest(e, fate.WantsDeadLetter)
+		e.errorText = new(errorText)
 	case RequestMoreTime:
 		e.extensions++
 	}

@@ -79,7 +79,7 @@ type counters struct {
 	socketOpen, socketClose, socketCloseTimeout, socketError, bytesReceived, bytesSent *metrics.Counter
 	tooLargeForClient, inboundInterrupted, inboundUnasked, authRounds                  *metrics.Counter
 	connectsShed, refusedForMemory, pausedForMemory, overflowDelayed, overflowRefused  *metrics.Counter
-	userThrottled, slowed                                                              *metrics.Counter
+	userThrottled, slowed, jobErrorsCut                                                *metrics.Counter
 
 	connectReceived, publishReceived, subscribeReceived, unsubscribeReceived, pingreqReceived perVersion
 	publishSent, subackSent, unsubackSent, pingrespSent                                       perVersion
@@ -171,6 +171,7 @@ func (c *counters) register(r *metrics.Registry) {
 	c.pausedForMemory = r.Counter("memory_read_pauses", "Number of times that the broker paused reading from a publisher, because incoming "+
 		"messages had reached their share of memory_budget.")
 	c.slowed = r.Counter("mqtt_connect_slowed", "Number of times that the broker delayed a CONNECT because of max_connect_rate.")
+	c.jobErrorsCut = r.Counter("mqtt_job_errors_cut", "Error texts of MQTT workers that were cut because they exceeded max_job_error_size.")
 	c.throttled = byVersion(r, "mqtt_publish_throttled", "Number of times that the broker paused reading from a client because of max_message_rate.")
 	c.subscriptionsRefused = byVersion(r, "mqtt_subscribe_quota_exceeded", "Subscriptions refused because the client had reached "+
 		"max_subscriptions_per_client, or because they did not fit into memory_budget.")

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -12,7 +13,8 @@ import (
 )
 
 // A worker publishes to $job/ACTION/PACKET_ID to say what should happen to a job that it holds. That works with every version of MQTT
-// and at any point of a QoS 2 exchange. It needs no permission, because it reaches only the worker's own jobs.
+// and at any point of a QoS 2 exchange. It needs no permission, because it reaches only the worker's own jobs. The payload is
+// the error that a dead letter shows.
 
 const (
 	jobPrefix = "$job/"
@@ -24,35 +26,51 @@ var errJobTopic = errors.New("the topic must be $job/retry/ID, $job/dead/ID or $
 
 func isJobRequest(topic string) bool { return strings.HasPrefix(topic, jobPrefix) }
 
-func (c *conn) applyJobRequest(topic string) error {
-	action, number, _ := strings.Cut(topic[len(jobPrefix):], "/")
+func (c *conn) applyJobRequest(p *packet.Publish) error {
+	action, number, _ := strings.Cut(p.Topic[len(jobPrefix):], "/")
 	pid, err := strconv.ParseUint(number, 10, 16)
 	if err != nil {
 		return errJobTopic
 	}
 	switch action {
 	case "retry":
-		return c.attachment.RecordRequest(uint16(pid), queue.RequestRetry)
+		return c.attachment.RecordRequest(uint16(pid), queue.RequestRetry, c.readJobError(p.Payload))
 	case "dead":
-		return c.attachment.RecordRequest(uint16(pid), queue.RequestDeadLetter)
+		return c.attachment.RecordRequest(uint16(pid), queue.RequestDeadLetter, c.readJobError(p.Payload))
 	case "extend":
-		return c.attachment.RecordRequest(uint16(pid), queue.RequestMoreTime)
+		return c.attachment.RecordRequest(uint16(pid), queue.RequestMoreTime, "")
 	}
 	return errJobTopic
+}
+
+// readJobError returns the payload of a request as valid text. It cuts a long one, because after a refusal the acknowledgement would
+// complete a job that has failed.
+func (c *conn) readJobError(payload []byte) string {
+	limit := c.m.cfg.Settings().MaxJobErrorSize
+	if limit == 0 {
+		return ""
+	}
+	// A replacement character is longer than the byte that it replaces, so the limit applies to the result.
+	text := strings.ToValidUTF8(string(payload[:min(len(payload), limit+utf8.UTFMax)]), "\uFFFD")
+	if len(text) <= limit && len(payload) <= limit {
+		return text
+	}
+	c.m.count.jobErrorsCut.Inc()
+	return strings.ToValidUTF8(text[:min(len(text), limit)], "") + "…"
 }
 
 // applyJobRequestEarly applies a request as soon as it is read. Its PUBLISH may be deferred, and the acknowledgement of the job would
 // then overtake it.
 func (c *conn) applyJobRequestEarly(p packet.Packet) {
 	if p, ok := p.(*packet.Publish); ok && isJobRequest(p.Topic) && c.isAttached() {
-		c.jobAnswers.Push(c.applyJobRequest(p.Topic))
+		c.jobAnswers.Push(c.applyJobRequest(p))
 	}
 }
 
 // takeJobAnswer returns the result of a request. A topic alias is known only now, so such a request has not been applied yet.
-func (c *conn) takeJobAnswer(topic string, hasAliasOnly bool) error {
+func (c *conn) takeJobAnswer(p *packet.Publish, hasAliasOnly bool) error {
 	if hasAliasOnly || c.jobAnswers.Len() == 0 {
-		return c.applyJobRequest(topic)
+		return c.applyJobRequest(p)
 	}
 	return c.jobAnswers.PopFront()
 }

@@ -61,6 +61,7 @@ type Settings struct {
 	TopicAliasMaxBroker      int           // topic_alias_max_broker
 	TopicMaxDepth            int           // topic_max_depth
 	MaxSubscriptions         int           // max_subscriptions_per_client; 0: no limit
+	MaxJobErrorSize          int           // max_job_error_size; 0: the errors are discarded
 	DisconnectUnauthorizedV3 bool          // disconnect_on_unauthorized_publish_v3
 
 	// Messages to the client.

@@ -35,7 +35,7 @@ func (c *conn) onPublish(p *packet.Publish) bool {
 	}
 	var jobAnswer error
 	if isJobRequest(p.Topic) {
-		jobAnswer = c.takeJobAnswer(p.Topic, hasAliasOnly)
+		jobAnswer = c.takeJobAnswer(p, hasAliasOnly)
 	}
 	if !c.admitPublish(p) {
 		return false
