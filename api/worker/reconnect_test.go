@@ -109,7 +109,8 @@ func TestWorkerChangesNodes(t *testing.T) {
 	for _, n := range []tlsNode{first, second} {
 		g = declareGroup(n.conn, "billing", nil)
 		g.publish(n.address)
-		_, err := pb.NewApiKeyServiceClient(n.conn).CreateApiKey(t.Context(), &pb.CreateApiKeyRequest{Secret: key, KeyRole: "operator"})
+		req := &pb.CreateApiKeyRequest{Secret: key, KeyRole: "worker", Groups: []string{g.name}}
+		_, err := pb.NewApiKeyServiceClient(n.conn).CreateApiKey(t.Context(), req)
 		must(err)
 	}
 	maintenance := pb.NewMaintenanceServiceClient(first.conn)

@@ -24,6 +24,7 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/search"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
+	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -262,13 +263,14 @@ func TestRolesAreChecked(t *testing.T) {
 		},
 	}
 	type allowed struct{ show, disconnect, join bool }
-	for role, want := range map[pb.Role]allowed{
-		pb.Role_ROLE_UNSPECIFIED: {},
-		pb.Role_ROLE_VIEWER:      {show: true},
-		pb.Role_ROLE_OPERATOR:    {show: true, disconnect: true},
-		pb.Role_ROLE_ADMIN:       {true, true, true},
+	for id, want := range map[Identity]allowed{
+		{Name: "x"}: {},
+		KeyIdentity(apikey.Key{Scope: apikey.Management, Role: apikey.Worker, Groups: []string{"g"}}): {},
+		{Name: "x", Role: pb.Role_ROLE_VIEWER}:                                                        {show: true},
+		{Name: "x", Role: pb.Role_ROLE_OPERATOR}:                                                      {show: true, disconnect: true},
+		{Name: "x", Role: pb.Role_ROLE_ADMIN}:                                                         {true, true, true},
 	} {
-		conn := start(t, f, nil, as(Identity{Name: "x", Role: role}))
+		conn, role := start(t, f, nil, as(id)), id.nameRole()
 		check := func(what string, err error, want bool) {
 			t.Helper()
 			if (err == nil) != want {

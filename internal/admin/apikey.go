@@ -39,6 +39,7 @@ func (k keyService) CreateApiKey(ctx context.Context, req *pb.CreateApiKeyReques
 	}
 	r := apikey.Request{
 		Secret: req.GetSecret(), Scope: req.GetScope(), Role: req.GetKeyRole(), Expires: expires, CreatedBy: callerName(ctx), Name: req.GetName(),
+		Groups: req.GetGroups(),
 	}
 	plan, err := k.s.cfg.Keys.PlanCreate(r)
 	secret, key := "", plan.Key
@@ -114,7 +115,7 @@ func (k keyService) ShowApiKeys(_ context.Context, req *pb.ShowApiKeysRequest) (
 func (k keyService) toProto(key apikey.Key) *pb.ApiKey {
 	return &pb.ApiKey{
 		Id: key.ID(), Scope: key.Scope, KeyRole: key.Role, ExpiresAt: timestamp(key.Expires), Expired: k.s.cfg.Keys.Expired(key),
-		CreatedAt: timestamp(key.Created), CreatedBy: key.CreatedBy, Name: key.Name,
+		CreatedAt: timestamp(key.Created), CreatedBy: key.CreatedBy, Name: key.Name, Groups: key.Groups,
 	}
 }
 
@@ -128,7 +129,7 @@ func (i identityService) ShowIdentity(ctx context.Context, _ *pb.ShowIdentityReq
 	if err != nil {
 		return nil, err
 	}
-	resp := &pb.ShowIdentityResponse{Caller: id.Name, CallerRole: roleName(id.Role), Node: i.s.cfg.Name}
+	resp := &pb.ShowIdentityResponse{Caller: id.Name, CallerRole: id.nameRole(), Node: i.s.cfg.Name}
 	if id.Key != nil {
 		resp.Key = keyService{s: i.s}.toProto(*id.Key)
 	}

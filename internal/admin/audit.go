@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -85,6 +86,8 @@ type call struct {
 	target  string // the member that was to answer, "" for this one
 	request proto.Message
 	start   time.Time
+	// group is set when a key with the role worker begins to take the jobs of that group.
+	group *atomic.Pointer[string]
 }
 
 // audit writes a line for each call: caller, method, arguments, duration and result. Calls that

@@ -12,6 +12,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
+	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 )
 
 // class is a group of callers that share their limits: those with one role, or those on the unix socket.
@@ -19,13 +20,14 @@ import (
 type class string
 
 const (
+	workers   class = apikey.Worker
 	viewers   class = "viewer"
 	operators class = "operator"
 	admins    class = "admin"
 	onSocket  class = "socket"
 )
 
-func allClasses() []class { return []class{viewers, operators, admins, onSocket} }
+func allClasses() []class { return []class{workers, viewers, operators, admins, onSocket} }
 
 // classKey carries the class of the first caller when one member asks another.
 const classKey = "mqadmin-class"
@@ -39,7 +41,7 @@ func classOf(ctx context.Context, id Identity) class {
 	if id.IsOnSocket {
 		return onSocket
 	}
-	return class(roleName(id.Role))
+	return class(id.nameRole())
 }
 
 // pool has one element for each running call.
@@ -85,6 +87,9 @@ func (s *Server) acquireSlot(ctx context.Context, of class) (*slot, error) {
 
 // admitRequest applies the rights and limits that depend on the request of a call.
 func (s *Server) admitRequest(ctx context.Context, c *call, req proto.Message) error {
+	if err := s.guardWorkerKey(c, req); err != nil {
+		return err
+	}
 	if err := s.guardSinks(ctx, c, req); err != nil {
 		return err
 	}

@@ -31,6 +31,17 @@ type Identity struct {
 // isNode: the caller is another member, which has identified the original caller.
 func (i Identity) isNode() bool { return strings.HasPrefix(i.Name, "node ") }
 
+// IsWorker reports whether the caller has an API key with the role worker. Its Role is then unspecified, so it gets only what
+// mayWorkerCall allows.
+func (i Identity) IsWorker() bool { return i.Key != nil && i.Key.Role == apikey.Worker }
+
+func (i Identity) nameRole() string {
+	if i.IsWorker() {
+		return apikey.Worker
+	}
+	return roleName(i.Role)
+}
+
 // AuthType names the kind of identity for gRPC.
 func (Identity) AuthType() string { return "mqadmin" }
 

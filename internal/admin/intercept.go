@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"runtime/debug"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -54,10 +55,13 @@ func (s *Server) authorize(ctx context.Context, method string) (Identity, error)
 		return id, err
 	}
 	need := s.roles[method]
+	if id.IsWorker() && mayWorkerCall(method) {
+		return id, nil
+	}
 	if need == pb.Role_ROLE_UNSPECIFIED || id.Role < need {
 		return id, apierror.New(pb.ErrorReason_ERROR_REASON_ROLE_TOO_LOW,
-			fmt.Sprintf("%s has the role %s, but this call requires %s", id.Name, roleName(id.Role), roleName(need)),
-			"role", roleName(id.Role), "required_role", roleName(need))
+			fmt.Sprintf("%s has the role %s, but this call requires %s", id.Name, id.nameRole(), roleName(need)),
+			"role", id.nameRole(), "required_role", roleName(need))
 	}
 	return id, nil
 }
@@ -135,7 +139,7 @@ func (s *Server) interceptStream(srv any, ss grpc.ServerStream, info *grpc.Strea
 		if !c.endsWithKey() {
 			return serve(ctx)
 		}
-		w.beforeSend = func() error { return s.verifyKey(c.id) }
+		w.beforeSend = func() error { return s.verifyKey(c) }
 		return s.runWhileKeyIsValid(ctx, c, serve)
 	})
 }
@@ -179,7 +183,7 @@ func (w *watchedStream) SendMsg(m any) error {
 // runCall is the chain around every call: authorize, find the member that shall
 // answer ("" is this one), recover, map the error, audit.
 func (s *Server) runCall(ctx context.Context, method string, request func() proto.Message, do func(context.Context, *call) error) error {
-	c := call{method: method, start: time.Now()}
+	c := call{method: method, start: time.Now(), group: new(atomic.Pointer[string])}
 	s.calls.Inc()
 	var err error
 	if c.id, err = s.authorize(ctx, method); err != nil {
@@ -203,7 +207,7 @@ func (s *Server) performCall(ctx context.Context, c *call, do func(context.Conte
 		return err
 	}
 	defer c.slot.release()
-	if err := s.verifyKey(c.id); err != nil { // the call may have waited for long
+	if err := s.verifyKey(c); err != nil { // the call may have waited for long
 		return err
 	}
 	if err := checkNodeName(ctx); err != nil && s.roles[c.method] > pb.Role_ROLE_VIEWER {

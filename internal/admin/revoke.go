@@ -14,12 +14,18 @@ import (
 // before each message.
 const keyCheckInterval = 200 * time.Millisecond
 
-// verifyKey returns an error if the caller's API key was deleted or has expired since it was checked.
-func (s *Server) verifyKey(id Identity) error {
-	if id.Key == nil || s.cfg.Keys == nil {
+// verifyKey returns an error if the caller's API key was deleted or has expired since it was checked, or has lost the group
+// that the call uses. Its other groups may change.
+func (s *Server) verifyKey(c *call) error {
+	if c.id.Key == nil || s.cfg.Keys == nil {
 		return nil
 	}
-	if err := s.cfg.Keys.Verify(*id.Key); err != nil {
+	used := *c.id.Key
+	used.Groups = nil
+	if group := c.group.Load(); group != nil {
+		used.Groups = []string{*group}
+	}
+	if err := s.cfg.Keys.Verify(used); err != nil {
 		return &apierror.Error{Reason: pb.ErrorReason_ERROR_REASON_NOT_AUTHENTICATED, Err: fmt.Errorf("the call was stopped: %w", err)}
 	}
 	return nil
@@ -38,7 +44,7 @@ func (s *Server) runWhileKeyIsValid(ctx context.Context, c *call, run func(conte
 	go func() {
 		defer close(revoked)
 		var err error
-		if cadence.Await(ctx, keyCheckInterval, func() bool { err = s.verifyKey(c.id); return err != nil }) {
+		if cadence.Await(ctx, keyCheckInterval, func() bool { err = s.verifyKey(c); return err != nil }) {
 			revoked <- err
 			cancel()
 			c.slot.release() // run stays blocked in a send for as long as its caller does not read

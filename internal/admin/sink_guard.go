@@ -25,7 +25,7 @@ func (s *Server) guardSinks(ctx context.Context, c *call, req proto.Message) err
 		return err
 	}
 	s.refused.Inc()
-	has, needs := roleName(c.id.Role), roleName(pb.Role_ROLE_ADMIN)
+	has, needs := c.id.nameRole(), roleName(pb.Role_ROLE_ADMIN)
 	return apierror.New(pb.ErrorReason_ERROR_REASON_ROLE_TOO_LOW,
 		fmt.Sprintf("%s has the role %s, but changing a sink or its jobs requires %s", c.id.Name, has, needs),
 		"role", has, "required_role", needs)

@@ -10,6 +10,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin"
 	"github.com/mqadmin/mqadmin/internal/admin/audit"
 	"github.com/mqadmin/mqadmin/internal/admin/console"
+	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
@@ -24,6 +25,7 @@ func (b *Broker) openAccess() error {
 	b.keys = apikey.New(apikey.Config{
 		Store: keyStore{b}, MinLength: b.cfg.Int("min_apikey_length"), MaxAge: maxAge, MaxKeys: b.cfg.Int("max_api_keys"),
 		MaxFailures: b.cfg.Int("admin.max_failed_logins"), MaxAddresses: b.cfg.Int("admin.max_failed_addresses"), Registry: b.metrics,
+		RequireWorkerKeys: func() error { return b.meta.View().Require(feature.WorkerKeys) },
 	})
 	b.links = console.NewLinks(b.cfg.Duration("console.link_lifetime"), b.cfg.Int("console.max_links"), b.metrics)
 	file, on := b.cfg.AuditFile()
@@ -85,7 +87,7 @@ func (s keyStore) Put(ctx context.Context, k apikey.Key) (bool, error) {
 	}
 	existed, err := put(ctx, &state.Key{
 		Hash: k.Hash[:], Scope: k.Scope, Role: k.Role, Expires: unixMillis(k.Expires), Created: unixMillis(k.Created), CreatedBy: k.CreatedBy,
-		Name: k.Name,
+		Name: k.Name, Groups: k.Groups,
 	})
 	if errors.Is(err, state.ErrOldMember) {
 		err = apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH,
@@ -101,7 +103,7 @@ func (s keyStore) Drop(ctx context.Context, hash apikey.Hash, scope string) (boo
 func keyFromMeta(k *state.Key) apikey.Key {
 	return apikey.Key{
 		Hash: apikey.Hash(k.GetHash()), Scope: k.GetScope(), Role: k.GetRole(), Expires: fromMillis(k.GetExpires()), Created: fromMillis(k.GetCreated()),
-		CreatedBy: k.GetCreatedBy(), Name: k.GetName(),
+		CreatedBy: k.GetCreatedBy(), Name: k.GetName(), Groups: k.GetGroups(),
 	}
 }
 

@@ -18,7 +18,7 @@ func kindSamples() map[string][]string {
 		"user":           {"apply -f USERS", "user set ann max-connections=5 max-sessions=unlimited max-message-rate=7"},
 		"ACL rule":       {"acl add user=ann topic=t access=read"},
 		"ban":            {"ban add client-id=noisy"},
-		"API key":        {"api-key add key=0123456789abcdef0123"},
+		"API key":        {"api-key add key=0123456789abcdef0123", "api-key add key=0123456789abcdef4567 role=worker groups=billing,007"},
 		"declared group": {"group add name=billing topic=jobs", "sink add name=archive topic=orders type=http url=WEB secret-file=KEY"},
 	}
 }

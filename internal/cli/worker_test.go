@@ -30,7 +30,8 @@ func connectScriptClient(ts *testscript.TestScript, node, id string) *mqtttest.C
 	return c
 }
 
-// startWorker is the script command "worker NODE ID FILTER QOS hang|accept|reject". Only QoS 1 jobs can be accepted or rejected.
+// startWorker is the script command "worker NODE ID FILTER QOS hang|accept|reject|explain". Only QoS 1 jobs can be accepted or rejected.
+// With explain, the worker asks for a dead letter, and gives a reason with control characters.
 func startWorker(ts *testscript.TestScript, _ bool, args []string) {
 	qos, err := strconv.Atoi(args[3])
 	ts.Check(err)
@@ -38,10 +39,13 @@ func startWorker(ts *testscript.TestScript, _ bool, args []string) {
 	ts.Check(c.Subscribe(args[2], byte(qos)))
 	c.Timeout = 0 // a worker waits for jobs as long as the script runs
 	ts.Check(c.SetReadDeadline(time.Time{}))
-	reason, isAnswered := map[string]packet.Reason{"accept": 0, "reject": 0x83}[args[4]]
+	reason, isAnswered := map[string]packet.Reason{"accept": 0, "reject": 0x83, "explain": 0}[args[4]]
 	go func() { // ends with the connection
 		for p, err := c.Receive(); err == nil; p, err = c.Receive() {
 			if job, ok := p.(*packet.Publish); ok && isAnswered {
+				if args[4] == "explain" {
+					_ = c.Send(&packet.Publish{Topic: "$job/dead/" + strconv.Itoa(int(job.PacketID)), Payload: []byte("red\x1b[31m\r\nline")})
+				}
 				_ = c.Send(&packet.Ack{Kind: packet.TypePuback, PacketID: job.PacketID, Reason: reason}) // the next read fails too
 			}
 		}

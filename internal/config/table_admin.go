@@ -96,7 +96,7 @@ func adminSettings() []Setting {
 		},
 		{
 			Key: "admin.max_streams", Type: TypeInt, Min: 1, Max: 65536, Default: "64",
-			Doc: "The maximum number of open event and trace streams, and of workers that run group work; further ones are refused. " +
+			Doc: "The maximum number of open event and trace streams, and of workers that use group work or the Go package api/worker; further ones are refused. " +
 				"Each role has its own limit, as with admin.max_concurrent_calls.",
 		},
 		{

@@ -21,6 +21,8 @@ import (
 // cookieName is the cookie of a login.
 const cookieName = "mqadmin_console"
 
+var errWorkerKey = errors.New("a key with the role worker cannot log in to the console")
+
 // identify returns the identity of a request: that of the API key or the link of the login, or else of a client
 // certificate with a role.
 func (s *Console) identify(r *http.Request) (admin.Identity, bool) {
@@ -77,7 +79,7 @@ func (s *Console) loginOf(r *http.Request) (apikey.Login, bool) {
 	}
 	k, err := s.Keys.Find(parts[0], apikey.Management)
 	login := apikey.Login{Key: k, Cookie: c.Value, Expires: time.Unix(end, 0)}
-	return login, err == nil && isSame(parts[2], s.sign("login", string(k.Hash[:]), parts[1])) && !s.Keys.IsLoggedOut(login)
+	return login, err == nil && k.Role != apikey.Worker && isSame(parts[2], s.sign("login", string(k.Hash[:]), parts[1])) && !s.Keys.IsLoggedOut(login)
 }
 
 // formToken is the token of the forms that a request's sender gets.
@@ -147,6 +149,10 @@ func (s *Console) login(w http.ResponseWriter, r *http.Request) {
 		return
 	case err != nil:
 		s.writeLogin(w, r, http.StatusUnauthorized, loginPage{next, "Invalid API key, or the key does not have the scope mgmt.", ""})
+		return
+	case key.Role == apikey.Worker:
+		s.reportRefusal(r, admin.KeyIdentity(key), errWorkerKey)
+		s.writeLogin(w, r, http.StatusForbidden, loginPage{next, "This key has the role worker, which does not open the console.", ""})
 		return
 	}
 	s.setCookie(w, r, s.cookieOf(key, time.Now().Add(s.MaxAge)), int(s.MaxAge/time.Second))

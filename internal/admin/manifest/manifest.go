@@ -60,6 +60,7 @@ type APIKey struct {
 	SHA256      string
 	Name        string
 	Scope, Role string
+	Groups      []string
 	ExpiresAt   time.Time
 	// Secret is the key itself. Parse replaces it with its hash.
 	Secret string
@@ -100,6 +101,7 @@ func (s Setting) newValue() *yaml.Node {
 type field struct {
 	key  string
 	text *string
+	list *[]string
 	flag *bool
 	time *time.Time
 	// mayBeKept allows a text to be Kept.
@@ -149,6 +151,7 @@ func (k *APIKey) fields() (*int, []field) {
 		{key: "name", text: &k.Name},
 		{key: "scope", text: &k.Scope},
 		{key: "role", text: &k.Role},
+		{key: "groups", list: &k.Groups},
 		{key: "expires_at", time: &k.ExpiresAt},
 	}
 }
@@ -244,6 +247,11 @@ func newMapping(fields []field) *yaml.Node {
 			value = newKeep()
 		case f.text != nil && *f.text != "":
 			value = newString(*f.text)
+		case f.list != nil && len(*f.list) > 0:
+			value = &yaml.Node{Kind: yaml.SequenceNode}
+			for _, item := range *f.list {
+				value.Content = append(value.Content, newString(item))
+			}
 		case f.flag != nil && *f.flag:
 			value = &yaml.Node{Kind: yaml.ScalarNode, Value: "true"}
 		case f.time != nil && !f.time.IsZero():

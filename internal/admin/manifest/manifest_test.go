@@ -21,6 +21,7 @@ func TestRoundTrip(t *testing.T) {
 	} {
 		m.Rules = append(m.Rules, Rule{AllClients: true, Topic: s, Access: "read"})
 		m.Bans = append(m.Bans, Ban{ClientID: s, Reason: s})
+		m.APIKeys = append(m.APIKeys, APIKey{SHA256: "00", Groups: []string{s, "mail"}})
 		m.Settings = append(m.Settings, Setting{Key: fmt.Sprint("k", len(m.Settings)), Value: s})
 	}
 	m.Settings = append(m.Settings, Setting{Key: "empty"})
@@ -72,6 +73,8 @@ func TestMistakesHaveTheirLine(t *testing.T) {
 		ann + "  - name: \"b\n\n\n":              "line 5: invalid YAML",
 		ann + "  - name: j\xfcrgen\n":            "line 5: the text is not valid UTF-8",
 		ann + "---\nbans: []\n":                  "line 6: a second YAML document",
+		"api_keys:\n- groups: a,b\n":             "line 2: groups must be a list of names",
+		"api_keys:\n- groups: [a, [b]]\n":        "line 2: groups must be a list of names",
 		"rules:\n- user: a\n  topic: #\n":        "line 3: topic has no value",
 		"rules:\n- user: a\n  topic: %u/#\n":     "line 3: invalid YAML: found character that cannot start any token; put a value",
 		"bans:\n- &a {<<: *a}\n":                 "line 2: the merge key",

@@ -160,6 +160,8 @@ func (f field) set(key, value *yaml.Node, read SecretReader) (err error) {
 		}
 	case isReference:
 		return errorAt(key, "%s is not a secret, so it cannot come from a file or from the environment", key.Value)
+	case f.list != nil:
+		return f.setList(key, value)
 	case f.mayBeKept && isKeep(value):
 		*f.text = Kept
 	case f.isSecret && value.Kind == yaml.MappingNode:
@@ -180,6 +182,20 @@ func (f field) set(key, value *yaml.Node, read SecretReader) (err error) {
 	default:
 		if *f.time, err = parseTime(value.Value); err != nil {
 			return errorAt(key, "%s must be a time after 1970 with a time zone, such as 2030-01-31T12:00:00Z", key.Value)
+		}
+	}
+	return nil
+}
+
+func (f field) setList(key, value *yaml.Node) error {
+	isNested := func(item *yaml.Node) bool { return resolveAlias(item).Kind != yaml.ScalarNode }
+	if value.Kind != yaml.SequenceNode || slices.ContainsFunc(value.Content, isNested) {
+		return errorAt(key, "%s must be a list of names, such as [billing, mail]", key.Value)
+	}
+	*f.list = make([]string, len(value.Content))
+	for i, item := range value.Content {
+		if err := (field{text: &(*f.list)[i]}).set(key, resolveAlias(item), nil); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -122,7 +122,8 @@ func (a *applier) planAPIKeys() error {
 			return err
 		}
 		former, exists := a.view.Key(k.GetHash(), k.GetScope())
-		act := chooseAction(exists, former.GetRole() == k.GetRole() && former.GetExpires() == k.GetExpires() && former.GetName() == k.GetName())
+		hasSameRights := former.GetRole() == k.GetRole() && slices.Equal(former.GetGroups(), k.GetGroups())
+		act := chooseAction(exists, hasSameRights && former.GetExpires() == k.GetExpires() && former.GetName() == k.GetName())
 		if !a.count(a.report.GetApiKeys(), act) {
 			continue
 		}
@@ -158,7 +159,8 @@ func parseAPIKey(e manifest.APIKey) (*state.Key, error) {
 	case k.GetScope() != apikey.Management && k.GetRole() != "":
 		return nil, fmt.Errorf("only a key with the scope %s can have a role", apikey.Management)
 	}
-	return k, apikey.CheckName(k.GetName())
+	k.Groups, err = apikey.NormalizeGroups(k.GetRole(), e.Groups)
+	return k, cmp.Or(err, apikey.CheckName(k.GetName()))
 }
 
 // checkKeyExpiry applies max_apikey_expiry_days to a new or changed key.
@@ -180,6 +182,9 @@ func nameAPIKey(k *state.Key) string {
 
 func describeAPIKey(k *state.Key) string {
 	text := describeExpiry(k.GetExpires())
+	if len(k.GetGroups()) > 0 {
+		text = "groups " + strings.Join(k.GetGroups(), " ") + ", " + text
+	}
 	if k.GetRole() != "" {
 		text = k.GetRole() + ", " + text
 	}

@@ -42,4 +42,5 @@ const (
 const (
 	SplitPayloads Feature = "large payloads that are stored in parts"
 	WideFilters   Feature = "allow_wide_subscriptions"
+	WorkerKeys    Feature = "API keys with the role worker"
 )

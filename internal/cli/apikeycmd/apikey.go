@@ -4,6 +4,7 @@ package apikeycmd
 import (
 	"cmp"
 	"context"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -30,10 +31,11 @@ func New(f *command.Factory) *cobra.Command {
 func scopes() []string { return []string{"status", "mgmt", "metrics", "health", "api2", "httppub"} }
 
 // roles returns the roles of keys with the scope mgmt.
-func roles() []string { return []string{"viewer", "operator", "admin"} }
+func roles() []string { return []string{"worker", "viewer", "operator", "admin"} }
 
 type createOptions struct {
 	secret, name, scope, role, expires string
+	groups                             string // separated by commas
 	expiresAt                          time.Time
 	lifetime                           time.Duration // set if expires is a duration
 }
@@ -65,6 +67,7 @@ func (o *createOptions) lifeArgs() []kv.Arg {
 		{Key: "name", Usage: "a name that lists and the audit log show next to the id", Value: &o.name, Bare: true},
 		{Key: "scope", Usage: "the API that the key is valid for", Value: &o.scope, Enum: scopes()},
 		{Key: "role", Usage: "permissions of a key with the scope mgmt", Value: &o.role, Enum: roles()},
+		{Key: "groups", Usage: "the groups whose jobs a key with role=worker may take, separated by commas", Value: &o.groups},
 		{Key: "expires", Usage: "lifetime or expiry time, such as 30d or 2027-01-31T23:59:59", Value: &o.expires},
 	}
 }
@@ -80,12 +83,14 @@ func newCreate(f *command.Factory, runF func(context.Context, createOptions) err
 			"and set an expiry time. Keys with a scope other than mgmt grant access to HTTP endpoints, such as\n" +
 			"the metrics. The argument expires= takes either a duration, such as 30d, or a timestamp. A timestamp\n" +
 			"is read as local time, unless it ends with Z or a UTC offset.\n\n" +
+			"A key with role=worker can only take the jobs of the groups that groups= names, in any mountpoint.\n\n" +
 			"Each call creates a new key, even if a key with that name exists. You can therefore create a\n" +
 			"replacement before you revoke the old key. A script that may be repeated should list its keys in the\n" +
 			"file of \"apply\" instead.",
 		Example: "  mqadmin api-key create\n" +
 			"  mqadmin api-key create name=deploy role=operator expires=30d\n" +
 			"  mqadmin api-key create role=viewer expires=2099-01-31T23:59:59\n" +
+			"  mqadmin api-key create role=worker groups=billing,mail\n" +
 			"  mqadmin api-key create scope=metrics",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := o.parse(); err != nil {
@@ -99,7 +104,7 @@ func newCreate(f *command.Factory, runF func(context.Context, createOptions) err
 	}
 	kv.Bind(cmd, o.lifeArgs()...)
 	command.MarkChanging(cmd)
-	command.MarkHTTP(cmd, "expires", "name", "role", "scope")
+	command.MarkHTTP(cmd, "expires", "groups", "name", "role", "scope")
 	return cmd
 }
 
@@ -122,12 +127,15 @@ func newAdd(f *command.Factory) *cobra.Command {
 	}
 	kv.Bind(cmd, append([]kv.Arg{{Key: "key", Usage: "the API key to add", Value: &o.secret, Required: true}}, o.lifeArgs()...)...)
 	command.MarkChanging(cmd)
-	command.MarkHTTP(cmd, "expires", "key", "name", "role", "scope")
+	command.MarkHTTP(cmd, "expires", "groups", "key", "name", "role", "scope")
 	return cmd
 }
 
 func create(ctx context.Context, f *command.Factory, o createOptions) error {
 	req := &pb.CreateApiKeyRequest{Secret: o.secret, Scope: o.scope, KeyRole: o.role, Name: o.name}
+	if o.groups != "" {
+		req.Groups = strings.Split(o.groups, ",")
+	}
 	if !o.expiresAt.IsZero() {
 		req.ExpiresAt = timestamppb.New(o.expiresAt)
 	}
@@ -235,7 +243,7 @@ func show(ctx context.Context, f *command.Factory, scope string) error {
 	if err != nil {
 		return err
 	}
-	t := f.Table("Key", "Scope", "Expires (UTC)", "has expired", "Role", "Created (UTC)", "Created by", "Name")
+	t := f.Table("Key", "Scope", "Expires (UTC)", "has expired", "Role", "Created (UTC)", "Created by", "Name", "Groups")
 	for _, k := range resp.GetKeys() {
 		var role any
 		if k.GetKeyRole() != "" {
@@ -245,7 +253,8 @@ func show(ctx context.Context, f *command.Factory, scope string) error {
 		if k.GetExpiresAt() != nil {
 			expires = utc(k.GetExpiresAt())
 		}
-		if err := t.Row(k.GetId(), k.GetScope(), expires, k.GetExpired(), role, utc(k.GetCreatedAt()), k.GetCreatedBy(), output.OrNone(k.GetName())); err != nil {
+		name, groups := output.OrNone(k.GetName()), output.OrNone(strings.Join(k.GetGroups(), ","))
+		if err := t.Row(k.GetId(), k.GetScope(), expires, k.GetExpired(), role, utc(k.GetCreatedAt()), k.GetCreatedBy(), name, groups); err != nil {
 			return err
 		}
 	}

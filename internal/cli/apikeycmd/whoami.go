@@ -3,6 +3,7 @@ package apikeycmd
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -37,6 +38,9 @@ func showIdentity(ctx context.Context, f *command.Factory) error {
 		return err
 	}
 	text, expires := fmt.Sprintf("You are %s with the role %s on %s", r.GetCaller(), r.GetCallerRole(), r.GetNode()), r.GetKey().GetExpiresAt()
+	if groups := r.GetKey().GetGroups(); len(groups) > 0 {
+		text += "; the key may take the jobs of " + strings.Join(groups, ", ")
+	}
 	if expires != nil {
 		text += "; the key expires at " + utc(expires)
 	}

@@ -31,8 +31,8 @@ const (
 // Scopes lists them.
 func Scopes() []string { return []string{Status, Management, Metrics, Health, API2, Publish} }
 
-// Roles returns the roles for keys of the scope Management. Each includes those before it.
-func Roles() []string { return []string{"viewer", "operator", "admin"} }
+// Roles returns the roles for keys of the scope Management. After Worker, each includes those before it.
+func Roles() []string { return []string{Worker, "viewer", "operator", "admin"} }
 
 // Hash is the SHA-256 of a secret. Secrets are random or long, so that a fast
 // hash is safe to keep.
@@ -50,6 +50,8 @@ type Key struct {
 	CreatedBy string
 	// Name is an optional label. Several keys may have the same one.
 	Name string
+	// Groups has the sorted names of the groups whose jobs the key may take, if its role is Worker.
+	Groups []string
 }
 
 // ID identifies the key where its secret must not appear.
@@ -80,7 +82,7 @@ var (
 	ErrExpired = errors.New("the API key has expired")
 	// ErrLimited: too many wrong keys came from the same address.
 	ErrLimited = errors.New("too many failed logins from this address; wait a minute")
-	// ErrExists: the key is already in that scope, with another role.
+	// ErrExists: the key is already in that scope, with another role or other groups.
 	ErrExists = errors.New("the API key already exists with another role")
 	// ErrInvalid: the request for a key is invalid; the wrapping error says why.
 	ErrInvalid = errors.New("invalid")
@@ -104,6 +106,8 @@ type Config struct {
 	// MaxAddresses is how many addresses with wrong keys are remembered; 4096
 	// when 0.
 	MaxAddresses int
+	// RequireWorkerKeys returns the reason why the cluster cannot have keys with the role Worker yet. It is optional.
+	RequireWorkerKeys func() error
 	// Now is the clock; time.Now when nil.
 	Now      func() time.Time
 	Registry *metrics.Registry
@@ -176,12 +180,12 @@ func (r *Keyring) Find(id, scope string) (Key, error) {
 	return Key{}, ErrUnknown
 }
 
-// Verify checks that a key that Check or Find has returned is still valid. Its errors are ErrUnknown and
-// ErrExpired.
+// Verify checks that a key that Check or Find has returned is still valid, also for each of k.Groups. Its errors are
+// ErrUnknown and ErrExpired.
 func (r *Keyring) Verify(k Key) error {
 	now, ok := r.cfg.Store.Key(k.Hash, k.Scope)
 	switch {
-	case !ok || now.Role != k.Role:
+	case !ok || now.Role != k.Role || !now.hasGroups(k.Groups):
 		return ErrUnknown
 	case r.Expired(now):
 		return ErrExpired
@@ -199,10 +203,12 @@ type Request struct {
 	CreatedBy   string
 	// Name is optional, see CheckName.
 	Name string
+	// Groups is for the role Worker.
+	Groups []string
 }
 
 // Create creates a key and returns its secret, which cannot be read later. Adding a key that exists with the
-// same role succeeds, so that a script can run twice; the key then has the requested expiry, and the requested
+// same role and groups succeeds, so that a script can run twice; the key then has the requested expiry, and the requested
 // name if there is one.
 func (r *Keyring) Create(ctx context.Context, req Request) (string, Key, error) {
 	k, err := r.validateRequest(req)
@@ -237,8 +243,8 @@ func (r *Keyring) storeKey(ctx context.Context, k Key) (Key, error) {
 	old, ok := r.cfg.Store.Key(k.Hash, k.Scope)
 	k.Name = cmp.Or(k.Name, old.Name)
 	switch {
-	case ok && old.Role != k.Role:
-		return k, ErrExists
+	case ok && checkSameRights(old, k) != nil:
+		return k, checkSameRights(old, k)
 	case ok && old.Expires.UnixMilli() == k.Expires.UnixMilli() && old.Name == k.Name:
 		return old, nil
 	}
@@ -280,7 +286,12 @@ func (r *Keyring) validateRequest(req Request) (Key, error) {
 	case r.cfg.MaxAge > 0 && (k.Expires.IsZero() || k.Expires.Sub(now) > r.cfg.MaxAge):
 		return k, fmt.Errorf("%w expiry: the key must expire within %d days (max_apikey_expiry_days)", ErrInvalid, r.cfg.MaxAge/(24*time.Hour))
 	}
-	return k, CheckName(k.Name)
+	var err error
+	k.Groups, err = NormalizeGroups(k.Role, req.Groups)
+	if err == nil && k.Role == Worker && r.cfg.RequireWorkerKeys != nil {
+		err = r.cfg.RequireWorkerKeys()
+	}
+	return k, cmp.Or(err, CheckName(k.Name))
 }
 
 // Delete revokes the key with that secret, ID or name in a scope, Management when empty.

@@ -27,8 +27,8 @@ func (r *Keyring) PlanCreate(req Request) (Plan, error) {
 		return Plan{}, ErrFull
 	case !exists:
 		return Plan{Key: k, IsAdded: true}, nil
-	case old.Role != k.Role:
-		return Plan{}, ErrExists
+	case checkSameRights(old, k) != nil:
+		return Plan{}, checkSameRights(old, k)
 	default:
 		k.Name = cmp.Or(k.Name, old.Name)
 		return Plan{Key: k, IsUpdated: old.Expires.UnixMilli() != k.Expires.UnixMilli() || old.Name != k.Name}, nil

@@ -49,10 +49,15 @@ func needsV06(v *state.View) bool {
 	})
 }
 
+// hasWorkerKeys reports whether an API key has a role that nodes below state.LevelV08 do not know.
+func hasWorkerKeys(v *state.View) bool { return slices.ContainsFunc(v.Keys(), state.IsWorkerKey) }
+
 // checkAccessLimits refuses a file whose limits or settings a node of the target would ignore.
 func checkAccessLimits(target *state.View, file *pb.BackupContents) error {
 	var err error
 	switch format := file.GetFormat(); {
+	case format >= backupfile.FormatWithWorkerKeys:
+		err = target.Require(feature.WorkerKeys)
 	case format >= backupfile.FormatV06:
 		err = target.Require(feature.BackupsV06)
 	case format >= backupfile.FormatWithSinks:

@@ -6,6 +6,7 @@
   "Created (UTC)": "2027-01-15T08:00:00Z"
   "Created by": "uid 0 (root)"
   Name: prometheus
+  Groups: null
 - Key: fedcba9876543210
   Scope: mgmt
   "Expires (UTC)": "2027-01-15T08:00:00Z"
@@ -14,3 +15,4 @@
   "Created (UTC)": "2027-01-15T08:00:00Z"
   "Created by": "evil\e[31m"
   Name: null
+  Groups: null

@@ -29,7 +29,7 @@ func LevelOfFeature(f feature.Feature) uint32 {
 		return LevelV06
 	case feature.UnconfirmedOverflow, feature.CarriedCounts, feature.TopicGrants:
 		return LevelV07
-	case feature.SplitPayloads, feature.WideFilters:
+	case feature.SplitPayloads, feature.WideFilters, feature.WorkerKeys:
 		return LevelV08
 	}
 	return Level

@@ -69,6 +69,9 @@ func LevelOf(c *metapb.Command) uint32 {
 	case *metapb.Command_PutGroup:
 		return LevelOfFeature(findNewest(FeatureOfGroup(c.GetPutGroup().GetGroup()), FeatureOfGroup(c.GetPutGroup().GetFormer())))
 	case *metapb.Command_PutKey:
+		if IsWorkerKey(c.GetPutKey().GetKey()) {
+			return LevelOfFeature(feature.WorkerKeys)
+		}
 		if c.GetPutKey().GetKey().GetName() != "" {
 			return LevelAccounts
 		}

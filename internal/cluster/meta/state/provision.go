@@ -45,6 +45,9 @@ func FeatureOfProvision(p *metapb.Provision) feature.Feature {
 			f = findNewest(f, feature.AccessLimits)
 		}
 	}
+	if slices.ContainsFunc(p.GetPutKeys(), IsWorkerKey) {
+		f = findNewest(f, feature.WorkerKeys)
+	}
 	if p.IfObjects != nil {
 		f = findNewest(f, feature.ConditionalImports)
 	}
