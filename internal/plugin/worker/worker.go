@@ -1,4 +1,4 @@
-// Package worker provides the built-in member of a declared group, which sinks and "mqadmin group work" use.
+// Package worker provides the built-in member of a declared group, which sinks and the call TakeJobs use.
 //
 // A member is a clean MQTT session within the process, so it needs no queue, retries or failover of its own, and operators see and
 // control it like any other member. The connection only opens and ends that session. Jobs and their results pass directly between

@@ -5,5 +5,6 @@
 //
 // Without flags, the tests run a sample of the cases. With -all, they run every combination of
 // library, QoS, kind of session and job time. The package also runs the programs and commands of the
-// guides on work queues. The flags -rates and -steady each enable a long measurement.
+// guides on work queues, and takes workers of package api/worker through the kill of either node.
+// The flags -rates and -steady each enable a long measurement.
 package workers

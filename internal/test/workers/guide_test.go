@@ -173,7 +173,7 @@ func (r *reader) checkInvoices(numbers, others int) {
 		r.t.Errorf("the workers have done %v, want %v", got, want)
 	}
 	letters := r.pair.listDeadLetters(r.t, r.group)
-	isOther := func(letter *pb.GroupJob) bool { return letter.GetReason() != "rejected" }
+	isOther := func(letter *pb.GroupJob) bool { return letter.GetReason() != "rejected" || letter.GetError() == "" }
 	if len(letters) != others || slices.ContainsFunc(letters, isOther) {
 		r.t.Errorf("want %d rejected jobs, but the dead letters are %v", others, letters)
 	}
