@@ -97,6 +97,7 @@ func (c *Cluster) Run(ctx context.Context, want func(name string) bool) ([]Clust
 		{"copies", c.copies},
 		{"members", c.measureMembers},
 		{"backlog", c.measureBacklog},
+		{"worker", c.measureWorker},
 		{"sink", c.measureSink},
 		{"bad-device", c.measureBadDevice},
 		{"subacks", c.subacks},
