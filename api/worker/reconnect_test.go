@@ -2,6 +2,7 @@ package worker_test
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -34,22 +35,30 @@ func (c gatedConn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method 
 
 func TestBrokenConnectionRepeatsNoWork(t *testing.T) {
 	t.Parallel()
-	g, conn := newGroup(nil), gatedConn{admin, make(chan context.CancelFunc)}
-	g.publishNumbers(2)
-	handle, calls := newRemoteHandler(t)
-	g.start(t, worker.Config{Conn: conn, Concurrency: 2}, handle)
-	breakStream := receive(t, conn.streams)
-	early, late := receive(t, calls), receive(t, calls)
-	breakStream()
-	g.awaitFigures(t, figures{Waiting: 2})
-
-	early.result <- nil
-	receive(t, conn.streams)
-	g.awaitFigures(t, figures{Members: 1, Held: 1, Completed: 1})
-	late.result <- late.ctx.Err()
-	g.awaitFigures(t, figures{Members: 1, Completed: 2})
-	if len(calls) > 0 {
-		t.Errorf("the job %s ran again", (<-calls).Payload)
+	for _, endsOffline := range []bool{false, true} {
+		t.Run(fmt.Sprint("ends offline=", endsOffline), func(t *testing.T) {
+			t.Parallel()
+			g, conn := newGroup(nil), gatedConn{admin, make(chan context.CancelFunc)}
+			g.publish("job")
+			handle, calls := newRemoteHandler(t)
+			g.start(t, worker.Config{Conn: conn, Concurrency: 2}, handle)
+			breakStream := receive(t, conn.streams)
+			c := receive(t, calls)
+			breakStream()
+			g.awaitFigures(t, figures{Waiting: 1})
+			if endsOffline {
+				c.result <- c.ctx.Err()
+			}
+			receive(t, conn.streams)
+			if !endsOffline {
+				g.awaitFigures(t, figures{Members: 1, Held: 1})
+				c.result <- c.ctx.Err()
+			}
+			g.awaitFigures(t, figures{Members: 1, Completed: 1})
+			if len(calls) > 0 {
+				t.Error("the job has run again")
+			}
+		})
 	}
 }
 

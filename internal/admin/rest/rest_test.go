@@ -156,7 +156,7 @@ func TestAnswers(t *testing.T) {
 			&pb.ShowSessionsResponse{Rows: []*pb.SessionRow{{ClientId: new("a\"\n"), QueueSize: new(int64(1 << 40)), Payload: []byte{255}}}, Summary: &pb.ShowSessionsSummary{Shown: 1}},
 			`{"rows":[{"client_id":"a\"\n","queue_size":1099511627776,"payload":"/w=="}],"summary":{"shown":1,"total":0,"skipped":0,"failures":[],"next_page_token":"","before":0},"failures":[]}`,
 		},
-		{&pb.ApiKey{Id: "x", ExpiresAt: timestamppb.New(time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC))}, `{"id":"x","scope":"","key_role":"","expires_at":"2026-01-02T03:04:05Z","expired":false,"created_by":"","name":""}`},
+		{&pb.ApiKey{Id: "x", ExpiresAt: timestamppb.New(time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC))}, `{"id":"x","scope":"","key_role":"","expires_at":"2026-01-02T03:04:05Z","expired":false,"created_by":"","name":"","groups":[]}`},
 	} {
 		b, err := marshal(c.m.ProtoReflect())
 		var plain bytes.Buffer

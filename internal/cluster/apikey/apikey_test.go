@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
@@ -59,7 +61,7 @@ func TestAKeyOpensItsScopeUntilItExpires(t *testing.T) {
 	if strings.Contains(fmt.Sprintf("%+v", store), secret) {
 		t.Error("the secret is kept")
 	}
-	if got, err := r.Check("10.0.0.1:5", secret, Metrics); err != nil || got != k || got.CreatedBy != "ann" {
+	if got, err := r.Check("10.0.0.1:5", secret, Metrics); err != nil || !cmp.Equal(got, k) || got.CreatedBy != "ann" {
 		t.Errorf("%+v, %v", got, err)
 	}
 	for _, tc := range []struct{ secret, scope string }{{secret, Status}, {secret + "x", Metrics}, {"", Metrics}, {k.ID(), Metrics}} {
@@ -109,7 +111,7 @@ func TestDeleteAndList(t *testing.T) {
 	r, _, _ := ring(nil)
 	a, ka, _ := r.Create(t.Context(), Request{})
 	_, kb, _ := r.Create(t.Context(), Request{Scope: Health})
-	if all, err := r.List(""); err != nil || len(all) != 2 || all[0] != kb || all[1] != ka {
+	if all, err := r.List(""); err != nil || !cmp.Equal(all, []Key{kb, ka}) {
 		t.Errorf("%+v, %v", all, err)
 	}
 	if _, err := r.List("x"); !errors.Is(err, ErrInvalid) {

@@ -189,7 +189,8 @@ func TestMalformedNotesAreRefused(t *testing.T) {
 
 func TestWindowOfABuiltInMemberFollowsTheSizeOfItsJobs(t *testing.T) {
 	for b, want := range map[builtIn]int{
-		{}: 0, {maxBytes: 100}: 0, {window: 8}: 8, {window: 8, maxBytes: 100}: 1, {8, 100, 50}: 3, {8, 100, 1}: 8,
+		{}: 0, {maxBytes: 100}: 0, {window: 8}: 8, {window: 8, maxBytes: 100}: 1,
+		{window: 8, maxBytes: 100, jobSize: 50}: 3, {window: 8, maxBytes: 100, jobSize: 1}: 8,
 	} {
 		expectEqual(t, fmt.Sprintf("the window of %+v", b), b.findWindow(), want)
 		expectEqual(t, fmt.Sprintf("the overload of %+v", b), []bool{b.isOverloaded(199), b.isOverloaded(200)}, []bool{false, b.maxBytes > 0})
