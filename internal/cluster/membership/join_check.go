@@ -127,6 +127,9 @@ func (j *Joiner) checkJoin(ctx context.Context, client clusterpb.ClusterServiceC
 	if err := j.checkKeepsLevel(other); err != nil {
 		return nil, move, err
 	}
+	if err := checkWorkerKeys(j.node.Meta.View().Keys(), other.GetLevel()); err != nil {
+		return nil, move, err
+	}
 	j.newDisk.noteConflict(other)
 	err = j.checkMembers(ctx, other)
 	if j.status.IsSeeking() && apierror.ReasonOf(err) == pb.ErrorReason_ERROR_REASON_NAME_TAKEN {
