@@ -45,8 +45,9 @@ func encodeFile(field, content string) string {
 func TestJobsOverREST(t *testing.T) {
 	b := serveBroker(t, allModules, "log.audit.reads = on")
 	roles, secrets := apikey.Roles(), map[string]string{}
+	groups := map[string][]string{apikey.Worker: {"billing"}}
 	for _, role := range roles {
-		secret, _, err := b.keys.Create(t.Context(), apikey.Request{Role: role, Name: "the-" + role})
+		secret, _, err := b.keys.Create(t.Context(), apikey.Request{Role: role, Groups: groups[role], Name: "the-" + role})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -62,7 +63,7 @@ func TestJobsOverREST(t *testing.T) {
 		}
 	}
 	for _, c := range []struct{ role, request, body, want string }{
-		{"viewer", "GET /whoami", "", `(the-viewer)","caller_role":"viewer"`},
+		{"worker", "GET /whoami", "", `(the-worker)","caller_role":"worker"`},
 		{"viewer", "GET /cluster/wait?members=2&max_wait=0.01s", "", `"healthy":false,"problem":"the cluster has only 1 of 2 nodes"`},
 		{"viewer", "GET /node/safe-to-stop", "", `"safe_to_stop":false,"problem":"only 0 of 1 voters`},
 		{"operator", "POST /node/reserve-stop", "{}", `"safe_to_stop":false,"problem":"only 0 of 1 voters`},
@@ -110,7 +111,7 @@ func TestJobsOverREST(t *testing.T) {
 		}
 		if i := slices.Index(roles, c.role); i > 0 {
 			// Each call gets its own key, because the audit log sums up the refusals of a caller that has many.
-			secret, _, _ := b.keys.Create(t.Context(), apikey.Request{Role: roles[i-1], Name: "the-lower"})
+			secret, _, _ := b.keys.Create(t.Context(), apikey.Request{Role: roles[i-1], Groups: groups[roles[i-1]], Name: "the-lower"})
 			secrets["lower"] = secret
 			expect("lower", http.StatusForbidden, "ROLE_TOO_LOW", "PermissionDenied")
 		}
