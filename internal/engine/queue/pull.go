@@ -26,6 +26,7 @@ func (a *Attachment) TryPull(dst []Out, limit int) (packets []Out, isComplete bo
 func (a *Attachment) pull(dst []Out, limit int, mayRead bool) (packets []Out, isComplete bool) {
 	q := a.q
 	p := pull{packets: dst, limit: limit}
+	defer func() { p.screen.reset() }()
 	for {
 		now := time.Now()
 		p.now, p.instant = q.m.clock().At(now).UnixMilli(), monotonic.Of(now)
@@ -36,7 +37,6 @@ func (a *Attachment) pull(dst []Out, limit int, mayRead bool) (packets []Out, is
 		}
 		if p.screen == nil {
 			p.screen = a.screen
-			p.screen.reset()
 		}
 		isStopping := !a.isSending()
 		if isStopping {

@@ -2,6 +2,7 @@ package queue
 
 import (
 	"slices"
+	"sync"
 
 	"github.com/mqadmin/mqadmin/internal/engine/group/fate"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
@@ -40,11 +41,26 @@ type DeliveryCheck interface {
 // after check. A nil *screen allows everything.
 type screen struct {
 	check DeliveryCheck
-	// questions are the subjects that need Decide, and answers its results. They apply until the end of the call of Pull.
-	questions []Subject
-	answers   map[Subject]Verdict
+	// inquiry is nil unless the current call of Pull has needed Decide.
+	inquiry *inquiry
 	// hasWithheldInWindow says that the next packet of the window is withheld. Removing it needs a transaction.
 	hasWithheldInWindow bool
+}
+
+// inquiry has the subjects that need Decide, and its results. They apply until the end of the call of Pull.
+type inquiry struct {
+	questions []Subject
+	answers   map[Subject]Verdict
+}
+
+// inquiryPool has empty inquiries, so that a pull allocates nothing and an idle connection keeps nothing.
+var inquiryPool = sync.Pool{New: func() any { return &inquiry{answers: map[Subject]Verdict{}} }}
+
+func (i *inquiry) dropQuestions() {
+	if i != nil {
+		clear(i.questions)
+		i.questions = i.questions[:0]
+	}
 }
 
 // CheckDeliveries has each further message of the connection checked. Only the first call has an effect.
@@ -78,19 +94,28 @@ func (e *entry) subject() Subject { return Subject{e.group, e.filter, e.msg.Topi
 func (d *Delivery) subject() Subject { return Subject{d.Group, d.Filter, d.Message.Topic} }
 
 func (s *screen) findVerdict(e *entry) Verdict {
-	if v := s.check.TryDecide(e.subject()); v != Undecided {
+	if v := s.check.TryDecide(e.subject()); v != Undecided || s.inquiry == nil {
 		return v
 	}
-	return s.answers[e.subject()]
+	return s.inquiry.answers[e.subject()]
 }
 
 // isStopped reports whether the pull cannot continue before resolveScreen.
-func (s *screen) isStopped() bool { return s != nil && (len(s.questions) > 0 || s.hasWithheldInWindow) }
+func (s *screen) isStopped() bool { return s != nil && (s.hasQuestions() || s.hasWithheldInWindow) }
+
+func (s *screen) hasQuestions() bool { return s.inquiry != nil && len(s.inquiry.questions) > 0 }
 
 func (s *screen) addQuestion(e *entry) {
-	if s.findVerdict(e) == Undecided && !slices.Contains(s.questions, e.subject()) {
-		s.questions = append(s.questions, e.subject())
+	if s.inquiry != nil && slices.Contains(s.inquiry.questions, e.subject()) {
+		return
 	}
+	if s.findVerdict(e) != Undecided {
+		return
+	}
+	if s.inquiry == nil {
+		s.inquiry = inquiryPool.Get().(*inquiry)
+	}
+	s.inquiry.questions = append(s.inquiry.questions, e.subject())
 }
 
 // revealsMessage is false for a PUBREL, and for a PUBLISH that this connection has been sent before.
@@ -200,7 +225,8 @@ func (s *screen) withholdInWindow(tx *txn.Tx, q *Queue) {
 func (a *Attachment) resolveScreen(p *pull) (mayContinue bool) {
 	s := p.screen
 	if s.hasWithheldInWindow {
-		s.hasWithheldInWindow, s.questions = false, nil
+		s.hasWithheldInWindow = false
+		s.inquiry.dropQuestions()
 		a.q.commit(func(tx *txn.Tx) {
 			if a.q.att == a {
 				s.withholdInWindow(tx, a.q)
@@ -209,22 +235,27 @@ func (a *Attachment) resolveScreen(p *pull) (mayContinue bool) {
 		return true
 	}
 	// Packets that count as sent must not wait for a slow check, and neither must the answers to the client.
-	if len(p.packets) > 0 || s.answers != nil {
+	if len(p.packets) > 0 || len(s.inquiry.answers) > 0 {
 		a.consumer.Wake()
 		return false
 	}
-	s.answers = make(map[Subject]Verdict, len(s.questions))
-	for _, subject := range s.questions {
-		s.answers[subject] = s.check.Decide(subject)
+	for _, subject := range s.inquiry.questions {
+		s.inquiry.answers[subject] = s.check.Decide(subject)
 	}
-	s.questions = nil
+	s.inquiry.dropQuestions()
 	return true
 }
 
-// reset forgets the questions and answers of the previous pull, so that each one gets current verdicts.
+// reset forgets the questions and answers at the end of a pull, so that the next one gets current verdicts.
 func (s *screen) reset() {
-	if s != nil {
-		s.questions, s.answers = nil, nil
-		s.hasWithheldInWindow = false
+	if s == nil {
+		return
+	}
+	s.hasWithheldInWindow = false
+	if i := s.inquiry; i != nil {
+		s.inquiry = nil
+		i.dropQuestions()
+		clear(i.answers)
+		inquiryPool.Put(i)
 	}
 }
