@@ -39,3 +39,10 @@ func (ProcessHeap) NextCollection() <-chan struct{} {
 
 // SetLimit implements Heap.
 func (ProcessHeap) SetLimit(bytes int64) int64 { return debug.SetMemoryLimit(bytes) }
+
+// GuestHeap is the ProcessHeap of a broker in another program. It measures the whole process, and leaves the limit of the
+// collector to that program.
+type GuestHeap struct{ ProcessHeap }
+
+// SetLimit implements Heap without changing anything.
+func (GuestHeap) SetLimit(int64) int64 { return debug.SetMemoryLimit(-1) }

@@ -37,6 +37,10 @@ type table struct {
 	// waits: a plugin at the hook may wait, for example for another host.
 	waits [numPoints]bool
 
+	// interceptor is the zero value unless a program embeds the broker.
+	interceptor subscriber[Interceptor]
+	interests   Interests
+
 	denySources      []DenySource
 	clientIDCheckers []ClientIDChecker
 	readRuleSources  []ReadRuleSource

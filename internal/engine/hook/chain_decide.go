@@ -17,7 +17,15 @@ import (
 // calling a plugin. A client that has completed an authentication method is
 // allowed unless a plugin refuses it. In all cases its user must be allowed the client id.
 func (c *Chain) AuthOnRegister(ctx context.Context, r *Register, anonymous bool) Result {
-	res := c.authenticateClient(ctx, r, anonymous)
+	res := c.interceptConnect(r, Interceptor.InterceptConnect)
+	if res.Verdict == Next {
+		res = c.authenticateClient(ctx, r, anonymous)
+	}
+	if res.Allowed() {
+		if confirmed := c.interceptConnect(r, Interceptor.ConfirmConnect); confirmed.Verdict == Refuse {
+			return confirmed
+		}
+	}
 	if t := c.load(); t != nil && res.Allowed() {
 		for _, checker := range t.clientIDCheckers {
 			if refusal := checker.CheckClientID(&r.Client); refusal.Verdict == Refuse {
@@ -113,6 +121,14 @@ func (c *Chain) AuthOnPublishBatched(ctx context.Context, p *Publish, beforeWait
 		*refusal = refuseDenied()
 		return false
 	}
+	if t.interests != (Interests{}) {
+		return c.interceptPublish(ctx, t, p, beforeWait, refusal)
+	}
+	return c.askPublishPlugins(ctx, t, p, beforeWait, refusal)
+}
+
+// askPublishPlugins calls the plugins in their order.
+func (c *Chain) askPublishPlugins(ctx context.Context, t *table, p *Publish, beforeWait func(), refusal *Result) (isAllowed bool) {
 	var asked *plugin
 	defer func() {
 		if v := recover(); v != nil {
@@ -207,6 +223,9 @@ func (c *Chain) AuthOnSubscribe(ctx context.Context, s *Subscribe) Result {
 func (c *Chain) authOnSubscribe(ctx context.Context, t *table, s *Subscribe) (res Result, decided bool) {
 	if t.hasDeniedFilter(s) {
 		return refuseDenied(), false // the other filters are then decided one by one
+	}
+	if t.interests.Topics != AsksPlugins {
+		return c.interceptSubscribe(t, s), true
 	}
 	cause, undecided := "", false
 	for _, sub := range t.authOnSubscribe {
@@ -303,6 +322,7 @@ func (c *Chain) OnUnsubscribe(ctx context.Context, u *Unsubscribe) {
 	if t == nil {
 		return
 	}
+	c.interceptUnsubscribe(u)
 	for _, s := range t.onUnsubscribe {
 		filters, res := guard(c, s, PointOnUnsubscribe, func(h OnUnsubscribe) ([]string, Result) {
 			return h.OnUnsubscribe(ctx, u)

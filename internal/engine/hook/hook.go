@@ -79,6 +79,8 @@ const (
 	Next Verdict = iota
 	OK
 	Refuse
+	// Consume acknowledges a message without routing it. Only an Interceptor returns it.
+	Consume
 )
 
 // String returns the verdict as webhooks and scripts write it.
@@ -90,6 +92,8 @@ func (v Verdict) String() string {
 		return "ok"
 	case Refuse:
 		return "error"
+	case Consume:
+		return "consume"
 	}
 	return fmt.Sprintf("verdict %d", uint8(v))
 }
@@ -113,6 +117,8 @@ type Result struct {
 	// Undecided: a plugin has failed, or lacks something that it needs for a decision. A new
 	// operation is refused as usual, but an existing subscription must not be removed for it.
 	Undecided bool
+	// V3 applies to the refusal of a PUBLISH.
+	V3 V3Refusal
 }
 
 // Allowed reports whether the operation is allowed. A Chain never returns Next,
@@ -163,6 +169,8 @@ type Connection struct {
 	// Endpoint is nil unless the listener has forward_connection_opts, because
 	// plugins pass it to other systems.
 	Endpoint *Endpoint
+	// Transport is nil unless the chain has an Interceptor.
+	Transport *Transport
 }
 
 // Endpoint is the broker's end of a connection.
@@ -201,6 +209,8 @@ type Register struct {
 	// SessionExpiry is in seconds, as requested by an MQTT 5 client.
 	SessionExpiry    uint32
 	HasSessionExpiry bool
+	// KeepAlive is in seconds. Only an Interceptor changes it.
+	KeepAlive uint16
 	// User are the user properties of the CONNECT.
 	User []message.UserProperty
 	// Method is the authentication method that the client has completed, empty
@@ -276,6 +286,8 @@ type Publish struct {
 	Payload []byte
 	QoS     byte
 	Retain  bool
+	// PacketID is 0 unless the message is a PUBLISH of QoS 1 or 2.
+	PacketID uint16
 	// Will: the message is the will of a CONNECT.
 	Will bool
 	// Expiry is the message expiry interval in seconds (MQTT 5).

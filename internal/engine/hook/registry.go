@@ -246,6 +246,7 @@ func (r *Registry) build(c *Chain) *table {
 			t.waits[point] = t.waits[point] || mayWait(p.value, point)
 		}
 	}
+	t.addInterceptor(r.plugins)
 	return t
 }
 

@@ -19,7 +19,7 @@ func (c *Chain) AuthzPlugins() []string {
 // SubscribesByRules reports whether RuleSources alone decide about subscriptions, so that the chain needs no connection for that.
 func (c *Chain) SubscribesByRules() bool {
 	t := c.load()
-	if t == nil {
+	if t == nil || t.interests.Topics != AsksPlugins {
 		return false
 	}
 	for _, s := range t.authOnSubscribe {

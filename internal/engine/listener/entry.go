@@ -96,6 +96,10 @@ func (e *entry) open() error {
 	if e.st == Running {
 		return nil
 	}
+	if e.cfg.IsExternal {
+		e.st = Running
+		return nil
+	}
 	ln, err := e.o.Listen(e.cfg.Network, e.cfg.Address)
 	if err != nil {
 		return &BindError{Key: e.cfg.Key, Network: e.cfg.Network, Address: e.cfg.Address, Err: err}
@@ -234,6 +238,10 @@ func (e *entry) status() Status {
 func (e *entry) admit(c net.Conn) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	return e.admitLocked(c)
+}
+
+func (e *entry) admitLocked(c net.Conn) bool {
 	isFull := e.cfg.MaxConnections > 0 && e.active.Load() >= int64(e.cfg.MaxConnections)
 	if isFull || !e.shared.connections(e.cfg.Type).take() {
 		e.count.refused.Inc()

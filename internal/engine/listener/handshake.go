@@ -58,7 +58,8 @@ type pacedConn struct {
 	begun   bool          // the client has sent something
 	tries   bool          // Read does not wait; used by the reader
 	placed  atomic.Bool
-	raw     syscall.RawConn // of Conn; nil unless that is a plain socket
+	onClose atomic.Pointer[func()] // see Expose
+	raw     syscall.RawConn        // of Conn; nil unless that is a plain socket
 
 	hello       []byte        // all bytes from the client until ClientHello is complete, then nil
 	recordLimit int           // see parseRecordLimit
@@ -183,6 +184,9 @@ func (c *pacedConn) readBelow(b []byte) (int, error) {
 
 // Close gives the place of a handshake that failed back.
 func (c *pacedConn) Close() error {
+	if onClose := c.onClose.Swap(nil); onClose != nil {
+		(*onClose)()
+	}
 	c.end()
 	return c.Conn.Close()
 }

@@ -69,6 +69,8 @@ type Config struct {
 	// Network is tcp or unix. Address has the port, or is the path of the unix socket.
 	Network, Address string
 	Mountpoint       string
+	// IsExternal says that another part of the process has the socket and its TLS, and calls Manager.Adopt.
+	IsExternal bool
 	// MaxConnections limits the connections; 0 for no limit. Of further ones, MaxRefusals at a time
 	// get an answer. All others are closed without one, as are most of those that need a TLS
 	// handshake first.
@@ -196,7 +198,7 @@ func (c *Config) check() error {
 	switch {
 	case !slices.Contains([]Type{TCP, SSL, WS, WSS, HTTP, HTTPS}, c.Type):
 		return fail("the type must be tcp, ssl, ws, wss, http or https")
-	case c.Type.secure() && c.TLS == nil:
+	case c.Type.secure() && c.TLS == nil && !c.IsExternal:
 		return fail("certfile and keyfile are missing")
 	case !c.Type.secure() && c.TLS != nil:
 		return fail("TLS options need a listener of type ssl, wss or https")

@@ -58,6 +58,25 @@ func (a *Attachment) ReceivePublish(p Incoming, newID func() message.ID, wait fu
 	return q.inbound.receivePublish(p.PacketID, p.Sum, newID, wait)
 }
 
+// ReceiveRepeat is ReceivePublish for a message that was accepted before. For any other one it records nothing, and returns
+// InboundNew. Without mayResume it does the same instead of returning InboundResumed.
+func (a *Attachment) ReceiveRepeat(p Incoming, mayResume bool, wait func(error)) (message.ID, InboundState) {
+	q := a.q
+	q.lock()
+	defer q.mu.Unlock()
+	a.takeInbound()
+	q.inbound.removeIfReused(p)
+	m := q.inbound.byID.find(p.PacketID)
+	if m == nil {
+		return message.ID{}, InboundNew
+	}
+	needsContent := m.isUnrouted || !mayResume
+	if m.state == InboundResumed && needsContent {
+		return message.ID{}, InboundNew
+	}
+	return q.inbound.receivePublish(p.PacketID, p.Sum, nil, wait)
+}
+
 // StoreInbound adds the packet identifier of a new message to the transaction that accepts the message. It fails if the session
 // has ended or moved, because a repeated PUBLISH would then not be recognized.
 func (q *Queue) StoreInbound(tx *txn.Tx, pid uint16, id message.ID) error {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/wake"
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -33,9 +34,10 @@ type ackSlot struct {
 	reason   packet.Reason
 	text     string
 	id       message.ID
-	size     int        // of the message; counted in Budget.Incoming during ackWaiting
-	full     *FullError // see PublishOptions.Full
-	sum      uint32     // see queue.Incoming
+	size     int          // of the message; counted in Budget.Incoming during ackWaiting
+	full     *FullError   // see PublishOptions.Full
+	receipt  hook.Receipt // nil unless an Interceptor waits for the result
+	sum      uint32       // see queue.Incoming
 	state    atomic.Uint32
 	silent   bool // write no acknowledgement
 	repeated bool // the PUBLISH has the DUP flag
@@ -128,6 +130,10 @@ func (s *ackSlot) reset() {
 	s.state.Store(ackOpen)
 }
 
+func (s *ackSlot) describeIncoming() queue.Incoming {
+	return queue.Incoming{PacketID: s.pid, Dup: s.repeated, Sum: s.sum}
+}
+
 // ackCount counts acknowledgements.
 type ackCount struct{ all, pubacks int }
 
@@ -181,6 +187,7 @@ func (s *ackSlot) onRouted(res PublishResult) {
 	if isFull && !c.closed.Load() {
 		c.m.count.overflowRefused.Inc()
 	}
+	s.finishReceipt(res.Err == nil)
 	s.setResult(reason, "", silent, res.Waker)
 	c.closeIfUnanswered(silent && !isFull) // publishDelayed first lets the client acknowledge its own messages
 }

@@ -37,7 +37,7 @@ func (b *publishBatch) hookOf(p *packet.Publish) *hook.Publish {
 	h.Payload, h.Properties = p.Payload, p.Properties
 	h.QoS, h.Retain = p.QoS, p.Retain
 	h.Expiry, h.HasExpiry = p.Expiry, p.HasExpiry
-	h.Throttle = 0
+	h.PacketID, h.Throttle = p.PacketID, 0
 	return h
 }
 

@@ -129,6 +129,9 @@ func newConn(m *Manager, nc net.Conn, l *ListenerInfo, onClosed func()) *conn {
 		c.dec.MaxSize = n // until onConnect sets the limit for other packets
 	}
 	c.out.space.L = &c.out.mu
+	if c.isIntercepted() {
+		l.Transport.Disconnect = c.disconnectForProgram
+	}
 	return c
 }
 

@@ -70,7 +70,7 @@ func (c *conn) acceptClient(p *packet.Connect, assigned string) bool {
 	if res := c.authorizeWill(p.Will); !res.Allowed() {
 		return c.refuse(res.Because("will on " + p.Will.Topic + ": " + cmp.Or(res.Cause, res.Reason.String())))
 	}
-	keep := p.KeepAlive
+	keep := r.KeepAlive
 	limit := c.settings.ServerKeepAlive
 	exceedsLimit := limit > 0 && (keep == 0 || keep > limit)
 	if c.version == packet.V5 && exceedsLimit {
@@ -140,7 +140,7 @@ func (c *conn) newRegisterHook(p *packet.Connect) *hook.Register {
 			ID: c.client.ID, Username: p.Username, HasUsername: p.HasUsername, Version: p.Version,
 			Connection: &c.listener.Connection,
 		},
-		Password: p.Password, HasPassword: p.HasPassword, CleanStart: p.CleanStart,
+		Password: p.Password, HasPassword: p.HasPassword, CleanStart: p.CleanStart, KeepAlive: p.KeepAlive,
 		SessionExpiry: p.SessionExpiry, HasSessionExpiry: p.HasSessionExpiry, User: p.User,
 		Gone: func() bool { return netio.PeerClosed(c.nc) }, Connect: p,
 	}

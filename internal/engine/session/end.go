@@ -82,6 +82,9 @@ func (c *conn) finish() {
 		netio.Linger(c.nc, math.MaxInt64)
 	}
 	c.nc.Close()
+	if c.isIntercepted() {
+		c.reportEndToProgram(e)
+	}
 }
 
 // isWillCancelledBy reports whether a connection that ends for a reason publishes no will.

@@ -119,6 +119,13 @@ func (m *Manager) Finish(ctx context.Context, reason packet.Reason) {
 	f.Wait()
 }
 
+// FinishClients finishes all connections except for those within the process, until ctx ends. Meanwhile the listeners must be closed.
+func (m *Manager) FinishClients(ctx context.Context, reason packet.Reason) {
+	f := m.beginFinish(ctx, reason, "")
+	f.add(m.listConns(func(c *conn) bool { return c.listener.Internal == nil })...)
+	f.Wait()
+}
+
 // FinishAll finishes all connections. Meanwhile the listeners must be closed.
 func (m *Manager) FinishAll(reason packet.Reason, serverReference string) {
 	f := m.BeginFinish(reason, serverReference)

@@ -33,6 +33,8 @@ type Internal struct {
 	IsObserver bool
 	// IsProbe marks a subscriber of a health check. Its connects and disconnects are neither events nor logged.
 	IsProbe bool
+	// IsInline marks a subscription of a program that embeds the broker. Only the limits in bytes apply to its queue.
+	IsInline bool
 	// Worker is nil unless the connection belongs to a built-in member of a group.
 	Worker Worker
 }
@@ -59,6 +61,10 @@ func (i *Internal) adjustSettings(s *Settings) *Settings {
 	own.MaxMessageRate, own.MaxUserMessageRate = 0, 0
 	own.ReceiveMaxBroker, own.ReceiveMaxClient = 0, 0
 	own.IsObserver, own.LIFO = i.IsObserver, own.LIFO && !i.IsObserver
+	if i.IsInline {
+		own.FixLimits(new(-1), new(-1))
+		own.LIFO = false
+	}
 	if i.Worker != nil {
 		own.UpgradeQoS, own.LIFO = true, false
 		own.MaxInflightBytes = cmp.Or(own.MaxInflightBytes, own.MaxOnlineBytes)

@@ -33,5 +33,6 @@ func (m *Manager) PublishAs(ctx context.Context, id message.SessionID, p *packet
 	return m.routeRequest(ctx, &hook.Publish{
 		Client:     hook.Client{ID: id, Version: packet.V311, Connection: &hook.Connection{}},
 		Mountpoint: id.Mountpoint, Topic: name, Payload: p.Payload, QoS: p.QoS, Retain: p.Retain,
+		Properties: p.Properties, Expiry: p.Expiry, HasExpiry: p.HasExpiry,
 	}, due, settings)
 }

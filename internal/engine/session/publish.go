@@ -84,10 +84,17 @@ func (c *conn) authorizeMessage(p *packet.Publish, slot *ackSlot) (throttle time
 		c.reportDeniedPublish(p.Topic, reservedTopic)
 		return 0, true
 	}
+	if p.QoS == 2 && c.isIntercepted() && c.answerRepeated(p, slot) {
+		return 0, true
+	}
 	h := c.currentBatch().hookOf(p)
 	h.Topic = topic
 	var refusal hook.Result
 	if !c.listener.Chain.AuthOnPublishBatched(c.ctx, h, c.round.Yield, &refusal) {
+		if refusal.Verdict == hook.Consume {
+			c.consumePublish(h, slot)
+			return h.Throttle, true
+		}
 		c.reportDeniedPublish(h.Topic, refusal.Cause)
 		return h.Throttle, c.refusePublish(slot, refusal)
 	}
@@ -131,14 +138,27 @@ func (c *conn) refusalReason(r packet.Reason) packet.Reason {
 // only close the connection, and 3.1 acknowledges without routing.
 func (c *conn) refusePublish(slot *ackSlot, res hook.Result) bool {
 	c.m.count.publishAuthError[c.versionIndex()].Inc()
-	if c.version == packet.V311 || c.version == packet.V31 && c.settings.DisconnectUnauthorizedV3 {
+	if c.mustCloseToRefuse(res.V3) {
 		slot.skip()
 		return c.refuse(res)
+	}
+	if c.version != packet.V5 && res.V3 == hook.RefuseQuietly {
+		c.rememberUnrouted(slot)
 	}
 	if slot != nil { // [MQTT-3.4.2-1] [MQTT-3.5.2-1]
 		slot.complete(c.refusalReason(packet.ServerReason(slot.kind, res.Reason, packet.NotAuthorized)), res.Text)
 	}
 	return true
+}
+
+func (c *conn) mustCloseToRefuse(how hook.V3Refusal) bool {
+	switch {
+	case c.version == packet.V5:
+		return false
+	case how != hook.RefuseByVersion:
+		return how == hook.RefuseByClosing
+	}
+	return c.version == packet.V311 || c.settings.DisconnectUnauthorizedV3
 }
 
 // routeMessage routes an authorized message, the current one of the batch.
@@ -151,8 +171,14 @@ func (c *conn) routeMessage(h *hook.Publish, slot *ackSlot, due ticket.Time) {
 		c.m.setExpiry(m, h.Expiry)
 		c.m.postponeExpiry(m, due)
 	}
+	var receipt hook.Receipt
+	tracker := c.listener.Chain.FindTracker()
+	if tracker != nil {
+		c.round.Yield()
+		receipt = tracker.TrackPublish(h, false)
+	}
 	if slot != nil {
-		slot.size = m.Size()
+		slot.size, slot.receipt = m.Size(), receipt
 	}
 	if slot != nil && slot.kind == packet.TypePubrec {
 		c.routeQoS2(m, o, slot)
@@ -161,6 +187,8 @@ func (c *conn) routeMessage(h *hook.Publish, slot *ackSlot, due ticket.Time) {
 		done := c.m.onRoutedQoS0[c.versionIndex()]
 		if slot != nil {
 			done = slot.routedFn
+		} else if receipt != nil {
+			done = addReceipt(done, receipt)
 		}
 		if err := c.m.checkMemory(m); err != nil {
 			done(PublishResult{Err: err})
@@ -169,6 +197,10 @@ func (c *conn) routeMessage(h *hook.Publish, slot *ackSlot, due ticket.Time) {
 		} else {
 			c.m.cfg.Router.Publish(m, o, done)
 		}
+	}
+	if tracker != nil {
+		c.round.Yield()
+		tracker.ReportPublished(&h.Client)
 	}
 	if c.listener.Chain.Has(hook.PointOnPublish) {
 		c.yieldBeforeHook(hook.PointOnPublish)
@@ -199,7 +231,14 @@ func (c *conn) routeQoS2(m *message.Message, o PublishOptions, slot *ackSlot) {
 	att := c.attachment
 	c.expectsInbound = nil // the identifiers of this connection now replace all others
 
-	id, state := att.ReceivePublish(queue.Incoming{PacketID: slot.pid, Dup: slot.repeated, Sum: slot.sum}, c.m.nextID, slot.formerRoutedFn)
+	receipt := slot.receipt
+	slot.receipt = nil // another goroutine may complete the slot of a repetition
+	id, state := att.ReceivePublish(slot.describeIncoming(), c.m.nextID, slot.formerRoutedFn)
+	if state == queue.InboundNew {
+		slot.receipt = receipt
+	} else if receipt != nil {
+		receipt.OnRouted(false)
+	}
 	if state == queue.InboundRouting { // onFormerRouted completes the slot, perhaps already has
 		return
 	}

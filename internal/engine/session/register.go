@@ -28,6 +28,9 @@ func (c *conn) openSession(r *hook.Register, p *packet.Connect) (present, ok boo
 	if !res.Allowed() {
 		return false, c.refuse(res) // before another CONNECT can share the session with c
 	}
+	if c.isIntercepted() {
+		c.listener.Chain.OnSessionOpened(&c.client, c.m.cfg.Router.Subscriptions(c.client.ID))
+	}
 	return present, true
 }
 

@@ -65,11 +65,19 @@ func (m *Manager) PublishRequest(ctx context.Context, r Request) error {
 	if h.Throttle > 0 {
 		defer cadence.Pause(ctx, h.Throttle)
 	}
+	if res.Verdict == hook.Consume {
+		reportUntracked(m.cfg.Chain, h, true)
+		return nil
+	}
 	if res.Verdict != hook.OK {
 		m.reportDeniedPublish(newRequestIncident(publishDenied, client, res.Cause), h.Topic)
 		return ErrPublishRefused
 	}
-	return m.routeRequest(ctx, h, due, settings)
+	if err := m.routeRequest(ctx, h, due, settings); err != nil {
+		return err
+	}
+	reportUntracked(m.cfg.Chain, h, false)
+	return nil
 }
 
 func newRequestIncident(event string, c *hook.Client, reason string) incident {

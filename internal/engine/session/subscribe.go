@@ -63,6 +63,7 @@ func (c *conn) processSubscribes(batch []packet.Packet) {
 		for i := range suback.Reasons {
 			suback.Reasons[i] = filters[i].reason
 		}
+		c.listener.Chain.OnSubscribed(hooks[n], suback.Reasons)
 		suback.Reasons = append(suback.Reasons, c.refuseSkippedFilters(batch[n].(*packet.Subscribe).Skipped)...)
 		filters = filters[len(hooks[n].Subscriptions):] // plugins may have added some
 	}
@@ -80,7 +81,7 @@ func (c *conn) processSubscribes(batch []packet.Packet) {
 // authorizeSubscribe asks the plugins for permission and appends the filters of a SUBSCRIBE to list. text is for the
 // client if they are refused.
 func (c *conn) authorizeSubscribe(list []requestedFilter, h *hook.Subscribe) (_ []requestedFilter, text string) {
-	res := c.listener.Chain.AuthOnSubscribe(c.ctx, h)
+	res := c.listener.Chain.AuthOnClientSubscribe(c.ctx, h)
 	if !res.Allowed() {
 		c.m.count.subscribeAuthError[c.versionIndex()].Inc()
 		text = res.Text
@@ -186,6 +187,9 @@ func (c *conn) processUnsubscribe(p *packet.Unsubscribe) {
 		case i < len(existed) && !existed[i]:
 			reasons[i] = packet.NoSubscriptionExisted
 		}
+	}
+	if err == nil {
+		c.listener.Chain.OnUnsubscribed(h)
 	}
 	c.m.count.unsubackSent[c.versionIndex()].Inc()
 	c.send(wake.Waker{}, &packet.Unsuback{PacketID: p.PacketID, Reasons: reasons})

@@ -1,0 +1,103 @@
+package hook
+
+import (
+	"context"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+)
+
+// This file has the calls of the Interceptor for each message.
+
+const refusedByProgram = "a hook of the program refuses it"
+
+// V3Refusal says how a PUBLISH is refused for an MQTT 3 client, whose acknowledgements have no reason code.
+type V3Refusal uint8
+
+const (
+	// RefuseByVersion follows the protocol version and disconnect_on_unauthorized_publish_v3.
+	RefuseByVersion V3Refusal = iota
+	// RefuseQuietly acknowledges the message and keeps the connection.
+	RefuseQuietly
+	// RefuseByClosing closes the connection without an acknowledgement.
+	RefuseByClosing
+)
+
+// ChooseV3Refusal returns the refusal that never acknowledges a message, and keeps the connection if it can.
+func ChooseV3Refusal(qos byte) V3Refusal {
+	if qos == 0 {
+		return RefuseQuietly
+	}
+	return RefuseByClosing
+}
+
+// interceptPublish is AuthOnPublishBatched, after the deny rules, for an Interceptor with an interest in messages.
+func (c *Chain) interceptPublish(ctx context.Context, t *table, p *Publish, beforeWait func(), refusal *Result) (isAllowed bool) {
+	i, qos := t.interceptor.call, p.QoS
+	defer func() {
+		if v := recover(); v != nil {
+			*refusal, isAllowed = c.refusePanicked(t.interceptor.plugin, PointAuthOnPublish, v), false
+			refusal.V3 = ChooseV3Refusal(qos)
+		}
+	}()
+	switch t.interests.Topics {
+	case AsksPlugins:
+		if !c.askPublishPlugins(ctx, t, p, beforeWait, refusal) {
+			return false
+		}
+	case AsksInterceptor:
+		beforeWait()
+		if !i.MayAccess(&p.Client, p.Topic, true) {
+			*refusal = Deny(packet.NotAuthorized, "").Because(refusedByProgram)
+			refusal.V3 = ChooseV3Refusal(qos)
+			return false
+		}
+	case AllowsAllTopics:
+	}
+	if !t.interests.ChangesPublishes || p.Will {
+		return true
+	}
+	beforeWait()
+	return c.changePublish(t, p, refusal)
+}
+
+// changePublish passes an authorized message to the Interceptor, and checks its changes.
+func (c *Chain) changePublish(t *table, p *Publish, refusal *Result) (isAllowed bool) {
+	name, properties, qos := p.Topic, p.Properties, p.QoS
+	if res := t.interceptor.call.ChangePublish(p); res.Verdict != OK {
+		*refusal = completeRefusal(res, t.interceptor.plugin)
+		return false
+	}
+	if p.Topic == name && p.Properties == properties && p.QoS == qos {
+		return true
+	}
+	if err := p.Check(); err != nil {
+		*refusal = c.invalid(t.interceptor.plugin, PointAuthOnPublish, err)
+	} else if isWriteDenied(t.denySources, &p.Client, p.Topic) {
+		*refusal = refuseDenied()
+	} else {
+		return true
+	}
+	refusal.V3 = ChooseV3Refusal(qos)
+	return false
+}
+
+// Check returns an error if MQTT does not allow a message that has not passed the decoder.
+func (p *Publish) Check() error {
+	m := PublishModifiers{Topic: &p.Topic, QoS: &p.QoS}
+	if v := p.Properties; v != nil {
+		m.PayloadFormat, m.ContentType = &v.PayloadFormat, &v.ContentType
+		m.CorrelationData, m.User = &v.CorrelationData, &v.User
+		if v.ResponseTopic != "" {
+			m.ResponseTopic = &v.ResponseTopic
+		}
+	}
+	return m.check()
+}
+
+// FindTracker returns the Interceptor if it tracks messages, and otherwise nil. Its methods recover from panics themselves.
+func (c *Chain) FindTracker() PublishInterceptor {
+	if t := c.load(); t != nil && t.interests.TracksPublishes {
+		return t.interceptor.call
+	}
+	return nil
+}
