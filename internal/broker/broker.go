@@ -77,6 +77,8 @@ type Options struct {
 	Commands web.Commands
 	// Waiting is called with each thing that the start waits for; it may be nil.
 	Waiting func(text string)
+	// Extension is nil unless another program embeds the broker.
+	Extension Extension
 }
 
 // Broker is one running node.
@@ -109,7 +111,8 @@ type Broker struct {
 	name         string
 	address      string // of the cluster port, as other nodes dial it
 
-	firstLevel uint32 // see Options
+	firstLevel uint32    // see Options
+	extension  Extension // see Options
 
 	store     *msgstore.Store
 	txns      *txn.Manager
@@ -190,7 +193,7 @@ type Broker struct {
 func openBroker(o Options) (_ *Broker, err error) {
 	b := &Broker{
 		cfg: o.Config, live: config.NewLive(o.Config), log: o.Logger, reread: o.Reread, sys: o.System, commands: o.Commands, metrics: metrics.New(),
-		name: o.Config.String("nodename"), firstLevel: o.FirstLevel,
+		name: o.Config.String("nodename"), firstLevel: o.FirstLevel, extension: o.Extension,
 		losses: loss.New(o.Config.Int("losses.topic_levels")), events: event.New(o.Config.Int("events.kept")),
 		left: make(chan struct{}), stopped: make(chan struct{}), fatal: make(chan error, 1), failed: make(chan struct{}), started: time.Now(),
 	}
@@ -218,7 +221,7 @@ func openBroker(o Options) (_ *Broker, err error) {
 	b.metrics.Gauge("log_syslog_dropped", "Log records dropped since startup because syslog did not accept them in time.", b.log.SyslogDropped)
 	for _, step := range []func() error{
 		b.wrapDisk, b.openData, b.openClusterPort, b.openStates, b.repairWithoutCopy, b.checkNotCopy, b.openReplicas, b.openAccess,
-		b.openEngine, b.checkWitnessIsEmpty, b.openBackups, b.openPlugins, b.openChains, cordon{b}.restore,
+		b.openEngine, b.checkWitnessIsEmpty, b.openBackups, b.attachExtension, b.openPlugins, b.openChains, cordon{b}.restore,
 	} {
 		if err := step(); err != nil {
 			return nil, err

@@ -29,7 +29,7 @@ func (b *Broker) checkReadyForWorkers() error {
 	b.cordonMu.Lock()
 	defer b.cordonMu.Unlock()
 	if b.isSuspended {
-		return errors.New("the node accepts no new clients, because it is cordoned, or is joining or leaving a cluster")
+		return ErrSuspended
 	}
 	return nil
 }

@@ -110,7 +110,11 @@ func (b *Broker) refreshRevoked(ctx context.Context) {
 
 // serveConn serves one MQTT connection and calls ended when it is closed.
 func (b *Broker) serveConn(conn net.Conn, info *listener.Info, ended func()) {
-	b.sessions.Serve(conn, b.describeConn(info), ended)
+	l := b.describeConn(info)
+	if l.Chain.IsIntercepted() {
+		l.Transport = newTransport(conn, info)
+	}
+	b.sessions.Serve(conn, l, ended)
 }
 
 func (b *Broker) refuseConn(conn net.Conn, info *listener.Info) bool {

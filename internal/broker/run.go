@@ -152,9 +152,7 @@ func (b *Broker) openToClients(ctx context.Context, serving func(string)) error 
 		b.listeners.SuspendAll()
 	}
 	b.replica.ExpectClients()
-	b.isOpen.Store(true)
-	serving(b.servingText())
-	return nil
+	return b.announceServing(serving)
 }
 
 // watchFiles starts reloading files when they change.

@@ -50,9 +50,7 @@ func (b *Broker) seek(ctx context.Context, serving func(string)) error {
 	case err != nil:
 		return err
 	}
-	b.isOpen.Store(true)
-	serving(b.servingText())
-	return nil
+	return b.announceServing(serving)
 }
 
 // markIfUnused lets a stopping node that has nothing to lose search for a cluster, should its next start have seeds.

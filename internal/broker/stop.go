@@ -21,12 +21,16 @@ func (b *Broker) drain(isPlanned bool) {
 	b.listeners.SuspendAll()
 	b.stopSinks(ctx, timeout/6)
 	if isPlanned {
+		b.finishInline(ctx, timeout/6)
 		b.finishExchanges(ctx)
 	}
 	if err := b.sessions.Shutdown(ctx, shutdownReason, ""); err != nil {
 		b.log.Warn("some connections did not close before the shutdown timeout", "error", err)
 	}
 	_ = b.listeners.Close(ctx)
+	if b.extension != nil {
+		b.extension.OnStop()
+	}
 	b.cluster.FinishWills(ctx)
 	b.groups.Stop()
 	b.groups.Save()

@@ -73,7 +73,7 @@ type System struct {
 	// Tend manages the memory of the process while it serves, until ctx ends. messages returns the
 	// number of messages so far. It is nil if the process is not the broker's own.
 	Tend func(ctx context.Context, messages func() uint64)
-	// Heap is measured for the memory budget. It is nil if the process is not the broker's own.
+	// Heap is measured for the memory budget. It is nil if nothing is measured.
 	Heap budget.Heap
 	// Root has proc and sys, in which the broker follows its memory limit. If it is nil, the machine's limit is read once.
 	Root fs.FS
@@ -97,6 +97,13 @@ type Tracer interface {
 
 // operatingSystem returns the System of a real process.
 func operatingSystem() *System {
+	s := GuestSystem()
+	s.Tend, s.Heap = gctune.Start(), budget.ProcessHeap{}
+	return s
+}
+
+// GuestSystem returns the System of a broker in another program, whose garbage collector keeps its settings.
+func GuestSystem() *System {
 	dialer := &net.Dialer{Timeout: 5 * time.Second, KeepAlive: 15 * time.Second}
 	limit, err := daemon.RaiseFileLimit(0) // as it is
 	if err != nil {
@@ -116,8 +123,7 @@ func operatingSystem() *System {
 		MarkStopped: stopmark.Set,
 		Secret:      peer.NewSecret,
 		DialBridge:  (&net.Dialer{}).DialContext,
-		Tend:        gctune.Start(),
-		Heap:        budget.ProcessHeap{},
+		Heap:        budget.GuestHeap{},
 		Root:        os.DirFS("/"),
 		Watch:       true,
 	}

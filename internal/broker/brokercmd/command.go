@@ -17,6 +17,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/web"
 	"github.com/mqadmin/mqadmin/internal/base/sysdir"
 	"github.com/mqadmin/mqadmin/internal/base/version"
+	"github.com/mqadmin/mqadmin/internal/broker"
 	"github.com/mqadmin/mqadmin/internal/broker/daemon"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
 	"github.com/mqadmin/mqadmin/internal/config"
@@ -38,6 +39,8 @@ type Stdio struct {
 	Environ  []string
 	// Commands runs lines of vmq-admin for the HTTP API, as in broker.Options.
 	Commands web.Commands
+	// Program is nil unless the broker was built with hooks of its own.
+	Program broker.Program
 }
 
 // command is one invocation of the program.

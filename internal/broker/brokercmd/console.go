@@ -83,8 +83,14 @@ func (c *command) console(cmd *cobra.Command) (err error) {
 	if err := addDockerUsers(cfg, c.stdio.Environ); err != nil {
 		log.Error("cannot add the users from the DOCKER_VERNEMQ_USER_ environment variables to the password file", "error", err)
 	}
+	if p := c.stdio.Program; p != nil {
+		defer func() { err = errors.Join(err, p.Close()) }()
+		if err := p.Open(log.Logger); err != nil {
+			return err
+		}
+	}
 	for {
-		b, err := broker.New(broker.Options{Config: cfg, Logger: log, Reread: c.load, Commands: c.stdio.Commands, Waiting: notify.Waiting})
+		b, err := broker.New(broker.Options{Config: cfg, Logger: log, Reread: c.load, Commands: c.stdio.Commands, Waiting: notify.Waiting, Extension: c.stdio.Program})
 		if errors.Is(err, broker.ErrReopen) {
 			log.Error("the broker cannot start yet", "error", err)
 			continue

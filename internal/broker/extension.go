@@ -1,0 +1,135 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/engine/listener"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+)
+
+// This file connects a Broker to the program that embeds it, through package embedded.
+
+// extensionName is the name under which mqadmin plugin show lists an Extension.
+const extensionName = "embedded"
+
+// Extension is the part of a program that outlives each Broker, of which there is another one after ErrReopen.
+type Extension interface {
+	// Hooks returns the plugin of the program.
+	Hooks() hook.Interceptor
+	// OnServing is called when a Broker has opened its listeners. An error ends Run.
+	OnServing(b *Broker) error
+	// HasSubscriptions reports whether a planned stop has to call EndSubscriptions, which returns when the handlers of the
+	// program have the messages of the clients, or when ctx ends.
+	HasSubscriptions() bool
+	EndSubscriptions(ctx context.Context)
+	// OnStop is called when the connections have ended. It returns when the program does not use the Broker any more.
+	OnStop()
+}
+
+// Program is an Extension for the command console.
+type Program interface {
+	Extension
+	// Open is called before the first Broker, and Close after the last one or after an error of Open.
+	Open(log *slog.Logger) error
+	Close() error
+}
+
+// attachExtension makes the hooks of the program the first plugin.
+func (b *Broker) attachExtension() error {
+	if b.extension == nil {
+		return nil
+	}
+	return b.hooks.Attach(extensionName, b.extension.Hooks())
+}
+
+// announceServing is the last step of opening the node to clients.
+func (b *Broker) announceServing(serving func(string)) error {
+	if b.extension != nil {
+		if err := b.extension.OnServing(b); err != nil {
+			return err
+		}
+	}
+	b.isOpen.Store(true)
+	serving(b.servingText())
+	return nil
+}
+
+// finishInline lets the subscriptions of the program outlast its clients, so that they get all acknowledged messages.
+func (b *Broker) finishInline(ctx context.Context, limit time.Duration) {
+	willReopen := b.isDamaged.Load()
+	if b.extension == nil || willReopen || !b.extension.HasSubscriptions() {
+		return
+	}
+	finishing, cancel := context.WithTimeout(ctx, b.finishTimeout())
+	defer cancel()
+	b.sessions.FinishClients(finishing, shutdownReason)
+	handling, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	b.extension.EndSubscriptions(handling)
+}
+
+// RefreshExtension must be called when the hook.Interests of the Extension have changed.
+func (b *Broker) RefreshExtension() { b.hooks.Refresh(extensionName) }
+
+// ClusterAddress returns the address by which other nodes reach this one.
+func (b *Broker) ClusterAddress() string { return b.address }
+
+// ShutdownTimeout returns the setting shutdown_timeout.
+func (b *Broker) ShutdownTimeout() time.Duration { return b.cfg.Duration("shutdown_timeout") }
+
+// ErrAborted is the result of Run after Abort.
+var ErrAborted = errors.New("the node was aborted")
+
+// Abort closes the sockets of all clients, and makes Run return without the steps of a planned stop.
+func (b *Broker) Abort() {
+	b.fail(ErrAborted)
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	_ = b.listeners.Close(ctx) // Run waits for the connections
+}
+
+// ExternalListener describes a listener whose socket belongs to the program.
+type ExternalListener struct {
+	listener.Key
+	// Network and Address are only shown.
+	Network, Address string
+}
+
+// AddExternalListener adds a listener for Adopt. It has the settings that apply to all listeners of its type.
+func (b *Broker) AddExternalListener(l ExternalListener) error {
+	kind := listener.TCP
+	if l.Type == listener.WS || l.Type == listener.WSS {
+		kind = listener.WS // the certificates belong to the program
+	}
+	c, err := b.configureListener(string(kind), "127.0.0.1:0", map[string]string{"proxy_protocol": "off"})
+	if err != nil {
+		return err
+	}
+	c.Key, c.IsExternal = l.Key, true
+	c.Network, c.Address = l.Network, l.Address
+	c.Forwarded = nil
+	return b.startListener(c)
+}
+
+// DeleteExternalListener removes a listener of AddExternalListener, and ends its connections.
+func (b *Broker) DeleteExternalListener(k listener.Key) error { return b.listeners.Delete(k) }
+
+// Adopt is listener.Manager.Adopt.
+func (b *Broker) Adopt(k listener.Key, source string, c net.Conn) error {
+	return b.listeners.Adopt(k, source, c)
+}
+
+// newTransport describes a connection for the hooks of the program.
+func newTransport(conn net.Conn, info *listener.Info) *hook.Transport {
+	if nc, source := listener.FindAdopted(conn); nc != nil {
+		return &hook.Transport{Conn: nc, Listener: source, IsAdopted: true}
+	}
+	t := &hook.Transport{Listener: info.Key.String()}
+	t.Conn = listener.Expose(conn, func() { t.Disconnect(packet.AdministrativeAction, "") })
+	return t
+}
