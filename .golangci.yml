@@ -62,6 +62,9 @@ linters:
             - {pkg: context$, desc: transitions do not wait}
             - {pkg: os$, desc: transitions do no I/O}
         # A folder of internal/ imports only the folders below it: docs/project-layout.md.
+        layer-embedded:
+          files: ['**/internal/**', '!**/internal/test/**', '!$test']
+          deny: [{pkg: github.com/mqadmin/mqadmin/api/embedded, desc: it is above package broker}]
         layer-legacy:
           files: ['**/internal/**', '!**/internal/broker/*.go', '!**/internal/legacy/**', '!$test']
           deny: [{pkg: github.com/mqadmin/mqadmin/internal/legacy, desc: only package broker may depend on code for earlier releases}]

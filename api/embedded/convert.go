@@ -1,0 +1,138 @@
+package embedded
+
+import (
+	"bytes"
+	"slices"
+	"time"
+
+	"github.com/mochi-mqtt/server/v2/packets"
+
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+)
+
+// The functions convertX return mochi's form of a value, which shares no memory with the broker. The functions readX do the reverse.
+
+func convertConnect(r *hook.Register) *packets.Packet {
+	pk := &packets.Packet{FixedHeader: packets.FixedHeader{Type: packets.Connect}, ProtocolVersion: r.Client.Version}
+	pk.Connect = packets.ConnectParams{
+		ProtocolName: []byte("MQTT"), ClientIdentifier: r.Client.ID.ClientID, Keepalive: r.KeepAlive, Clean: r.CleanStart,
+		UsernameFlag: r.Client.HasUsername, Password: slices.Clone(r.Password), PasswordFlag: r.HasPassword,
+	}
+	if r.Client.HasUsername {
+		pk.Connect.Username = []byte(r.Client.Username)
+	}
+	if r.Client.Version == packet.V31 {
+		pk.Connect.ProtocolName = []byte("MQIsdp")
+	}
+	pk.Properties = packets.Properties{
+		SessionExpiryInterval: r.SessionExpiry, SessionExpiryIntervalFlag: r.HasSessionExpiry, AuthenticationMethod: r.Method, User: convertUser(r.User),
+	}
+	p := r.Connect
+	if p == nil { // a publish over HTTP
+		return pk
+	}
+	if p.Version == packet.V5 {
+		pk.Properties.ReceiveMaximum, pk.Properties.MaximumPacketSize = p.ReceiveMaximum, p.MaximumPacketSize
+		pk.Properties.TopicAliasMaximum = p.TopicAliasMaximum
+	}
+	if w, c := p.Will, &pk.Connect; w != nil {
+		c.WillFlag, c.WillQos, c.WillRetain = true, w.QoS, w.Retain
+		c.WillTopic, c.WillPayload = w.Topic, slices.Clone(w.Payload)
+		convertProperties(&c.WillProperties, w.Properties)
+		c.WillProperties.WillDelayInterval, c.WillProperties.MessageExpiryInterval = w.Delay, w.Expiry
+	}
+	return pk
+}
+
+// convertPublish fills an empty packet. That type is large, and this function runs for each message.
+func convertPublish(pk *packets.Packet, m *hook.Publish, payload []byte) {
+	pk.FixedHeader = packets.FixedHeader{Type: packets.Publish, Qos: m.QoS, Retain: m.Retain}
+	pk.TopicName, pk.Payload, pk.PacketID = m.Topic, payload, m.PacketID
+	pk.Origin, pk.ProtocolVersion, pk.Created = m.Client.ID.ClientID, m.Client.Version, time.Now().Unix()
+	convertProperties(&pk.Properties, m.Properties)
+	if m.HasExpiry {
+		pk.Properties.MessageExpiryInterval, pk.Expiry = m.Expiry, pk.Created+int64(m.Expiry)
+	}
+}
+
+// readPublish copies the content of a packet to m, and keeps the Properties of m if they are equal. m then shares the payload.
+func readPublish(m *hook.Publish, pk *packets.Packet) {
+	m.Topic, m.Payload = pk.TopicName, pk.Payload
+	m.QoS, m.Retain = pk.FixedHeader.Qos, pk.FixedHeader.Retain
+	if seconds := pk.Properties.MessageExpiryInterval; seconds != m.Expiry {
+		m.Expiry, m.HasExpiry = seconds, seconds > 0
+	}
+	if !hasSameProperties(m.Properties, &pk.Properties) {
+		m.Properties = readProperties(&pk.Properties)
+	}
+}
+
+func convertProperties(to *packets.Properties, p *message.Properties) {
+	if p == nil {
+		return
+	}
+	to.PayloadFormat, to.PayloadFormatFlag = p.PayloadFormat, p.HasFormat
+	to.ContentType, to.ResponseTopic = p.ContentType, p.ResponseTopic
+	to.CorrelationData, to.User = slices.Clone(p.CorrelationData), convertUser(p.User)
+}
+
+func hasSameProperties(p *message.Properties, other *packets.Properties) bool {
+	if p == nil {
+		p = &message.Properties{}
+	}
+	hasSameFormat := p.HasFormat == other.PayloadFormatFlag && p.PayloadFormat == other.PayloadFormat
+	hasSameResponse := p.ResponseTopic == other.ResponseTopic && bytes.Equal(p.CorrelationData, other.CorrelationData)
+	return hasSameFormat && hasSameResponse && p.ContentType == other.ContentType &&
+		slices.EqualFunc(p.User, other.User, func(a message.UserProperty, b packets.UserProperty) bool { return a.Name == b.Key && a.Value == b.Val })
+}
+
+func readProperties(p *packets.Properties) *message.Properties {
+	out := &message.Properties{
+		PayloadFormat: p.PayloadFormat, HasFormat: p.PayloadFormatFlag, ContentType: p.ContentType, ResponseTopic: p.ResponseTopic,
+		CorrelationData: slices.Clone(p.CorrelationData), HasCorrelation: len(p.CorrelationData) > 0,
+	}
+	for _, u := range p.User {
+		out.User = append(out.User, message.UserProperty{Name: u.Key, Value: u.Val})
+	}
+	return out
+}
+
+func convertUser(list []message.UserProperty) (out []packets.UserProperty) {
+	for _, u := range list {
+		out = append(out, packets.UserProperty{Key: u.Name, Val: u.Value})
+	}
+	return out
+}
+
+func convertSubscription(s message.Subscription) packets.Subscription {
+	return packets.Subscription{
+		Filter: s.Filter, Qos: s.QoS, NoLocal: s.NoLocal, RetainAsPublished: s.RetainAsPublished, RetainHandling: s.RetainHandling, Identifier: int(s.Identifier),
+	}
+}
+
+func readSubscription(s packets.Subscription) message.Subscription {
+	return message.Subscription{
+		Filter: s.Filter, QoS: s.Qos, NoLocal: s.NoLocal, RetainAsPublished: s.RetainAsPublished, RetainHandling: s.RetainHandling,
+		Identifier: uint32(min(max(s.Identifier, 0), packet.MaxRemaining)),
+	}
+}
+
+func convertSubscribe(s *hook.Subscribe) packets.Packet {
+	pk := packets.Packet{FixedHeader: packets.FixedHeader{Type: packets.Subscribe, Qos: 1}, ProtocolVersion: s.Client.Version}
+	pk.Properties.User = convertUser(s.User)
+	for _, sub := range s.Subscriptions {
+		pk.Filters = append(pk.Filters, convertSubscription(sub))
+	}
+	return pk
+}
+
+func convertUnsubscribe(u *hook.Unsubscribe) packets.Packet {
+	pk := packets.Packet{FixedHeader: packets.FixedHeader{Type: packets.Unsubscribe, Qos: 1}, ProtocolVersion: u.Client.Version}
+	pk.Properties.User = convertUser(u.User)
+	for _, filter := range u.Filters {
+		pk.Filters = append(pk.Filters, packets.Subscription{Filter: filter})
+	}
+	return pk
+}

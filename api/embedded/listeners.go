@@ -1,0 +1,194 @@
+package embedded
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+
+	mqtt "github.com/mochi-mqtt/server/v2"
+	"github.com/mochi-mqtt/server/v2/listeners"
+
+	"github.com/mqadmin/mqadmin/internal/broker"
+	"github.com/mqadmin/mqadmin/internal/engine/listener"
+)
+
+// AddListener opens a listener, which accepts clients from Serve on. It has the settings that apply to all listeners of its
+// type, such as listener.max_connections, and "mqadmin listener show" lists it.
+func (s *Server) AddListener(l listeners.Listener) error {
+	if s.node.wanted.Err() != nil {
+		return ErrClosed
+	}
+	if _, exists := s.Listeners.Get(l.ID()); exists {
+		return mqtt.ErrListenerIDExists
+	}
+	if err := l.Init(s.Log.With("listener", l.ID())); err != nil {
+		return err
+	}
+	if err := s.external.add(l); err != nil {
+		l.Close(func(string) {})
+		return err
+	}
+	s.Listeners.Add(l)
+	return nil
+}
+
+// AddListenersFromConfig calls AddListener for each element. It supports the types tcp, ws, unix and healthcheck.
+func (s *Server) AddListenersFromConfig(configs []listeners.Config) error {
+	for _, c := range configs {
+		var l listeners.Listener
+		switch strings.ToLower(c.Type) {
+		case listeners.TypeTCP:
+			l = listeners.NewTCP(c)
+		case listeners.TypeWS:
+			l = listeners.NewWebsocket(c)
+		case listeners.TypeUnix:
+			l = listeners.NewUnixSock(c)
+		case listeners.TypeHealthCheck:
+			l = listeners.NewHTTPHealthCheck(c)
+		default:
+			return fmt.Errorf("listener %s has the type %q; use tcp, ws, unix or healthcheck", c.ID, c.Type)
+		}
+		if err := s.AddListener(l); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// EstablishConnection serves MQTT on a connection, closes it, and returns at its end. The hooks get listener as the
+// Net.Listener of the client. The error is nil unless the node has refused the connection before its CONNECT.
+func (s *Server) EstablishConnection(listener string, c net.Conn) error {
+	s.tasks.running.Add(1)
+	defer s.tasks.running.Add(-1)
+	defer c.Close()
+	if err := s.hooks.findRefusal(); err != nil && !s.plugin.isOpen.Load() {
+		return err
+	}
+	r, err := s.awaitRun(context.Background())
+	if err != nil {
+		return err
+	}
+	key, err := s.external.findKey(listener)
+	if err != nil {
+		return err
+	}
+	return r.broker.Adopt(key, listener, c)
+}
+
+func (s *Server) serveListeners() {
+	for _, l := range s.external.list() {
+		s.tasks.spawn(func() { l.Serve(s.establishQuietly) })
+	}
+}
+
+// establishQuietly hides the refusals from mochi's listeners, which would log each of them. The node counts them.
+func (s *Server) establishQuietly(listener string, c net.Conn) error {
+	if err := s.EstablishConnection(listener, c); err != nil {
+		s.Log.Debug("a connection was refused", "listener", listener, "error", err)
+	}
+	return nil
+}
+
+func (s *Server) closeListeners() { s.Listeners.CloseAll(func(string) {}) }
+
+// directListener is the name in "mqadmin listener show" for the connections that belong to no listener of AddListener.
+const directListener = "embedded"
+
+// externalListeners keeps the listeners of the program registered with the current Broker.
+type externalListeners struct {
+	mu     sync.Mutex // guards the fields below
+	all    []listeners.Listener
+	byID   map[string]broker.ExternalListener // those for MQTT
+	direct *broker.ExternalListener           // nil before its first connection
+	broker *broker.Broker                     // nil between two runs
+}
+
+// describeListener returns false for a listener that does not serve MQTT.
+func describeListener(l listeners.Listener) (_ broker.ExternalListener, isMQTT bool) {
+	out := broker.ExternalListener{Key: listener.Key{Type: listener.TCP, Name: cmp.Or(l.ID(), "unnamed")}, Network: "tcp", Address: l.Address()}
+	switch l.Protocol() {
+	case "http", "https":
+		return out, false
+	case "ws":
+		out.Type = listener.WS
+	case "wss":
+		out.Type = listener.WSS
+	case "unix":
+		out.Network = "unix"
+	}
+	return out, true
+}
+
+func (e *externalListeners) add(l listeners.Listener) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if described, isMQTT := describeListener(l); isMQTT {
+		if _, wasAdded := e.byID[l.ID()]; wasAdded && e.broker != nil { // the program has deleted it from Server.Listeners
+			_ = e.broker.DeleteExternalListener(e.byID[l.ID()].Key) // an operator may have done that
+		}
+		if err := e.register(described); err != nil {
+			return err
+		}
+		if e.byID == nil {
+			e.byID = map[string]broker.ExternalListener{}
+		}
+		e.byID[l.ID()] = described
+	}
+	e.all = append(slices.DeleteFunc(e.all, func(former listeners.Listener) bool { return former.ID() == l.ID() }), l)
+	return nil
+}
+
+// register does nothing between two runs. e.mu is held.
+func (e *externalListeners) register(l broker.ExternalListener) error {
+	if e.broker == nil {
+		return nil
+	}
+	return e.broker.AddExternalListener(l)
+}
+
+func (e *externalListeners) list() []listeners.Listener {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return slices.Clone(e.all)
+}
+
+// findKey returns the listener whose limits apply to a connection.
+func (e *externalListeners) findKey(id string) (listener.Key, error) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if l, ok := e.byID[id]; ok {
+		return l.Key, nil
+	}
+	if e.direct == nil {
+		l := broker.ExternalListener{Key: listener.Key{Type: listener.TCP, Name: directListener}, Network: "tcp"}
+		if err := e.register(l); err != nil && !errors.Is(err, listener.ErrExists) {
+			return listener.Key{}, err
+		}
+		e.direct = &l
+	}
+	return e.direct.Key, nil
+}
+
+// moveTo registers all listeners with a new Broker.
+func (e *externalListeners) moveTo(b *broker.Broker) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.broker, e.direct = b, nil
+	for _, l := range e.byID {
+		if err := e.register(l); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (e *externalListeners) leaveBroker() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.broker = nil
+}

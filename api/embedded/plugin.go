@@ -1,0 +1,94 @@
+package embedded
+
+import (
+	"errors"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+
+	mqtt "github.com/mochi-mqtt/server/v2"
+	"github.com/mochi-mqtt/server/v2/packets"
+
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+)
+
+// plugin implements hook.Interceptor with the hooks of a Server.
+type plugin struct {
+	s     *Server
+	hooks *hookSet
+	// factory never serves. Only mochi can create an mqtt.Client whose methods work.
+	factory *mqtt.Server
+	// maxExpiry is the result of readMaxExpiry, from the start of the node on.
+	maxExpiry uint32
+	// isOpen says that Serve was called. Until then hooks may be missing, so the listeners of the settings refuse all clients.
+	isOpen      atomic.Bool
+	connections sync.Map // *mqtt.Client to *connection
+	admitted    atomic.Int64
+	receipts    sync.Pool  // *receipt
+	clientsMu   sync.Mutex // orders the changes of Server.Clients during a takeover
+}
+
+func newPlugin(s *Server) *plugin {
+	caps := mqtt.NewDefaultServerCapabilities()
+	caps.MaximumClientWritesPending = 0 // the buffer would take 64 KB for each client
+	p := &plugin{s: s, hooks: &s.hooks}
+	p.factory = mqtt.New(&mqtt.Options{Capabilities: caps, ClientNetReadBufferSize: 16, Logger: slog.New(slog.DiscardHandler)})
+	_ = p.factory.AddHook(new(writeGuard), nil) // its Init cannot fail
+	p.receipts.New = func() any { return new(receipt) }
+	return p
+}
+
+// writeGuard makes Client.WritePacket return an error, because its bytes could land inside a packet of the broker.
+type writeGuard struct{ mqtt.HookBase }
+
+func (*writeGuard) Provides(method byte) bool { return method == mqtt.OnPacketEncode }
+
+func (*writeGuard) OnPacketEncode(*mqtt.Client, packets.Packet) packets.Packet {
+	return packets.Packet{}
+}
+
+func (p *plugin) Interests() hook.Interests {
+	i := hook.Interests{
+		ChangesPublishes: p.hooks.has(mqtt.OnPublish) || p.maxExpiry > 0,
+		TracksPublishes:  p.hooks.has(mqtt.OnPublished),
+	}
+	switch {
+	case p.hooks.limitsTopics.Load():
+		i.Topics = hook.AsksInterceptor
+	case p.hooks.has(mqtt.OnACLCheck):
+		i.Topics = hook.AllowsAllTopics
+	}
+	return i
+}
+
+// Uses implements hook.Selective.
+func (p *plugin) Uses(at hook.Point) bool {
+	return at != hook.PointOnSessionExpired || p.hooks.has(mqtt.OnClientExpired)
+}
+
+// OnSessionExpired implements the plugin interface of that name. The node cannot stop during this call, so it does not wait
+// for a hook that hangs beyond the request to stop.
+func (p *plugin) OnSessionExpired(id message.SessionID) {
+	returned := make(chan struct{})
+	p.s.tasks.spawn(func() {
+		defer close(returned)
+		_ = p.s.guard("OnClientExpired", func() { p.hooks.OnClientExpired(p.factory.NewClient(nil, "", id.ClientID, false)) })
+	})
+	r := p.s.node.findRun()
+	if r == nil {
+		return
+	}
+	select {
+	case <-returned:
+	case <-r.ctx.Done():
+	}
+}
+
+// refuseWith gives the client the code of an error. The text of any other error appears only in the log.
+func refuseWith(method string, err error) hook.Result {
+	code, _ := errors.AsType[packets.Code](err)
+	reason := packet.Reason(max(code.Code, packets.ErrUnspecifiedError.Code))
+	return hook.Deny(reason, code.Reason).Because(method + " refuses it: " + err.Error())
+}

@@ -1,0 +1,70 @@
+package embedded
+
+import (
+	"errors"
+	"slices"
+
+	mqtt "github.com/mochi-mqtt/server/v2"
+	"github.com/mochi-mqtt/server/v2/packets"
+
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+)
+
+// This file implements hook.PublishInterceptor.
+
+func (p *plugin) ChangePublish(m *hook.Publish) hook.Result {
+	if p.hooks.has(mqtt.OnPublish) {
+		c := findConnection(&m.Client)
+		payload := slices.Clone(m.Payload) // hooks keep and change it, and the original is part of a read buffer
+		var pk packets.Packet
+		convertPublish(&pk, m, payload)
+		pk, err := p.hooks.OnPublish(c.client, pk)
+		if err != nil {
+			return judgePublishError(err, m.QoS)
+		}
+		readPublish(m, &pk)
+		if pk.Ignore {
+			return hook.Result{Verdict: hook.Consume}
+		}
+		if p.hooks.has(mqtt.OnPublished) {
+			c.payloadCopy = payload
+		}
+	}
+	p.limitExpiry(m)
+	return hook.Allow()
+}
+
+func judgePublishError(err error, qos byte) hook.Result {
+	if errors.Is(err, packets.CodeSuccessIgnore) {
+		return hook.Result{Verdict: hook.Consume}
+	}
+	res := refuseWith("OnPublish", err)
+	res.V3 = hook.ChooseV3Refusal(qos)
+	if errors.Is(err, packets.ErrRejectPacket) { // the client would repeat the message forever
+		res.V3 = hook.RefuseQuietly
+	}
+	return res
+}
+
+// limitExpiry applies Capabilities.MaximumMessageExpiryInterval.
+func (p *plugin) limitExpiry(m *hook.Publish) {
+	if limit := p.maxExpiry; limit > 0 && (!m.HasExpiry || m.Expiry > limit) {
+		m.Expiry, m.HasExpiry = limit, true
+	}
+}
+
+func (p *plugin) TrackPublish(m *hook.Publish, isConsumed bool) hook.Receipt {
+	c := findConnection(&m.Client)
+	payload := m.Payload
+	if isCopy := len(payload) > 0 && len(c.payloadCopy) > 0 && &payload[0] == &c.payloadCopy[0]; !isCopy {
+		payload = slices.Clone(payload)
+	}
+	c.payloadCopy = nil
+	r := p.receipts.Get().(*receipt)
+	convertPublish(&r.packet, m, payload)
+	r.packet.Ignore = isConsumed
+	c.reports.add(r)
+	return r
+}
+
+func (p *plugin) ReportPublished(c *hook.Client) { findConnection(c).reports.flush() }

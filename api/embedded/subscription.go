@@ -1,0 +1,242 @@
+package embedded
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	mqtt "github.com/mochi-mqtt/server/v2"
+	"github.com/mochi-mqtt/server/v2/packets"
+
+	"github.com/mqadmin/mqadmin/internal/base/backoff"
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/broker"
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
+)
+
+// The pauses before a subscription connects again.
+const (
+	minReconnectPause = 10 * time.Millisecond
+	maxReconnectPause = time.Second
+)
+
+// Subscribe calls handler with the matching messages of all nodes, in order, on a goroutine of its own. A second call with
+// the same filter and id replaces the handler. With a filter that begins with $share/, each message reaches one member of
+// that group in the cluster.
+//
+// A message is complete when handler returns, and a panic refuses it. A message can be repeated after a failure. On a
+// cordoned node, Subscribe returns at once, and the subscription begins when the cordon ends.
+func (s *Server) Subscribe(filter string, id int, handler mqtt.InlineSubFn) error {
+	if handler == nil {
+		return packets.ErrInlineSubscriptionHandlerInvalid
+	}
+	if topic.ValidateFilter(filter, 0) != nil {
+		return packets.ErrTopicFilterInvalid
+	}
+	if _, err := s.awaitRun(context.Background()); err != nil {
+		return err
+	}
+	key := subscriptionKey{filter, id}
+	pk := key.describe(packets.Subscribe)
+	if err := s.guard("OnSubscribe", func() { pk = s.hooks.OnSubscribe(s.inline, pk) }); err != nil {
+		return err
+	}
+	sub, isNew := s.subscriptions.add(key, handler)
+	if sub == nil {
+		return ErrClosed
+	}
+	if isNew {
+		s.tasks.spawn(func() { s.runSubscription(sub) })
+	}
+	<-sub.decided
+	if sub.err != nil {
+		return fmt.Errorf("subscribing to %s: %w", filter, sub.err)
+	}
+	_ = s.guard("OnSubscribed", func() { s.hooks.OnSubscribed(s.inline, pk, []byte{packets.CodeSuccess.Code}) })
+	return nil
+}
+
+// Unsubscribe ends a subscription. Its handler still gets the messages that are already queued. Unsubscribe does not wait for
+// that, so a handler may call it.
+func (s *Server) Unsubscribe(filter string, id int) error {
+	if topic.ValidateFilter(filter, 0) != nil {
+		return packets.ErrTopicFilterInvalid
+	}
+	key := subscriptionKey{filter, id}
+	pk := key.describe(packets.Unsubscribe)
+	if err := s.guard("OnUnsubscribe", func() { pk = s.hooks.OnUnsubscribe(s.inline, pk) }); err != nil {
+		return err
+	}
+	if sub := s.subscriptions.end(key); sub != nil {
+		<-sub.removed.Done()
+	}
+	_ = s.guard("OnUnsubscribed", func() { s.hooks.OnUnsubscribed(s.inline, pk) })
+	return nil
+}
+
+type subscriptionKey struct {
+	filter string
+	id     int
+}
+
+func (k subscriptionKey) describe(packetType byte) packets.Packet {
+	return packets.Packet{
+		FixedHeader: packets.FixedHeader{Type: packetType}, Origin: mqtt.InlineClientId, Filters: packets.Subscriptions{{Filter: k.filter, Identifier: k.id}},
+	}
+}
+
+// subscription is one call of Subscribe.
+type subscription struct {
+	key     subscriptionKey
+	name    string // of its session
+	handler atomic.Pointer[mqtt.InlineSubFn]
+	ending  chan struct{} // see broker.InlineSubscription
+	// removed is closed when no new message matches, or when the node cannot remove the subscription at the moment.
+	removed latch.Latch
+
+	decision sync.Once
+	decided  chan struct{} // closed when Subscribe may return
+	err      error         // its result
+}
+
+// decide sets the result of Subscribe, and reports whether it had none.
+func (sub *subscription) decide(err error) (isFirst bool) {
+	sub.decision.Do(func() {
+		sub.err, isFirst = err, true
+		close(sub.decided)
+	})
+	return isFirst
+}
+
+func (sub *subscription) isEnding() bool {
+	select {
+	case <-sub.ending:
+		return true
+	default:
+		return false
+	}
+}
+
+// runSubscription connects the subscription again whenever the node ends its connection. Its session keeps the messages meanwhile.
+func (s *Server) runSubscription(sub *subscription) {
+	defer s.subscriptions.remove(sub)
+	defer sub.decide(ErrClosed)
+	defer sub.removed.Close()
+	pause := minReconnectPause
+	session := broker.InlineSubscription{Name: sub.name, Filter: sub.key.filter, IsNew: true, Ending: sub.ending, OnUnsubscribed: sub.removed.Close}
+	session.Handle = func(p *packet.Publish) bool { return s.callHandler(sub, p) }
+	session.OnSubscribed = func() {
+		session.IsNew, pause = false, minReconnectPause
+		sub.decide(nil)
+	}
+	for {
+		r, err := s.awaitRun(context.Background())
+		if err != nil {
+			return
+		}
+		switch err = r.broker.RunInline(r.ctx, session); {
+		case err == nil, errors.Is(err, broker.ErrSuspended) && sub.isEnding():
+			return
+		case errors.Is(err, broker.ErrSuspended):
+			if sub.decide(nil) {
+				s.Log.Warn("a subscription of the program begins when the node accepts clients again", "filter", sub.key.filter, "reason", err)
+			}
+		case r.ctx.Err() == nil && sub.decide(err):
+			return
+		}
+		if sub.isEnding() {
+			sub.removed.Close()
+		}
+		s.Log.Debug("a subscription of the program is not connected; trying again", "filter", sub.key.filter, "error", err)
+		cadence.Pause(s.node.alive, pause)
+		pause = backoff.Next(pause, minReconnectPause, maxReconnectPause)
+	}
+}
+
+func (s *Server) callHandler(sub *subscription, p *packet.Publish) (isHandled bool) {
+	if s.node.isAborted.Load() {
+		return false
+	}
+	var pk packets.Packet
+	m := hook.Publish{Topic: p.Topic, QoS: p.QoS, Retain: p.Retain, Properties: p.Properties, Expiry: p.Expiry, HasExpiry: p.HasExpiry}
+	convertPublish(&pk, &m, p.Payload[:len(p.Payload):len(p.Payload)]) // an append must not overwrite the next packet
+	return s.guard("the handler of "+sub.key.filter, func() {
+		(*sub.handler.Load())(s.inline, packets.Subscription{Filter: sub.key.filter, Identifier: sub.key.id}, pk)
+	}) == nil
+}
+
+// subscriptionSet has the subscriptions that have a goroutine.
+type subscriptionSet struct {
+	mu       sync.Mutex // guards the fields below
+	active   map[subscriptionKey]*subscription
+	names    map[string]bool // also of those that are ending
+	isClosed bool
+}
+
+// add returns nil after endAll.
+func (set *subscriptionSet) add(key subscriptionKey, handler mqtt.InlineSubFn) (_ *subscription, isNew bool) {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	if set.isClosed {
+		return nil, false
+	}
+	if sub := set.active[key]; sub != nil {
+		sub.handler.Store(&handler)
+		return sub, false
+	}
+	if set.active == nil {
+		set.active, set.names = map[subscriptionKey]*subscription{}, map[string]bool{}
+	}
+	// The name is the same after a crash of the program, which then continues with the messages that it has missed.
+	sum := sha256.Sum256([]byte(key.filter))
+	sub := &subscription{key: key, name: fmt.Sprintf("%d-%x", key.id, sum[:8]), ending: make(chan struct{}), decided: make(chan struct{})}
+	if set.names[sub.name] {
+		sub.name += "-" + rand.Text()[:8]
+	}
+	sub.handler.Store(&handler)
+	set.active[key], set.names[sub.name] = sub, true
+	return sub, true
+}
+
+func (set *subscriptionSet) end(key subscriptionKey) *subscription {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	sub := set.active[key]
+	if sub != nil {
+		close(sub.ending)
+		delete(set.active, key)
+	}
+	return sub
+}
+
+func (set *subscriptionSet) endAll() {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	for _, sub := range set.active {
+		close(sub.ending)
+	}
+	set.active, set.isClosed = nil, true
+}
+
+func (set *subscriptionSet) remove(sub *subscription) {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	delete(set.names, sub.name)
+	if set.active[sub.key] == sub {
+		delete(set.active, sub.key)
+	}
+}
+
+func (set *subscriptionSet) count() int {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	return len(set.names)
+}

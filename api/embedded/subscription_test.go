@@ -1,0 +1,139 @@
+package embedded_test
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	mqtt "github.com/mochi-mqtt/server/v2"
+	"github.com/mochi-mqtt/server/v2/packets"
+
+	"github.com/mqadmin/mqadmin/api/embedded"
+	"github.com/mqadmin/mqadmin/api/embedded/embeddedtest"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
+)
+
+func TestSlowHandlerGetsEverythingBeforeCloseReturns(t *testing.T) {
+	const n = 3000 // more than max_online_messages
+	s := newServer(t, quiet())
+	address := serve(t, s, allow())
+	var handled atomic.Int64
+	release := make(chan struct{})
+	must(t, s.Subscribe("a", 1, func(*mqtt.Client, packets.Subscription, packets.Packet) { <-release; handled.Add(1) }))
+	p := join(t, address, hello(packet.V311, "pub"))
+	for range n - 1 {
+		must(t, p.Send(pub("a", 0, 0)))
+	}
+	must(t, p.Send(pub("a", 1, 1)))
+	expect(t, p, "PUBACK 1")
+	go func() {
+		until(p, "closed") // the stop has begun
+		close(release)
+	}()
+	must(t, s.Close())
+	if got := handled.Load(); got != n {
+		t.Errorf("the handler got %d of %d messages", got, n)
+	}
+}
+
+func TestHandlerMayPanicAndChangeItsSubscription(t *testing.T) {
+	s := newServer(t, quiet())
+	var got journal
+	must(t, s.Subscribe("a/#", 1, got.handle))
+	must(t, s.Subscribe("a/#", 1, func(_ *mqtt.Client, _ packets.Subscription, pk packets.Packet) {
+		if pk.TopicName == "a/panic" {
+			panic("a mistake")
+		}
+		got.add("changed", errors.Join(s.Unsubscribe("a/#", 1), s.Subscribe("a/#", 1, got.handle)))
+	}))
+	must(t, errors.Join(s.Publish("a/panic", nil, false, 1), s.Publish("a/change", nil, false, 1)))
+	got.await(t, "changed")
+	must(t, errors.Join(s.Publish("a/end", nil, false, 1), s.Close()))
+	if want := []string{"changed <nil>", "a/end="}; !slices.Equal(got.list(""), want) {
+		t.Errorf("got %q, want %q", got.list(""), want)
+	}
+}
+
+func TestSubscriptionWaitsForTheEndOfACordonAndMissesNothing(t *testing.T) {
+	s := newServer(t, quiet())
+	var got journal
+	must(t, s.Subscribe("a", 1, got.handle))
+	var id string
+	for _, word := range strings.FieldsFunc(runMqadmin(t, s, "session", "show", "--client_id", "--format=json"), func(r rune) bool { return r == '"' }) {
+		if strings.HasPrefix(word, "$worker/inline/") {
+			id = word
+		}
+	}
+	runMqadmin(t, s, "node", "cordon")
+	runMqadmin(t, s, "session", "disconnect", "client-id="+id)
+	must(t, errors.Join(s.Subscribe("b", 1, got.handle), s.Publish("a", []byte("meanwhile"), false, 1), s.Publish("b", []byte("kept"), true, 1)))
+	if out := runMqadmin(t, s, "session", "show", "--is_online", "--format=json"); strings.Contains(out, "true") || len(got.list("")) > 0 {
+		t.Errorf("a cordoned node has delivered %q, and has the sessions %s", got.list(""), out)
+	}
+	runMqadmin(t, s, "node", "uncordon")
+	got.await(t, "a=meanwhile")
+	got.await(t, "b=kept")
+}
+
+func TestSubscriptionContinuesAfterACrash(t *testing.T) {
+	if testing.Short() {
+		t.Skip("a failover takes seconds")
+	}
+	var journals []*journal
+	nodes := embeddedtest.Cluster(t, 2, func(s *embedded.Server) error {
+		journals = append(journals, new(journal))
+		return s.Subscribe("a", 1, journals[len(journals)-1].handle)
+	})
+	must(t, nodes[0].Publish("a", []byte("joined"), false, 1))
+	journals[0].await(t, "a=joined")
+	journals[1].await(t, "a=joined")
+	nodes[1].Crash()
+	must(t, nodes[0].Publish("a", []byte("meanwhile"), false, 1))
+	nodes[1].Start()
+	journals[2].await(t, "a=meanwhile")
+}
+
+func TestJoinLosesNoMessageAndLeaveEndsTheNode(t *testing.T) {
+	if testing.Short() {
+		t.Skip("a join and a leave take seconds")
+	}
+	start := func(name string) *embedded.Server {
+		s := newServer(t, quiet(), "nodename = "+name+"@127.0.0.1", "distributed_cookie = 0123456789abcdef")
+		must(t, s.Serve())
+		return s
+	}
+	first, second := start("first"), start("second")
+	var got journal
+	must(t, second.Subscribe("a", 1, got.handle))
+	var isJoined atomic.Bool
+	acknowledged := make(chan []string)
+	go func() {
+		var sent []string
+		for i := 0; !isJoined.Load(); i++ {
+			if payload := fmt.Sprint(i, "."); second.Publish("a", []byte(payload), false, 1) == nil {
+				sent = append(sent, "a="+payload)
+			}
+		}
+		acknowledged <- sent
+	}()
+	socket, _ := sockets.Load(second)
+	_, err := callMqadmin(t, socket.(string), "cluster", "join", "discovery-node=first@"+first.ClusterAddress())
+	isJoined.Store(true)
+	sent := <-acknowledged
+	must(t, err)
+	poll.UntilNil(t, "the messages during the join", func() error {
+		received := slices.Sorted(slices.Values(got.list("")))
+		for _, want := range sent {
+			if _, ok := slices.BinarySearch(received, want); !ok {
+				return fmt.Errorf("%s of %d is missing", want, len(sent))
+			}
+		}
+		return nil
+	})
+	runMqadmin(t, first, "cluster", "leave", "node=second@127.0.0.1", "-k", "--yes")
+	<-second.Done()
+}
