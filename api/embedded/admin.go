@@ -9,6 +9,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin"
+	"github.com/mqadmin/mqadmin/internal/broker"
 )
 
 // Admin returns a connection to the admin API of package mqadminv1, with the role of an administrator. Its calls cover the
@@ -31,7 +32,11 @@ func (c adminConn) connect(ctx context.Context) (grpc.ClientConnInterface, error
 	case err != nil:
 		return nil, status.Error(codes.Unavailable, err.Error())
 	}
-	return r.broker.ConnectAdmin(admin.Identity{Name: "the embedding program", Role: pb.Role_ROLE_ADMIN}), nil
+	return r.admin, nil
+}
+
+func connectAdmin(b *broker.Broker) grpc.ClientConnInterface {
+	return b.ConnectAdmin(admin.Identity{Name: "the embedding program", Role: pb.Role_ROLE_ADMIN})
 }
 
 func (c adminConn) Invoke(ctx context.Context, method string, request, reply any, options ...grpc.CallOption) error {

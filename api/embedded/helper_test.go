@@ -187,6 +187,11 @@ func (j *journal) add(words ...any) {
 	j.lines = append(j.lines, strings.TrimSpace(fmt.Sprintln(words...)))
 }
 
+func (j *journal) Write(line []byte) (int, error) {
+	j.add(string(line))
+	return len(line), nil
+}
+
 func (j *journal) list(prefix string) []string {
 	j.mu.Lock()
 	defer j.mu.Unlock()

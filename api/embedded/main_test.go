@@ -85,6 +85,9 @@ func (p *process) stop(t *testing.T) {
 }
 
 func TestMainRunsTheHooksOfSetup(t *testing.T) {
+	if testing.Short() {
+		t.Skip("the process takes a second to become ready")
+	}
 	p := startProcess(t, "echo")
 	p.awaitServing(t)
 	poll.Until(t, "the hook decides", func() bool { return tryJoin(t, p.address, hello(packet.V5, "stranger")) == "CONNACK 0x86" })
@@ -117,11 +120,11 @@ func TestEmbeddedNodeJoinsAnOrdinaryOne(t *testing.T) {
 	s := newServer(t, quiet(), "nodename = app@127.0.0.1", "distributed_cookie = 0123456789abcdef", "cluster.seeds = "+p.links)
 	c := join(t, serve(t, s, allow()), hello(packet.V5, "c"))
 	must(t, c.Subscribe("a", 0))
-	for _, command := range []string{"pub topic=a message=x", "session disconnect client-id=c"} {
-		_, err := callMqadmin(t, p.socket, strings.Fields(command)...)
+	for _, step := range [][2]string{{"pub topic=a message=x", "a=x"}, {"session disconnect client-id=c", "DISCONNECT 0x98"}} {
+		_, err := callMqadmin(t, p.socket, strings.Fields(step[0])...)
 		must(t, err)
+		expect(t, c, step[1])
 	}
-	expect(t, c, "a=x", "DISCONNECT 0x98")
 	must(t, s.Close())
 	must(t, p.Process.Kill())
 }

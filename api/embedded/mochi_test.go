@@ -313,10 +313,23 @@ func listDifferentScenarios() []scenario {
 
 func runScenario(t *testing.T, s server, sc scenario, version byte) []string {
 	r := &trial{T: t, server: s, hook: new(recorder), version: version}
-	defer func() { must(t, s.Close()) }()
-	r.address = serve(t, s, r.hook)
-	sc.run(r)
+	func() {
+		defer closeServer(t, s)
+		r.address = serve(t, s, r.hook)
+		sc.run(r)
+	}()
 	return append(r.trace, r.hook.list("server")...)
+}
+
+// closeServer first stops the clients of mochi, whose Close can deadlock with a client that is leaving.
+func closeServer(t *testing.T, s server) {
+	if m, ok := s.(*mqtt.Server); ok {
+		m.Listeners.Close("t1", func(string) {})
+		for _, cl := range m.Clients.GetAll() {
+			cl.Stop(nil)
+		}
+	}
+	must(t, s.Close())
 }
 
 // removeEach removes one occurrence of each line, and fails if there is none.
@@ -334,7 +347,7 @@ func removeEach(t *testing.T, broker string, trace, lines []string) []string {
 
 func TestEachDifferenceFromMochiIsInTheGuide(t *testing.T) {
 	if testing.Short() {
-		t.Skip("it starts 60 brokers")
+		t.Skip("it starts a broker for each scenario")
 	}
 	guide, err := os.ReadFile("../../docs/guides/embedding.md")
 	must(t, err)

@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/grpc"
+
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/broker"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
@@ -46,6 +48,7 @@ type node struct {
 // run is the time in which one Broker serves.
 type run struct {
 	broker *broker.Broker
+	admin  grpc.ClientConnInterface
 	ctx    context.Context
 	cancel context.CancelFunc
 	// use is held for reading by calls that need the message store. They return when ctx ends.
@@ -185,7 +188,7 @@ func (x extension) OnServing(b *broker.Broker) error {
 		return err
 	}
 	n := x.s.node
-	r := &run{broker: b}
+	r := &run{broker: b, admin: connectAdmin(b)}
 	r.ctx, r.cancel = context.WithCancel(n.alive)
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -3,6 +3,7 @@ package embedded_test
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/api/embedded"
 	"github.com/mqadmin/mqadmin/api/embedded/embeddedtest"
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
@@ -136,4 +138,42 @@ func TestJoinLosesNoMessageAndLeaveEndsTheNode(t *testing.T) {
 	})
 	runMqadmin(t, first, "cluster", "leave", "node=second@127.0.0.1", "-k", "--yes")
 	<-second.Done()
+}
+
+// The others continue from the second copy of a node that is cut off, so that node has to open its data again.
+func TestServerOutlivesARestartOfItsBroker(t *testing.T) {
+	if testing.Short() {
+		t.Skip("a failover and a restart take seconds")
+	}
+	var servers []*embedded.Server
+	var got, log journal
+	var address string
+	nodes := embeddedtest.Cluster(t, 3, func(s *embedded.Server) error {
+		if servers = append(servers, s); len(servers) < 3 {
+			return s.AddHook(allow(), nil)
+		}
+		s.Log = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{ReplaceAttr: keepMessage}))
+		address = serve(t, s, allow())
+		return s.Subscribe("a", 1, got.handle)
+	})
+	conn, err := nodes[2].Admin()
+	must(t, err)
+	must(t, join(t, address, durable("mover")).Subscribe("b", 1))
+	nodes[2].Cut()
+	poll.Until(t, "the session moves", func() bool { return tryJoin(t, nodes[0].Address, durable("mover")) == "CONNACK 0x0" })
+	must(t, nodes[0].Publish("a", []byte("meanwhile"), false, 1))
+	nodes[2].Heal()
+	log.await(t, `msg="the broker is restarting"`)
+	got.await(t, "a=meanwhile")
+	poll.Until(t, "mochi's listener serves", func() bool { return tryJoin(t, address, hello(packet.V5, "c")) == "CONNACK 0x0" })
+	_, err = pb.NewNodeServiceClient(conn).PingNode(t.Context(), &pb.PingNodeRequest{})
+	must(t, errors.Join(err, nodes[2].Publish("a", []byte("afterwards"), false, 1)))
+	got.await(t, "a=afterwards")
+}
+
+func keepMessage(_ []string, a slog.Attr) slog.Attr {
+	if a.Key != slog.MessageKey {
+		return slog.Attr{}
+	}
+	return a
 }
