@@ -55,6 +55,8 @@ func role(ctx context.Context, args []string) error {
 		return bench.RunLoad(ctx, os.Stdin, os.Stdout)
 	case len(args) == 2 && args[0] == bench.MochiRole:
 		return bench.RunMochi(ctx, args[1])
+	case len(args) == 3 && args[0] == bench.HookedRole:
+		return bench.RunHooked(ctx, args[1], args[2], os.Stdout)
 	}
 	var o options
 	f := flag.NewFlagSet("bench", flag.ContinueOnError)
@@ -177,7 +179,7 @@ func measureDurable(ctx context.Context, s *bench.Suite, o options, t bench.Time
 	return errors.Join(goalsErr, err)
 }
 
-// measureOthers measures plugins, logins and fairness, as far as wanted, and returns their tables.
+// measureOthers measures plugins, embedding, logins and fairness, as far as wanted, and returns their tables.
 func measureOthers(ctx context.Context, s *bench.Suite, t bench.Times, want *regexp.Regexp, out io.Writer) (string, error) {
 	var b strings.Builder
 	if want.MatchString(bench.PluginName) {
@@ -190,6 +192,13 @@ func measureOthers(ctx context.Context, s *bench.Suite, t bench.Times, want *reg
 			return "", err
 		}
 		bench.MarkdownPlugins(&b, plugins, bridge)
+	}
+	if want.MatchString(bench.EmbeddingName) {
+		row, err := bench.Embedding(ctx, s.Launcher, s.Rounds, t, out)
+		if err != nil {
+			return "", err
+		}
+		bench.MarkdownEmbedding(&b, row)
 	}
 	if want.MatchString(bench.LoginsName) {
 		logins, err := bench.Logins(ctx, s.Launcher, s.Rounds, t, out)

@@ -25,6 +25,8 @@ func TestMain(m *testing.M) {
 		err = RunLoad(ctx, os.Stdin, os.Stdout)
 	case len(os.Args) == 3 && os.Args[1] == MochiRole:
 		err = RunMochi(ctx, os.Args[2])
+	case len(os.Args) == 4 && os.Args[1] == HookedRole:
+		err = RunHooked(ctx, os.Args[2], os.Args[3], os.Stdout)
 	default:
 		stop()
 		settleSeconds = 1
