@@ -149,7 +149,7 @@ func next(c *mqtttest.Conn) string {
 		}
 		return fmt.Sprintf("%v %d", p.Kind, p.PacketID)
 	case *packet.Suback:
-		return fmt.Sprint("SUBACK ", p.Reasons)
+		return fmt.Sprintf("SUBACK %#x", p.Reasons)
 	case *packet.Disconnect:
 		return fmt.Sprintf("DISCONNECT %#x", byte(p.Reason))
 	}
@@ -235,19 +235,26 @@ func (h *funcs) Provides(method byte) bool {
 }
 
 func (h *funcs) OnConnect(cl *mqtt.Client, pk packets.Packet) error { return h.connect(cl, pk) }
+
 func (h *funcs) OnConnectAuthenticate(cl *mqtt.Client, pk packets.Packet) bool {
 	return h.authenticate(cl, pk)
 }
+
 func (h *funcs) OnSessionEstablished(cl *mqtt.Client, _ packets.Packet) { h.established(cl) }
-func (h *funcs) OnDisconnect(cl *mqtt.Client, err error, _ bool)        { h.disconnect(cl, err) }
+
+func (h *funcs) OnDisconnect(cl *mqtt.Client, err error, _ bool) { h.disconnect(cl, err) }
+
 func (h *funcs) OnACLCheck(cl *mqtt.Client, topic string, write bool) bool {
 	return h.acl(cl, topic, write)
 }
+
 func (h *funcs) OnSubscribe(cl *mqtt.Client, pk packets.Packet) packets.Packet {
 	return h.subscribe(cl, pk)
 }
+
 func (h *funcs) OnPublished(cl *mqtt.Client, pk packets.Packet) { h.published(cl, pk) }
-func (h *funcs) OnClientExpired(cl *mqtt.Client)                { h.expired(cl) }
+
+func (h *funcs) OnClientExpired(cl *mqtt.Client) { h.expired(cl) }
 
 func (h *funcs) OnPublish(cl *mqtt.Client, pk packets.Packet) (packets.Packet, error) {
 	return h.publish(cl, pk)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -41,6 +42,9 @@ func TestLedgerDecidesAlone(t *testing.T) {
 	must(t, s.Serve())
 	if got := tryJoin(t, address, hello(packet.V5, "mallory")); got != "CONNACK 0x86" {
 		t.Errorf("allow_anonymous has overruled the hook: %s", got)
+	}
+	if out := runMqadmin(t, s, "plugin", "show"); !regexp.MustCompile(`embedded.*auth_on_register`).MatchString(out) {
+		t.Errorf("plugin show does not say that the hooks decide:\n%s", out)
 	}
 	c := join(t, address, alice)
 	must(t, errors.Join(c.Subscribe("a/#", 0), c.Send(pub("a/secret", 1, 1))))

@@ -65,7 +65,16 @@ func (p *plugin) Interests() hook.Interests {
 
 // Uses implements hook.Selective.
 func (p *plugin) Uses(at hook.Point) bool {
-	return at != hook.PointOnSessionExpired || p.hooks.has(mqtt.OnClientExpired)
+	switch at {
+	case hook.PointAuthOnRegister:
+		return p.hooks.has(mqtt.OnConnectAuthenticate)
+	case hook.PointAuthOnPublish, hook.PointAuthOnSubscribe:
+		return p.hooks.has(mqtt.OnACLCheck)
+	case hook.PointOnSessionExpired:
+		return p.hooks.has(mqtt.OnClientExpired)
+	default:
+		return true
+	}
 }
 
 // OnSessionExpired implements the plugin interface of that name. The node cannot stop during this call, so it does not wait

@@ -293,6 +293,9 @@ func usedPoints(v any) []Point {
 // pointsOf returns the hooks that v implements.
 func pointsOf(v any) []Point {
 	var ps []Point
+	if _, ok := v.(Interceptor); ok { // so that operators see who decides
+		ps = []Point{PointAuthOnRegister, PointAuthOnPublish, PointAuthOnSubscribe}
+	}
 	ps = implements[AuthOnRegister](ps, v, PointAuthOnRegister)
 	ps = implements[AuthOnPublish](ps, v, PointAuthOnPublish)
 	ps = implements[AuthOnSubscribe](ps, v, PointAuthOnSubscribe)
