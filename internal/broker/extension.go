@@ -87,10 +87,10 @@ var ErrAborted = errors.New("the node was aborted")
 
 // Abort closes the sockets of all clients, and makes Run return without the steps of a planned stop.
 func (b *Broker) Abort() {
-	b.fail(ErrAborted)
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	_ = b.listeners.Close(ctx) // Run waits for the connections
+	b.fail(ErrAborted)         // only now, or the clients could get a DISCONNECT
 }
 
 // ExternalListener describes a listener whose socket belongs to the program.
