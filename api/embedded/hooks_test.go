@@ -230,7 +230,7 @@ func TestHookThatHangsStopsOnlyItsClient(t *testing.T) {
 
 func TestCloseGivesUpOnAHookThatHangs(t *testing.T) {
 	if testing.Short() {
-		t.Skip("it waits for shutdown_timeout")
+		t.Skip("slow; not with -short")
 	}
 	entered, release := make(chan struct{}), make(chan struct{})
 	defer close(release)
@@ -299,7 +299,7 @@ func TestHooksMayCallTheServer(t *testing.T) {
 
 func TestOnClientExpired(t *testing.T) {
 	if testing.Short() {
-		t.Skip("a session lasts at least a second")
+		t.Skip("slow; not with -short")
 	}
 	var calls journal
 	address := serve(t, newServer(t, quiet()), allow(), &funcs{expired: func(cl *mqtt.Client) { calls.add("expired", cl.ID) }})
@@ -339,7 +339,7 @@ func TestPublishOverHTTPPassesTheHooks(t *testing.T) {
 
 func TestForbiddenJobGoesToAnotherMember(t *testing.T) {
 	if testing.Short() {
-		t.Skip("two nodes take a second to join")
+		t.Skip("slow; not with -short")
 	}
 	const jobs = 40
 	nodes := embeddedtest.Cluster(t, 2, func(s *embedded.Server) error {

@@ -86,7 +86,7 @@ func (p *process) stop(t *testing.T) {
 
 func TestMainRunsTheHooksOfSetup(t *testing.T) {
 	if testing.Short() {
-		t.Skip("the process takes a second to become ready")
+		t.Skip("slow; not with -short")
 	}
 	p := startProcess(t, "echo")
 	p.awaitServing(t)
@@ -108,7 +108,7 @@ func TestMainFailsWithItsSetup(t *testing.T) {
 
 func TestEmbeddedNodeJoinsAnOrdinaryOne(t *testing.T) {
 	if testing.Short() {
-		t.Skip("a join takes a second")
+		t.Skip("slow; not with -short")
 	}
 	p := startProcess(t, "plain")
 	p.awaitServing(t)

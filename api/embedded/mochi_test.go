@@ -347,7 +347,7 @@ func removeEach(t *testing.T, broker string, trace, lines []string) []string {
 
 func TestEachDifferenceFromMochiIsInTheGuide(t *testing.T) {
 	if testing.Short() {
-		t.Skip("it starts a broker for each scenario")
+		t.Skip("slow; not with -short")
 	}
 	guide, err := os.ReadFile("../../docs/guides/embedding.md")
 	must(t, err)

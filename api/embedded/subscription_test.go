@@ -83,7 +83,7 @@ func TestSubscriptionWaitsForTheEndOfACordonAndMissesNothing(t *testing.T) {
 
 func TestSubscriptionContinuesAfterACrash(t *testing.T) {
 	if testing.Short() {
-		t.Skip("a failover takes seconds")
+		t.Skip("slow; not with -short")
 	}
 	var journals []*journal
 	nodes := embeddedtest.Cluster(t, 2, func(s *embedded.Server) error {
@@ -101,7 +101,7 @@ func TestSubscriptionContinuesAfterACrash(t *testing.T) {
 
 func TestJoinLosesNoMessageAndLeaveEndsTheNode(t *testing.T) {
 	if testing.Short() {
-		t.Skip("a join and a leave take seconds")
+		t.Skip("slow; not with -short")
 	}
 	start := func(name string) *embedded.Server {
 		s := newServer(t, quiet(), "nodename = "+name+"@127.0.0.1", "distributed_cookie = 0123456789abcdef")
@@ -143,7 +143,7 @@ func TestJoinLosesNoMessageAndLeaveEndsTheNode(t *testing.T) {
 // The others continue from the second copy of a node that is cut off, so that node has to open its data again.
 func TestServerOutlivesARestartOfItsBroker(t *testing.T) {
 	if testing.Short() {
-		t.Skip("a failover and a restart take seconds")
+		t.Skip("slow; not with -short")
 	}
 	var servers []*embedded.Server
 	var got, log journal

@@ -119,7 +119,7 @@ func TestCrashedNodeKeepsItsDataAndSaysNothing(t *testing.T) {
 
 func TestNoJobIsLostInTheCrashOfEitherNode(t *testing.T) {
 	if testing.Short() {
-		t.Skip("two failovers take seconds")
+		t.Skip("slow; not with -short")
 	}
 	var jobs tally
 	nodes := embeddedtest.Cluster(t, 2, func(s *embedded.Server) error {
@@ -152,7 +152,7 @@ func TestNoJobIsLostInTheCrashOfEitherNode(t *testing.T) {
 
 func TestPlannedRestartsRepeatNothing(t *testing.T) {
 	if testing.Short() {
-		t.Skip("two restarts take seconds")
+		t.Skip("slow; not with -short")
 	}
 	var jobs tally
 	nodes := embeddedtest.Cluster(t, 2, func(s *embedded.Server) error { return s.Subscribe("$share/g/jobs/#", 1, jobs.handle) })
@@ -168,7 +168,7 @@ func TestPlannedRestartsRepeatNothing(t *testing.T) {
 
 func TestCutNodeCatchesUpAfterHeal(t *testing.T) {
 	if testing.Short() {
-		t.Skip("the nodes wait for netsplit_grace")
+		t.Skip("slow; not with -short")
 	}
 	nodes := embeddedtest.Cluster(t, 2, nil)
 	sub := connect(t, nodes[1], "sub")
@@ -191,7 +191,7 @@ func TestCutNodeCatchesUpAfterHeal(t *testing.T) {
 
 func TestThreeNodesSurviveTheStopOfOne(t *testing.T) {
 	if testing.Short() {
-		t.Skip("three nodes take seconds to join")
+		t.Skip("slow; not with -short")
 	}
 	nodes := embeddedtest.Cluster(t, 3, nil)
 	var got tally
