@@ -40,7 +40,7 @@ func (m *Manager) OnJobUnderway(job *msgstore.Stored, to message.NodeID) {
 	if p := m.findPartition(keyOf(job)); p.isByTopic(&e.Job) {
 		d := order.Dispatched{ID: e.Ticket.ID, Since: e.Job.Since, To: order.Receiver{Node: to}, Stage: order.Underway}
 		if e.To.ClientID != "" && !e.To.IsSearch() {
-			d.To.Member = dispatch.Hash(e.To.ClientID)
+			d.To.Member, d.Worker = dispatch.Hash(e.To.ClientID), p.pool.Find(e.To.ClientID)
 		}
 		p.useOrder()
 		p.topics.Record(dispatch.HashTopic(job.Message.Topic), d)

@@ -69,10 +69,15 @@ type Worker struct {
 	hash     uint64
 	underway fifo.Queue[ticket.ID] // the jobs that were dispatched after Credit.Last
 	place
+
+	isRemoved bool
 }
 
 // Hash identifies the member among the refusers of a job.
 func (w *Worker) Hash() uint64 { return w.hash }
+
+// IsCurrent is false for nil, and once the member has left, registered again or changed between online and offline.
+func (w *Worker) IsCurrent() bool { return w != nil && !w.isRemoved }
 
 // HasRoom reports whether the member may get another job.
 func (w *Worker) HasRoom() bool { return w.IsOnline && w.Room > w.underway.Len() }
@@ -147,7 +152,7 @@ func (p *Pool) Apply(c Change) (toAsk *Worker) {
 
 func (p *Pool) remove(w *Worker) {
 	delete(p.members, w.ClientID)
-	p.byTopic = nil
+	p.byTopic, w.isRemoved = nil, true
 	p.count(w.Member, -1)
 	w.leaveLine()
 }

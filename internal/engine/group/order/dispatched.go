@@ -25,6 +25,9 @@ type Dispatched struct {
 	Since ticket.Time
 	To    Receiver
 	Stage Stage
+	// Worker is the registration for which an Underway job was dispatched. After its end, the outbox may return that job and still
+	// offer the younger ones for the next registration.
+	Worker *dispatch.Worker
 }
 
 // Stage says which younger jobs have to wait for a dispatched one. Those for another receiver always do.
@@ -75,7 +78,7 @@ func (d *Dispatched) isStranded(g *Group) bool {
 func (d *Dispatched) mayBeFollowed(g *Group, to Receiver, why purpose) bool {
 	switch d.Stage {
 	case Underway:
-		return d.To == to && !g.HasRetries && why != granting
+		return d.To == to && d.Worker.IsCurrent() && !g.HasRetries && why != granting
 	case Queued:
 		return d.To == to && !g.HasRetries
 	case Left:

@@ -106,3 +106,19 @@ func TestJobsAndRequestsWaitForTheHorizon(t *testing.T) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }
+
+func TestNoJobFollowsOneForAFormerRegistration(t *testing.T) {
+	x, g := new(Index[testSegment]), newGroup()
+	first := g.Pool.Find("")
+	underway := Dispatched{ID: ticket.ID{Time: 1}, Since: 1, To: ReceiverOf(first), Stage: Underway, Worker: first}
+	x.Record(testTopic, underway)
+	x.Add(testTopic, refOf(2, freshSegment))
+	expectTurns(t, x, g, 2)
+
+	g.Pool.RecordCredit(g.Pool.Apply(dispatch.Change{Member: dispatch.Member{Stamp: 1, IsOnline: true}}), 1, dispatch.Credit{Room: 1})
+	x.Reassign()
+	x.Add(testTopic, refOf(3, freshSegment))
+	expectTurns(t, x, g)
+	x.RecordLeft(testTopic, underway.ID)
+	expectTurns(t, x, g, 3)
+}

@@ -149,7 +149,9 @@ func (s *step) describe() {
 	for job, j := range n.jobs {
 		record := func(to byte, stage Stage) {
 			since := ticket.Time(job)
-			s.index.Record(testTopic, Dispatched{ID: ticket.ID{Run: ticket.Run(stage), Time: since}, Since: since, To: receiverOn(to), Stage: stage})
+			s.index.Record(testTopic, Dispatched{
+				ID: ticket.ID{Run: ticket.Run(stage), Time: since}, Since: since, To: receiverOn(to), Stage: stage, Worker: m.pools[to].Find(""),
+			})
 		}
 		if j.offeredTo != 0 {
 			record(j.offeredTo, Underway)
