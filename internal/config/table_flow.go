@@ -133,6 +133,12 @@ func overloadSettings() []Setting {
 			Key: "max_bans", Type: TypeInt, Min: 0, Max: atLeast, Default: "10000", Runtime: true,
 			Doc: "The maximum total number of banned client ids, users and addresses. Every node keeps all bans in memory.",
 		},
+	}, jobSettings()...)
+}
+
+// jobSettings limit the jobs, dead letters and delayed messages that a node keeps, and its records about them.
+func jobSettings() []Setting {
+	return append([]Setting{
 		{
 			Key: "max_declared_groups", Type: TypeInt, Min: 0, Max: atLeast, Default: "100000", Runtime: true,
 			Doc: "The maximum number of shared groups that operators can declare. Every node keeps all declarations in memory.",
