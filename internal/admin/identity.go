@@ -31,8 +31,8 @@ type Identity struct {
 // isNode: the caller is another member, which has identified the original caller.
 func (i Identity) isNode() bool { return strings.HasPrefix(i.Name, "node ") }
 
-// IsWorker reports whether the caller has an API key with the role worker. Its Role is then unspecified, so it gets only what
-// mayWorkerCall allows.
+// IsWorker reports whether the caller has an API key with the role worker. Its Role is then unspecified, so it may call only the
+// methods that mayWorkerCall names.
 func (i Identity) IsWorker() bool { return i.Key != nil && i.Key.Role == apikey.Worker }
 
 func (i Identity) nameRole() string {

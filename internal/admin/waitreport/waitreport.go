@@ -67,7 +67,7 @@ func (r report) describe() *pb.Wait {
 	return out
 }
 
-// describeWork returns what waits, and a clause that says why.
+// describeWork returns a phrase for the waiting work, and a clause with the cause of the wait.
 func (r report) describeWork() (subject, cause string) {
 	jobs, sessions := plural.Count(r.Count, "job"), plural.Count(r.Count, "session")
 	switch r.Kind {
@@ -94,7 +94,7 @@ func (r report) describeWork() (subject, cause string) {
 	return "work", "which needs " + r.awaited
 }
 
-// advise returns the reason why release-held may not end the wait, if there is one, and what an operator can do.
+// advise returns the reason why release-held may not end the wait, if there is one, and the steps that an operator can take.
 func (r report) advise() (obstacle, help string) {
 	start := "Start " + r.awaited + ", or repair the network."
 	switch r.Obstacle {

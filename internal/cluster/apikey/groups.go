@@ -30,7 +30,7 @@ func (k Key) hasGroups(names []string) bool {
 	return !slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(k.Groups, name) })
 }
 
-// checkSameRights returns ErrExists unless a stored key allows exactly what a requested one would.
+// checkSameRights returns ErrExists unless a stored key has the same role and groups as a requested one.
 func checkSameRights(stored, requested Key) error {
 	switch {
 	case stored.Role != requested.Role:

@@ -50,7 +50,7 @@ const (
 	NoObstacle Obstacle = iota
 	// NodeRuns means that the awaited node is running, so it can still answer.
 	NodeRuns
-	// NodeIsNeeded means that no other node can stand in for the awaited one.
+	// NodeIsNeeded means that no other node can do the work of the awaited one.
 	NodeIsNeeded
 	// NoMajority means that this node may not decide alone.
 	NoMajority
