@@ -40,7 +40,11 @@ const (
 
 // The features of release 0.8.
 const (
-	SplitPayloads Feature = "large payloads that are stored in parts"
-	WideFilters   Feature = "allow_wide_subscriptions"
-	WorkerKeys    Feature = "API keys with the role worker"
+	SplitPayloads    Feature = "large payloads that are stored in parts"
+	WideFilters      Feature = "allow_wide_subscriptions"
+	WorkerKeys       Feature = "API keys with the role worker"
+	KafkaSinks       Feature = "sinks of the type kafka"
+	Histories        Feature = "groups with history"
+	OriginProperties Feature = "origin_properties"
+	BackupsV08       Feature = "backups with keys of workers, Kafka sinks, histories or origin_properties"
 )

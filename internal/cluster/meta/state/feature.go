@@ -29,7 +29,8 @@ func LevelOfFeature(f feature.Feature) uint32 {
 		return LevelV06
 	case feature.UnconfirmedOverflow, feature.CarriedCounts, feature.TopicGrants:
 		return LevelV07
-	case feature.SplitPayloads, feature.WideFilters, feature.WorkerKeys:
+	case feature.SplitPayloads, feature.WideFilters, feature.WorkerKeys, feature.KafkaSinks, feature.Histories, feature.OriginProperties,
+		feature.BackupsV08:
 		return LevelV08
 	}
 	return Level
