@@ -32,3 +32,11 @@ func TestCommandLineLinksNoDatabase(t *testing.T) {
 		t.Errorf("mqadmin links Pebble, or its dependencies cannot be listed: %v", err)
 	}
 }
+
+// Only the broker connects to the targets of sinks.
+func TestCommandLineLinksNoKafkaClient(t *testing.T) {
+	out, err := exec.CommandContext(t.Context(), "go", "list", "-deps", ".").Output()
+	if err != nil || strings.Contains(string(out), "franz-go") {
+		t.Errorf("mqadmin links franz-go, or its dependencies cannot be listed: %v", err)
+	}
+}

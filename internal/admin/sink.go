@@ -185,7 +185,7 @@ func newSampleJob(d *groupinfo.Declaration, sample *pb.SinkSample) (*sink.Job, e
 	case sample == nil:
 		return nil, nil
 	case d.Sink.Type != sinkspec.Postgres:
-		return nil, invalidArgument("sample", "a sample needs type=postgres, because a request to a web service cannot be rolled back")
+		return nil, invalidArgument("sample", "a sample needs type=postgres, because other targets cannot roll a message back")
 	case topic.ValidateName(name, 0) != nil || !topic.Match(d.Filter, name):
 		return nil, invalidArgument("sample", fmt.Sprintf("the sample needs a topic without wildcards that matches %.200q", d.Filter))
 	case d.Skips(name):

@@ -26,7 +26,7 @@ const (
 // default in a new sink. In a response, each secret is replaced with xxxxx.
 type SinkSettings struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// postgres or http. It cannot be changed.
+	// postgres, http or kafka. It cannot be changed.
 	Type *string `protobuf:"bytes,1,opt,name=type,proto3,oneof" json:"type,omitempty"`
 	// Address of the target, with its credentials.
 	Url *string `protobuf:"bytes,2,opt,name=url,proto3,oneof" json:"url,omitempty"`
@@ -35,9 +35,9 @@ type SinkSettings struct {
 	CaFile *string `protobuf:"bytes,3,opt,name=ca_file,json=caFile,proto3,oneof" json:"ca_file,omitempty"`
 	// Time limit of one write. The default is 30 seconds.
 	Timeout *durationpb.Duration `protobuf:"bytes,4,opt,name=timeout,proto3" json:"timeout,omitempty"`
-	// Largest number of jobs in one write. The default is 500 for postgres. For http it is always 1.
+	// Largest number of jobs in one write. The default is 500 for postgres and kafka. For http it is always 1.
 	Batch *int64 `protobuf:"varint,5,opt,name=batch,proto3,oneof" json:"batch,omitempty"`
-	// Number of concurrent writes on each node. The default is 1 for postgres and 16 for http.
+	// Number of concurrent writes on each node. The default is 1 for postgres and kafka, and 16 for http.
 	Parallel *int64 `protobuf:"varint,6,opt,name=parallel,proto3,oneof" json:"parallel,omitempty"`
 	// For postgres: the table that the sink creates and fills. The default is the name of the sink.
 	Table *string `protobuf:"bytes,7,opt,name=table,proto3,oneof" json:"table,omitempty"`
@@ -47,10 +47,21 @@ type SinkSettings struct {
 	Secret *string `protobuf:"bytes,9,opt,name=secret,proto3,oneof" json:"secret,omitempty"`
 	// For http: further headers. Each line has the form "Name: value".
 	Headers *string `protobuf:"bytes,10,opt,name=headers,proto3,oneof" json:"headers,omitempty"`
-	// For http: the format of the requests, payload (the default) or json.
+	// For http and kafka: the format of the requests or values, payload (the default) or json.
 	Body *string `protobuf:"bytes,11,opt,name=body,proto3,oneof" json:"body,omitempty"`
 	// Topic filters, separated by commas. The sink does not collect messages that match one of them.
-	Skip          *string `protobuf:"bytes,12,opt,name=skip,proto3,oneof" json:"skip,omitempty"`
+	Skip *string `protobuf:"bytes,12,opt,name=skip,proto3,oneof" json:"skip,omitempty"`
+	// For kafka: the Kafka topic that gets the records. The default is the name of the sink.
+	KafkaTopic *string `protobuf:"bytes,60,opt,name=kafka_topic,json=kafkaTopic,proto3,oneof" json:"kafka_topic,omitempty"`
+	// For kafka: the key of the records, which is topic (the default), clientid or none.
+	Key *string `protobuf:"bytes,61,opt,name=key,proto3,oneof" json:"key,omitempty"`
+	// For kafka: the largest size of a record or a batch of records, before compression. A larger
+	// message becomes a dead letter. The default is 1000012.
+	MaxRecordBytes *int64 `protobuf:"varint,62,opt,name=max_record_bytes,json=maxRecordBytes,proto3,oneof" json:"max_record_bytes,omitempty"`
+	// For kafka: the path, on each node, of a file with the client certificate.
+	ClientCertFile *string `protobuf:"bytes,63,opt,name=client_cert_file,json=clientCertFile,proto3,oneof" json:"client_cert_file,omitempty"`
+	// For kafka: the path, on each node, of a file with the private key of the client certificate.
+	ClientKeyFile *string `protobuf:"bytes,64,opt,name=client_key_file,json=clientKeyFile,proto3,oneof" json:"client_key_file,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -165,6 +176,41 @@ func (x *SinkSettings) GetBody() string {
 func (x *SinkSettings) GetSkip() string {
 	if x != nil && x.Skip != nil {
 		return *x.Skip
+	}
+	return ""
+}
+
+func (x *SinkSettings) GetKafkaTopic() string {
+	if x != nil && x.KafkaTopic != nil {
+		return *x.KafkaTopic
+	}
+	return ""
+}
+
+func (x *SinkSettings) GetKey() string {
+	if x != nil && x.Key != nil {
+		return *x.Key
+	}
+	return ""
+}
+
+func (x *SinkSettings) GetMaxRecordBytes() int64 {
+	if x != nil && x.MaxRecordBytes != nil {
+		return *x.MaxRecordBytes
+	}
+	return 0
+}
+
+func (x *SinkSettings) GetClientCertFile() string {
+	if x != nil && x.ClientCertFile != nil {
+		return *x.ClientCertFile
+	}
+	return ""
+}
+
+func (x *SinkSettings) GetClientKeyFile() string {
+	if x != nil && x.ClientKeyFile != nil {
+		return *x.ClientKeyFile
 	}
 	return ""
 }
@@ -1247,7 +1293,7 @@ var File_mqadmin_v1_sink_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_sink_proto_rawDesc = "" +
 	"\n" +
 	"\x15mqadmin/v1/sink.proto\x12\n" +
-	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x16mqadmin/v1/group.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\"\xf1\x03\n" +
+	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x16mqadmin/v1/group.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\"\xad\x06\n" +
 	"\fSinkSettings\x12\x17\n" +
 	"\x04type\x18\x01 \x01(\tH\x00R\x04type\x88\x01\x01\x12\x1a\n" +
 	"\x03url\x18\x02 \x01(\tB\x03\x80\x01\x01H\x01R\x03url\x88\x01\x01\x12\x1c\n" +
@@ -1262,7 +1308,13 @@ const file_mqadmin_v1_sink_proto_rawDesc = "" +
 	" \x01(\tB\x03\x80\x01\x01H\bR\aheaders\x88\x01\x01\x12\x17\n" +
 	"\x04body\x18\v \x01(\tH\tR\x04body\x88\x01\x01\x12\x1d\n" +
 	"\x04skip\x18\f \x01(\tB\x04\xe8\xc1\x18\x03H\n" +
-	"R\x04skip\x88\x01\x01B\a\n" +
+	"R\x04skip\x88\x01\x01\x12*\n" +
+	"\vkafka_topic\x18< \x01(\tB\x04\xe8\xc1\x18\x05H\vR\n" +
+	"kafkaTopic\x88\x01\x01\x12\x1b\n" +
+	"\x03key\x18= \x01(\tB\x04\xe8\xc1\x18\x05H\fR\x03key\x88\x01\x01\x123\n" +
+	"\x10max_record_bytes\x18> \x01(\x03B\x04\xe8\xc1\x18\x05H\rR\x0emaxRecordBytes\x88\x01\x01\x123\n" +
+	"\x10client_cert_file\x18? \x01(\tB\x04\xe8\xc1\x18\x05H\x0eR\x0eclientCertFile\x88\x01\x01\x121\n" +
+	"\x0fclient_key_file\x18@ \x01(\tB\x04\xe8\xc1\x18\x05H\x0fR\rclientKeyFile\x88\x01\x01B\a\n" +
 	"\x05_typeB\x06\n" +
 	"\x04_urlB\n" +
 	"\n" +
@@ -1275,7 +1327,12 @@ const file_mqadmin_v1_sink_proto_rawDesc = "" +
 	"\n" +
 	"\b_headersB\a\n" +
 	"\x05_bodyB\a\n" +
-	"\x05_skip\"\xdb\x01\n" +
+	"\x05_skipB\x0e\n" +
+	"\f_kafka_topicB\x06\n" +
+	"\x04_keyB\x13\n" +
+	"\x11_max_record_bytesB\x13\n" +
+	"\x11_client_cert_fileB\x12\n" +
+	"\x10_client_key_file\"\xdb\x01\n" +
 	"\x04Sink\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +

@@ -32,7 +32,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // SinkService defines sinks. A sink is a declared group whose jobs the broker itself writes to a
-// database or a web service. The group has the name and the topic of the sink, and GroupService
+// database, a web service or Kafka. The group has the name and the topic of the sink, and GroupService
 // handles its jobs and dead letters.
 type SinkServiceClient interface {
 	// ShowSinks lists the sinks with their state on each node.
@@ -155,7 +155,7 @@ func (c *sinkServiceClient) DeleteSink(ctx context.Context, in *DeleteSinkReques
 // for forward compatibility.
 //
 // SinkService defines sinks. A sink is a declared group whose jobs the broker itself writes to a
-// database or a web service. The group has the name and the topic of the sink, and GroupService
+// database, a web service or Kafka. The group has the name and the topic of the sink, and GroupService
 // handles its jobs and dead letters.
 type SinkServiceServer interface {
 	// ShowSinks lists the sinks with their state on each node.

@@ -3,7 +3,6 @@
 package sinkspec
 
 import (
-	"cmp"
 	"fmt"
 	"math"
 	"strconv"
@@ -25,11 +24,16 @@ import (
 const (
 	Postgres = "postgres"
 	HTTP     = "http"
+	Kafka    = groupinfo.KafkaSink
 )
+
+// defaultMaxRecordBytes fits the default limit of every version of Kafka.
+const defaultMaxRecordBytes = 1_000_012
 
 // Text has settings as an operator writes them. An empty value was not given.
 type Text struct {
 	Type, URL, Table, SQL, Secret, Headers, Body, CAFile, Timeout, Batch, Parallel, Skip string
+	KafkaTopic, Key, MaxRecordBytes, ClientCertFile, ClientKeyFile                       string
 }
 
 // Field describes one setting of a Text.
@@ -45,16 +49,21 @@ func (t *Text) Fields() []Field {
 	}
 	secret := func(key, usage string, value *string) Field { return Field{plain(key, usage, value).Field, true} }
 	return []Field{
-		plain("type", "kind of the target", &t.Type, Postgres, HTTP),
+		plain("type", "kind of the target", &t.Type, Postgres, HTTP, Kafka),
 		secret("url", "address of the target", &t.URL),
 		plain("table", "postgres: table to create and fill; the default is the name of the sink", &t.Table),
 		plain("sql", "postgres: statement with placeholders, instead of a table", &t.SQL),
 		secret("secret", "http: keys that sign the requests", &t.Secret),
 		secret("headers", `http: further headers, as lines "Name: value"`, &t.Headers),
-		plain("body", "http: format of the requests", &t.Body, "payload", "json"),
+		plain("kafka_topic", "kafka: topic of the records; the default is the name of the sink", &t.KafkaTopic),
+		plain("key", "kafka: key of the records; the default is topic", &t.Key, "topic", "clientid", "none"),
+		plain("max_record_bytes", "kafka: largest size of a record, such as 5MB; the default is 1000012", &t.MaxRecordBytes),
+		plain("body", "http, kafka: format of the requests or values", &t.Body, "payload", "json"),
 		plain("ca_file", "path, on each node, of the certificate authorities of the target", &t.CAFile),
+		plain("client_cert_file", "kafka: path, on each node, of the client certificate", &t.ClientCertFile),
+		plain("client_key_file", "kafka: path, on each node, of the key of the client certificate", &t.ClientKeyFile),
 		plain("timeout", "time limit of one write; the default is 30s", &t.Timeout),
-		plain("batch", "postgres: most jobs in one write; the default is 500", &t.Batch),
+		plain("batch", "postgres, kafka: most jobs in one write; the default is 500", &t.Batch),
 		plain("parallel", "concurrent writes on each node; the default is 1, or 16 for http", &t.Parallel),
 		plain("skip", "topic filters to leave out, separated by commas", &t.Skip),
 	}
@@ -92,6 +101,14 @@ func (t *Text) Parse() (s *pb.SinkSettings, err error) {
 	s = &pb.SinkSettings{
 		Type: given(t.Type), Url: given(t.URL), Table: given(t.Table), Sql: given(t.SQL), Secret: given(t.Secret), Headers: given(t.Headers),
 		Body: given(t.Body), CaFile: given(t.CAFile), Batch: count("batch", t.Batch), Parallel: count("parallel", t.Parallel), Skip: given(t.Skip),
+		KafkaTopic: given(t.KafkaTopic), Key: given(t.Key), ClientCertFile: given(t.ClientCertFile), ClientKeyFile: given(t.ClientKeyFile),
+	}
+	if t.MaxRecordBytes != "" {
+		size, ok := config.ParseSize(t.MaxRecordBytes)
+		if !ok {
+			return nil, &groupinfo.FieldError{Field: "max_record_bytes", Rule: "must be a size such as 5MB"}
+		}
+		s.MaxRecordBytes = &size
 	}
 	if t.Timeout == "" {
 		return s, err
@@ -109,20 +126,30 @@ func (t *Text) Parse() (s *pb.SinkSettings, err error) {
 
 // Format returns the text of settings.
 func Format(s *pb.SinkSettings) *Text {
-	return &Text{
+	t := &Text{
 		Type: s.GetType(), URL: s.GetUrl(), Table: s.GetTable(), SQL: s.GetSql(), Secret: s.GetSecret(), Headers: s.GetHeaders(), Body: s.GetBody(),
 		CAFile: s.GetCaFile(), Timeout: s.GetTimeout().AsDuration().String(), Skip: s.GetSkip(),
 		Batch: strconv.FormatInt(s.GetBatch(), 10), Parallel: strconv.FormatInt(s.GetParallel(), 10),
+		KafkaTopic: s.GetKafkaTopic(), Key: s.GetKey(), ClientCertFile: s.GetClientCertFile(), ClientKeyFile: s.GetClientKeyFile(),
 	}
+	if size := s.GetMaxRecordBytes(); size != 0 {
+		t.MaxRecordBytes = strconv.FormatInt(size, 10)
+	}
+	return t
 }
 
 // Reveal returns all settings of a sink, with their secrets.
 func Reveal(s groupinfo.Sink) *pb.SinkSettings {
-	return &pb.SinkSettings{
+	settings := &pb.SinkSettings{
 		Type: &s.Type, Url: new(s.URL.Reveal()), Table: &s.Table, Sql: &s.SQL, Secret: new(s.Secret.Reveal()), Headers: new(s.Headers.Reveal()),
 		Body: &s.Body, CaFile: &s.CAFile, Timeout: durationpb.New(s.Timeout), Batch: new(int64(s.Batch)), Parallel: new(int64(s.Parallel)),
 		Skip: &s.Skip,
 	}
+	if s.Type == Kafka { // an older node would refuse the settings of another sink if they had these fields
+		settings.KafkaTopic, settings.Key, settings.MaxRecordBytes = &s.KafkaTopic, &s.Key, new(int64(s.MaxRecordBytes))
+		settings.ClientCertFile, settings.ClientKeyFile = &s.ClientCertFile, &s.ClientKeyFile
+	}
+	return settings
 }
 
 // Describe returns all settings of a sink, without their secrets.
@@ -183,6 +210,9 @@ func newSink(kind, name string) groupinfo.Sink {
 		s.Table, s.Batch, s.Parallel = name, 500, 1
 	case HTTP:
 		s.Body, s.Batch, s.Parallel = "payload", 1, 16
+	case Kafka:
+		s.Body, s.Batch, s.Parallel = "payload", 500, 1
+		s.KafkaTopic, s.Key, s.MaxRecordBytes = name, "topic", defaultMaxRecordBytes
 	}
 	return s
 }
@@ -200,9 +230,20 @@ func mergeChanges(s groupinfo.Sink, changes *pb.SinkSettings) groupinfo.Sink {
 	replaceText(&s.Skip, changes.Skip)
 	replaceText(&s.Body, changes.Body)
 	replaceText(&s.CAFile, changes.CaFile)
-	s.Batch = int(min(*cmp.Or(changes.Batch, new(int64(s.Batch))), math.MaxInt32))
-	s.Parallel = int(min(*cmp.Or(changes.Parallel, new(int64(s.Parallel))), math.MaxInt32))
+	replaceText(&s.KafkaTopic, changes.KafkaTopic)
+	replaceText(&s.Key, changes.Key)
+	replaceText(&s.ClientCertFile, changes.ClientCertFile)
+	replaceText(&s.ClientKeyFile, changes.ClientKeyFile)
+	replaceNumber(&s.Batch, changes.Batch)
+	replaceNumber(&s.Parallel, changes.Parallel)
+	replaceNumber(&s.MaxRecordBytes, changes.MaxRecordBytes)
 	return s
+}
+
+func replaceNumber(value *int, change *int64) {
+	if change != nil {
+		*value = int(max(min(*change, math.MaxInt32), math.MinInt32))
+	}
 }
 
 func replaceText[T ~string](value *T, change *string) {
@@ -224,21 +265,26 @@ func isFilterList(list string) bool {
 }
 
 func validate(s groupinfo.Sink) error {
-	isPostgres, isHTTP := s.Type == Postgres, s.Type == HTTP
-	const onlyPostgres, onlyHTTP = "applies only to type=postgres", "applies only to type=http"
+	isPostgres, isHTTP, isKafka := s.Type == Postgres, s.Type == HTTP, s.Type == Kafka
+	const onlyPostgres, onlyHTTP, onlyKafka = "applies only to type=postgres", "applies only to type=http", "applies only to type=kafka"
 	for _, c := range []struct {
 		isValid     bool
 		field, rule string
 	}{
-		{isPostgres || isHTTP, "type", "must be postgres or http"},
+		{isPostgres || isHTTP || isKafka, "type", "must be postgres, http or kafka"},
 		{s.URL != "", "url", "is missing"},
-		{hasScheme(s.URL.Reveal()), "url", "must begin with a scheme, such as postgres:// or https://"},
+		{hasScheme(s.URL.Reveal()), "url", "must begin with a scheme, such as postgres://, https:// or kafkas://"},
 		{isPostgres || s.Table == "", "table", onlyPostgres},
 		{isPostgres || s.SQL == "", "sql", onlyPostgres},
-		{isPostgres || s.Batch == 1, "batch", onlyPostgres},
+		{!isHTTP || s.Batch == 1, "batch", onlyPostgres + " and type=kafka"},
 		{isHTTP || s.Secret == "", "secret", onlyHTTP},
 		{isHTTP || s.Headers == "", "headers", onlyHTTP},
-		{isHTTP || s.Body == "", "body", onlyHTTP},
+		{!isPostgres || s.Body == "", "body", onlyHTTP + " and type=kafka"},
+		{isKafka || s.KafkaTopic == "", "kafka_topic", onlyKafka},
+		{isKafka || s.Key == "", "key", onlyKafka},
+		{isKafka || s.MaxRecordBytes == 0, "max_record_bytes", onlyKafka},
+		{isKafka || s.ClientCertFile == "", "client_cert_file", onlyKafka},
+		{isKafka || s.ClientKeyFile == "", "client_key_file", onlyKafka},
 		{s.Skip == "" || isFilterList(s.Skip), "skip", "must be topic filters that are separated by commas, such as tele/+/LWT,tele/+/INFO1"},
 		{s.Timeout > 0 && s.Timeout%time.Millisecond == 0, "timeout", "must be a whole number of milliseconds, and not 0"},
 		{s.Batch >= 1 && s.Batch <= maxHeld, "batch", fmt.Sprintf("must be between 1 and %d", maxHeld)},

@@ -23,12 +23,15 @@ func newAdd(f *command.Factory) *cobra.Command {
 			"command does not connect to the target, so follow it with \"sink test\".\n\n" +
 			"A postgres sink creates its table and stores each message exactly once. With sql, it runs your\n" +
 			"statement instead, with placeholders such as ${id}, ${topic} and ${payload.temperature}. An http\n" +
-			"sink posts each message at least once, signed as in Standard Webhooks if it has a secret.\n\n" +
+			"sink posts each message at least once, signed as in Standard Webhooks if it has a secret. A kafka\n" +
+			"sink produces each message at least once. Its URL has the form kafka://HOST:PORT,HOST:PORT, or with\n" +
+			"TLS and a login kafkas://USER:PASSWORD@HOST:PORT?sasl=scram-sha-512.\n\n" +
 			"The other keys are those of \"group add\", except that retry-delay is 1s and policy is prefer_local\n" +
 			"by default. Without max-messages or max-bytes, only the disk limits the backlog. If a declared group\n" +
 			"has this name and topic and no members, the sink takes over its jobs.",
 		Example: "  mqadmin sink add name=orders topic=orders/# type=http url=https://example.com/in\n" +
-			"  mqadmin sink add name=archive topic=plant/# type=postgres url-file=db.url table=readings",
+			"  mqadmin sink add name=archive topic=plant/# type=postgres url-file=db.url table=readings\n" +
+			"  mqadmin sink add name=plant topic=plant/# type=kafka url-file=kafka.url kafka-topic=readings",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if s.target.URL == "" && s.urlFile == "" {
 				return command.Usage("url or url-file is missing")
@@ -76,18 +79,23 @@ func newSet(f *command.Factory) *cobra.Command {
 		},
 	}
 	args := slices.DeleteFunc(s.listArgs(), func(a kv.Arg) bool { return a.Value == &s.target.Type })
-	args = append(args, kv.Arg{Key: "unset", Usage: "settings to remove, separated by commas: secret, headers, ca-file or skip", Value: &unset})
+	args = append(args, kv.Arg{Key: "unset", Usage: "settings to remove, separated by commas: " + optionalKeys, Value: &unset})
 	bindArgs(cmd, append(t.listArgs(f), args...), s.listFileArgs()...)
 	command.MarkChanging(cmd)
 	return cmd
 }
 
+const optionalKeys = "secret, headers, skip, ca-file, client-cert-file, client-key-file"
+
 func unsetSettings(s *pb.SinkSettings, keys string) error {
-	optional := map[string]**string{"secret": &s.Secret, "headers": &s.Headers, "ca-file": &s.CaFile, "skip": &s.Skip}
+	optional := map[string]**string{
+		"secret": &s.Secret, "headers": &s.Headers, "skip": &s.Skip,
+		"ca-file": &s.CaFile, "client-cert-file": &s.ClientCertFile, "client-key-file": &s.ClientKeyFile,
+	}
 	for _, key := range textfile.SplitList(keys) {
 		switch value := optional[key]; {
 		case value == nil:
-			return command.Usage("unset accepts secret, headers, ca-file and skip, but not %q", key)
+			return command.Usage("unset accepts %s, but not %q", optionalKeys, key)
 		case *value != nil && **value != "":
 			return command.Usage("%s is both set and unset", key)
 		default:

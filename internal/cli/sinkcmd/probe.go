@@ -21,7 +21,8 @@ func newTest(f *command.Factory) *cobra.Command {
 		Use:   "test",
 		Short: "Try the target from each node",
 		Long: "Each node opens a new connection to the target, and for postgres also checks the table or the\n" +
-			"statement. Nothing is stored, and a web service gets no message. The command also works while the\n" +
+			"statement. For kafka, it checks the login, the topic, the permission to write, and the leader of each\n" +
+			"partition. Nothing is stored, and a web service gets no message. The command also works while the\n" +
 			"sink is paused. If the test fails on any node, it exits with code 8.\n\n" +
 			"With payload, topic is that of a sample message. A postgres sink runs its statement for the sample,\n" +
 			"shows the type and the value of each placeholder, and rolls back. Sequences advance nevertheless.\n" +

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/url"
 	"os"
 	"strings"
 	"unicode/utf8"
@@ -80,10 +79,8 @@ func (s *settings) listFileArgs() (args []kv.Arg) {
 
 // parse reads the files, and returns the given settings.
 func (s *settings) parse(f *command.Factory) (*pb.SinkSettings, *pb.GroupSettings, error) {
-	if u, err := url.Parse(s.target.URL); err == nil && !f.HTTP {
-		if _, hasPassword := u.User.Password(); hasPassword {
-			f.Note("warning: other users of this host can see a password in an argument; use url-file instead")
-		}
+	if hasPassword(s.target.URL) && !f.HTTP {
+		f.Note("warning: other users of this host can see a password in an argument; use url-file instead")
 	}
 	hasReadStdin := false
 	for _, file := range s.listSources() {
@@ -108,6 +105,11 @@ func (s *settings) parse(f *command.Factory) (*pb.SinkSettings, *pb.GroupSetting
 		err = command.Usage("%s %s", toArgKey(e.Field), e.Rule)
 	}
 	return target, group, err
+}
+
+// hasPassword does not use package url, which refuses some lists of hosts.
+func hasPassword(address string) bool {
+	return strings.Contains(redact.URL(address), "://"+redact.Mask+":"+redact.Mask+"@")
 }
 
 // readText returns the content of a file without the white space around it.

@@ -14,7 +14,7 @@ import (
 
 // New returns the command "sink".
 func New(f *command.Factory) *cobra.Command {
-	return command.NewGroup("sink", "Deliver messages to PostgreSQL or a web service",
+	return command.NewGroup("sink", "Deliver messages to PostgreSQL, Kafka or a web service",
 		"A sink is a declared group whose jobs the broker itself writes to a target. A job is complete only\n"+
 			"when the target has committed it. During an outage the jobs wait, and use up no attempts.\n\n"+
 			"The group has the name and the topic of the sink, so \"group wait\", \"group purge\", \"group move\" and\n"+

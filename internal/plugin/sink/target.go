@@ -1,4 +1,4 @@
-// Package sink delivers the jobs of declared groups to databases and web services. See DESIGN.md.
+// Package sink delivers the jobs of declared groups to databases, web services and Kafka. See DESIGN.md.
 package sink
 
 import (
@@ -11,7 +11,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/plugin/worker/blame"
 )
 
-// Target is a database or a web service. Its methods must be safe for concurrent use, and return soon after ctx ends.
+// Target is a database, a web service or a Kafka cluster. Its methods must be safe for concurrent use, and return soon after ctx ends.
 type Target interface {
 	// Write delivers jobs in their order, and returns one outcome for each.
 	Write(ctx context.Context, jobs []Job) []Outcome
@@ -24,14 +24,17 @@ type Target interface {
 // Opener creates the target of a sink without connecting to it. If the definition is invalid, it returns a *groupinfo.FieldError.
 type Opener func(name string, definition groupinfo.Sink) (Target, error)
 
-// ExplainCAFile returns the error for a CA file that cannot be used. The other files of "sink add" are read by mqadmin, so
+// ExplainCAFile returns the error for a CA file that cannot be used.
+func ExplainCAFile(err error) *groupinfo.FieldError { return ExplainFile("ca_file", err) }
+
+// ExplainFile returns the error for a file of the broker that cannot be used. The other files of "sink add" are read by mqadmin, so
 // people expect that of this one too.
-func ExplainCAFile(err error) *groupinfo.FieldError {
+func ExplainFile(field string, err error) *groupinfo.FieldError {
 	rule := "cannot be used: " + err.Error()
 	if _, ok := errors.AsType[*fs.PathError](err); ok {
 		rule += "; the broker reads this file on each node, so give the full path of a file that its user can read"
 	}
-	return &groupinfo.FieldError{Field: "ca_file", Rule: rule}
+	return &groupinfo.FieldError{Field: field, Rule: rule}
 }
 
 // Job is a message for a target, which must not change it.

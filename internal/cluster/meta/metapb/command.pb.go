@@ -3897,9 +3897,15 @@ type Sink struct {
 	Headers  string                 `protobuf:"bytes,10,opt,name=headers,proto3" json:"headers,omitempty"`
 	Body     string                 `protobuf:"bytes,11,opt,name=body,proto3" json:"body,omitempty"`
 	// Since level 20.
-	Skip          string `protobuf:"bytes,12,opt,name=skip,proto3" json:"skip,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Skip string `protobuf:"bytes,12,opt,name=skip,proto3" json:"skip,omitempty"`
+	// Since level 22.
+	KafkaTopic     string `protobuf:"bytes,60,opt,name=kafka_topic,json=kafkaTopic,proto3" json:"kafka_topic,omitempty"`
+	Key            string `protobuf:"bytes,61,opt,name=key,proto3" json:"key,omitempty"`
+	MaxRecordBytes uint32 `protobuf:"varint,62,opt,name=max_record_bytes,json=maxRecordBytes,proto3" json:"max_record_bytes,omitempty"`
+	ClientCertFile string `protobuf:"bytes,63,opt,name=client_cert_file,json=clientCertFile,proto3" json:"client_cert_file,omitempty"`
+	ClientKeyFile  string `protobuf:"bytes,64,opt,name=client_key_file,json=clientKeyFile,proto3" json:"client_key_file,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Sink) Reset() {
@@ -4012,6 +4018,41 @@ func (x *Sink) GetBody() string {
 func (x *Sink) GetSkip() string {
 	if x != nil {
 		return x.Skip
+	}
+	return ""
+}
+
+func (x *Sink) GetKafkaTopic() string {
+	if x != nil {
+		return x.KafkaTopic
+	}
+	return ""
+}
+
+func (x *Sink) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *Sink) GetMaxRecordBytes() uint32 {
+	if x != nil {
+		return x.MaxRecordBytes
+	}
+	return 0
+}
+
+func (x *Sink) GetClientCertFile() string {
+	if x != nil {
+		return x.ClientCertFile
+	}
+	return ""
+}
+
+func (x *Sink) GetClientKeyFile() string {
+	if x != nil {
+		return x.ClientKeyFile
 	}
 	return ""
 }
@@ -5617,7 +5658,7 @@ const file_command_proto_rawDesc = "" +
 	"\n" +
 	"new_filter\x18\x1f \x01(\tR\tnewFilter\x12$\n" +
 	"\x0edrops_old_dead\x18  \x01(\bR\fdropsOldDead\x122\n" +
-	"\x15drops_old_unconfirmed\x18! \x01(\bR\x13dropsOldUnconfirmed\"\xa2\x02\n" +
+	"\x15drops_old_unconfirmed\x18! \x01(\bR\x13dropsOldUnconfirmed\"\xd1\x03\n" +
 	"\x04Sink\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x15\n" +
 	"\x03url\x18\x02 \x01(\tB\x03\x80\x01\x01R\x03url\x12\x17\n" +
@@ -5631,7 +5672,13 @@ const file_command_proto_rawDesc = "" +
 	"\aheaders\x18\n" +
 	" \x01(\tB\x03\x80\x01\x01R\aheaders\x12\x12\n" +
 	"\x04body\x18\v \x01(\tR\x04body\x12\x12\n" +
-	"\x04skip\x18\f \x01(\tR\x04skip\"b\n" +
+	"\x04skip\x18\f \x01(\tR\x04skip\x12\x1f\n" +
+	"\vkafka_topic\x18< \x01(\tR\n" +
+	"kafkaTopic\x12\x10\n" +
+	"\x03key\x18= \x01(\tR\x03key\x12(\n" +
+	"\x10max_record_bytes\x18> \x01(\rR\x0emaxRecordBytes\x12(\n" +
+	"\x10client_cert_file\x18? \x01(\tR\x0eclientCertFile\x12&\n" +
+	"\x0fclient_key_file\x18@ \x01(\tR\rclientKeyFile\"b\n" +
 	"\bPutGroup\x12)\n" +
 	"\x05group\x18\x01 \x01(\v2\x13.mqadmin.meta.GroupR\x05group\x12+\n" +
 	"\x06former\x18\x02 \x01(\v2\x13.mqadmin.meta.GroupR\x06former\"\xa0\x02\n" +

@@ -89,6 +89,9 @@ var originPlaceholder = regexp.MustCompile(`\$\{\s*(username|peerhost|flags\.ret
 // FeatureOfGroup returns the newest feature that a declaration uses. An older node would store it without its sink, or without the
 // settings for retries.
 func FeatureOfGroup(g *metapb.Group) feature.Feature {
+	if g.GetSink().GetType() == groupinfo.KafkaSink {
+		return feature.KafkaSinks
+	}
 	if g.GetDropsOldUnconfirmed() {
 		return feature.UnconfirmedOverflow
 	}
@@ -155,6 +158,7 @@ func sinkToPB(s groupinfo.Sink) *metapb.Sink {
 	return &metapb.Sink{
 		Type: s.Type, Url: s.URL.Reveal(), CaFile: s.CAFile, Timeout: s.Timeout.Milliseconds(), Batch: uint32(s.Batch), Parallel: uint32(s.Parallel),
 		Table: s.Table, Sql: s.SQL, Secret: s.Secret.Reveal(), Headers: s.Headers.Reveal(), Body: s.Body, Skip: s.Skip,
+		KafkaTopic: s.KafkaTopic, Key: s.Key, MaxRecordBytes: uint32(s.MaxRecordBytes), ClientCertFile: s.ClientCertFile, ClientKeyFile: s.ClientKeyFile,
 	}
 }
 
@@ -163,5 +167,7 @@ func sinkFromPB(p *metapb.Sink) groupinfo.Sink {
 		Type: p.GetType(), URL: redact.Secret(p.GetUrl()), CAFile: p.GetCaFile(), Timeout: groupinfo.FromMillis(p.GetTimeout()),
 		Batch: int(p.GetBatch()), Parallel: int(p.GetParallel()), Table: p.GetTable(), SQL: p.GetSql(),
 		Secret: redact.Secret(p.GetSecret()), Headers: redact.Secret(p.GetHeaders()), Body: p.GetBody(), Skip: p.GetSkip(),
+		KafkaTopic: p.GetKafkaTopic(), Key: p.GetKey(), MaxRecordBytes: int(p.GetMaxRecordBytes()),
+		ClientCertFile: p.GetClientCertFile(), ClientKeyFile: p.GetClientKeyFile(),
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
@@ -62,11 +63,28 @@ func TestSettingsForRetriesNeedTheirLevel(t *testing.T) {
 	}
 }
 
+func TestKafkaSinkNeedsItsLevel(t *testing.T) {
+	// The other settings belong to older features, which must not hide the newest one.
+	kafka := &metapb.Group{DropsOldUnconfirmed: true, DropsOldDead: true, Sink: &metapb.Sink{Type: groupinfo.KafkaSink, Skip: "a"}}
+	if got := FeatureOfGroup(kafka); got != feature.KafkaSinks {
+		t.Errorf("the feature is %q", got)
+	}
+	for _, op := range []proto.Message{
+		&metapb.PutGroup{Group: kafka}, &metapb.PutGroup{Former: kafka, Group: kafka}, &metapb.PutGroup{Former: kafka, Group: &metapb.Group{}},
+		&metapb.Provision{PutGroups: []*metapb.Group{kafka}},
+	} {
+		if got := LevelOf(NewCommand(op)); got != LevelV08 {
+			t.Errorf("%v has level %d", op, got)
+		}
+	}
+}
+
 func TestSinkNeedsItsLevelAndSurvivesSnapshots(t *testing.T) {
 	d := groupinfo.NewDeclaration(groupinfo.Key{Name: "g", Filter: "t"})
 	plain := DeclarationToPB(&d)
 	d.Sink = groupinfo.Sink{
 		Type: "a", URL: "b", CAFile: "c", Timeout: groupinfo.FromMillis(1), Batch: 2, Parallel: 3, Table: "d", SQL: "e", Secret: "f", Headers: "g", Body: "h",
+		KafkaTopic: "i", Key: "j", MaxRecordBytes: 4, ClientCertFile: "k", ClientKeyFile: "l",
 	}
 	add := &metapb.PutGroup{Group: DeclarationToPB(&d)}
 	for _, op := range []proto.Message{add, &metapb.PutGroup{Former: add.GetGroup(), Group: plain}, &metapb.Provision{PutGroups: []*metapb.Group{add.GetGroup()}}} {

@@ -31,9 +31,19 @@ type Sink struct {
 	Secret redact.Secret
 	// Headers are added to the requests of an http sink. Each line has the form "Name: value".
 	Headers redact.Secret
-	// Body is the format of the requests of an http sink.
+	// Body is the format of the requests of an http sink, or of the values of a kafka sink.
 	Body string
+
+	// KafkaTopic gets the records of a kafka sink, and Key names the part of a message that becomes their key.
+	KafkaTopic, Key string
+	// MaxRecordBytes limits the size of a record, and of a batch of records, before compression.
+	MaxRecordBytes int
+	// ClientCertFile and ClientKeyFile are the paths, on each node, of the certificate and the private key of a kafka sink.
+	ClientCertFile, ClientKeyFile string
 }
+
+// KafkaSink is the only Type that the core knows, because it needs a feature level of its own.
+const KafkaSink = "kafka"
 
 // IsSink reports whether the broker delivers the jobs of the group itself. Such a group has no other members.
 func (d *Declaration) IsSink() bool { return d != nil && d.Sink.Type != "" }

@@ -26,7 +26,7 @@ type Outcome struct {
 	// Wait is the pause that an unavailable target has asked for, or 0.
 	Wait time.Duration
 	// IsUnsent says that the target has not seen the message, which makes the verdict certain: either the target is unreachable,
-	// or the message cannot be encoded.
+	// or the message cannot be encoded. A target also sets it for an outage that no message can have caused.
 	IsUnsent bool
 }
 

@@ -1,0 +1,78 @@
+package kafka
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// watcher keeps the last error of a client's connections. The client itself retries after a wrong password as it does after a refused
+// connection, and then reports only that it has given up.
+type watcher struct {
+	mu   sync.Mutex // guards last
+	last *failure
+}
+
+var (
+	_ kgo.HookBrokerConnect = (*watcher)(nil)
+	_ kgo.HookBrokerE2E     = (*watcher)(nil)
+)
+
+// failure is the error of one connection.
+type failure struct {
+	err     error
+	address string
+	// isSeed says that the address is from the URL, and was not announced by a server.
+	isSeed bool
+	// isLogin says that the server closed the connection when it got the credentials, which is how some servers refuse them.
+	isLogin bool
+}
+
+// OnBrokerConnect implements kgo.HookBrokerConnect.
+func (w *watcher) OnBrokerConnect(server kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
+	w.recordFailure(server, err, false)
+}
+
+// OnBrokerE2E implements kgo.HookBrokerE2E.
+func (w *watcher) OnBrokerE2E(server kgo.BrokerMetadata, key int16, request kgo.BrokerE2E) {
+	w.recordFailure(server, cmp.Or(request.WriteErr, request.ReadErr), key == kmsg.SASLAuthenticate.Int16() && isHangUp(request.ReadErr))
+}
+
+func (w *watcher) recordFailure(server kgo.BrokerMetadata, err error, isLogin bool) {
+	if err == nil || isInterruption(err) {
+		return
+	}
+	f := &failure{err: err, address: net.JoinHostPort(server.Host, strconv.Itoa(int(server.Port))), isSeed: server.NodeID < 0, isLogin: isLogin}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.last == nil || f.isRefusal() || !w.last.isRefusal() { // a server that is down must not hide a wrong password
+		w.last = f
+	}
+}
+
+// isInterruption reports whether the client itself has ended a connection.
+func isInterruption(err error) bool {
+	return errors.Is(err, context.Canceled) || errors.Is(err, kgo.ErrClientClosed) || errors.Is(err, net.ErrClosed)
+}
+
+func (f *failure) isRefusal() bool { return f.isLogin || findCode(f.err) != nil }
+
+// readFailure returns nil if no connection has failed since the last reset.
+func (w *watcher) readFailure() *failure {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.last
+}
+
+func (w *watcher) reset() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.last = nil
+}
