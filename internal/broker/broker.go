@@ -392,6 +392,7 @@ func (b *Broker) openEngine() (err error) {
 		ExplainUnavailable: b.explainUnavailable, IsForSink: b.router.IsForSink, Quotas: b.quotas,
 		FinishTimeout: b.finishTimeout(), AnnounceClosing: func(ctx context.Context) { b.cluster.Failover.AnnounceClosing(ctx) },
 		SupportsWideFilters: b.supportsWideFilters, IsNarrowed: b.isNarrowed, OnFilterRefused: b.refusedFilters.add,
+		SupportsOrigin: b.supportsOrigin, MaxRetainedSize: meta.MaxRetainedSize,
 		Verifier: func() session.Verifier { return b.cluster.Verifier },
 		CheckReservation: func(ctx context.Context, id message.SessionID, u message.User) error {
 			return b.cluster.CheckReservation(ctx, id, u)

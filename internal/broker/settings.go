@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/mqadmin/mqadmin/internal/admin/web"
+	"github.com/mqadmin/mqadmin/internal/base/textfile"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/engine/listener"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
@@ -97,6 +98,7 @@ func sessionSettings(c *config.Config) *session.Settings {
 		AllowUnsubscribe:         c.Flag("allow_unsubscribe_during_netsplit"),
 		OverflowWait:             c.Duration("overflow_wait"),
 		DelayedPublish:           c.Flag("delayed_publish"),
+		OriginTopics:             textfile.SplitList(c.String("origin_properties")),
 		MaxPublishDelay:          c.Duration("max_publish_delay"),
 		MaxPendingAcks:           c.Int("max_incoming_inflight"),
 		ServerKeepAlive:          uint16(c.Int("max_keepalive")),

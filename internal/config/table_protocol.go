@@ -98,6 +98,12 @@ func protocolSettings() []Setting {
 				"The setting has no effect until the cluster is finalized on release 0.8 or later.",
 		},
 		{
+			Key: "origin_properties", Form: topicPatterns, check: checkFixedPatterns, Runtime: true,
+			Doc: "On these topics, the broker adds the user properties origin-client-id, origin-username and origin-time to each message. " +
+				"It removes properties of those names that the publisher has sent. " +
+				"The setting has no effect until the cluster is finalized on release 0.8 or later.",
+		},
+		{
 			Key: "max_subscription_suspension", Type: TypeDuration, Unit: Seconds, Words: []string{infinity}, Min: 1000, Max: 365 * 24 * 3600 * 1000,
 			Default: "1h", Runtime: true, Connect: true,
 			Doc: "How long a connected client keeps a subscription for which it has lost the permission. Meanwhile the messages are queued but not sent. " +

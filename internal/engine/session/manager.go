@@ -63,6 +63,7 @@ type Settings struct {
 	MaxSubscriptions         int           // max_subscriptions_per_client; 0: no limit
 	MaxJobErrorSize          int           // max_job_error_size; 0: the errors are discarded
 	DisconnectUnauthorizedV3 bool          // disconnect_on_unauthorized_publish_v3
+	OriginTopics             []string      // origin_properties; changes apply at once
 
 	// Messages to the client.
 	queue.Options                         // for MQTT 3; conn.openQueue changes some of them for MQTT 5. Their Mode is not used
@@ -127,6 +128,10 @@ type Config struct {
 	IsForSink func(mountpoint, filter string) bool
 	// SupportsWideFilters is false while the cluster may have a node that would deliver their messages unchecked. It may be nil.
 	SupportsWideFilters func() bool
+	// SupportsOrigin is false while the cluster may have a node that would let publishers forge the origin properties. It may be nil.
+	SupportsOrigin func() bool
+	// MaxRetainedSize is the highest message.Message.Size that the Router can retain.
+	MaxRetainedSize int
 	// IsNarrowed returns the current value of Registration.SubscriptionsRemoved. It may be nil.
 	IsNarrowed func(message.SessionID) bool
 	// OnFilterRefused is called for each filter that a client is refused or loses for lack of a permission. It may be nil.
@@ -398,6 +403,7 @@ func (m *Manager) PublishWill(id message.SessionID, w queue.Will, done func(erro
 	if w.Author != nil {
 		o.Sender.Username = w.Author.User.Name
 	}
+	m.addOrigin(&msg, o.Sender.Username)
 	m.cfg.Router.Publish(&msg, o, func(r PublishResult) {
 		if r.Err != nil && !r.IsAccepted {
 			w.Message.ID = message.ID{}

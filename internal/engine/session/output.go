@@ -318,6 +318,10 @@ func (c *conn) encodeMessage(s *scratch, o *queue.Out, att *queue.Attachment, is
 		s.buf = s.buf[:start]
 		c.appendPublish(s, p, isLast)
 	}
+	if c.isTooLarge(len(s.buf)+len(s.payload)-start) && c.m.omitOrigin(p, m.Topic) {
+		s.buf = s.buf[:start]
+		c.appendPublish(s, p, isLast)
+	}
 	if c.isTooLarge(len(s.buf) + len(s.payload) - start) {
 		s.buf, s.payload = s.buf[:start], nil
 		c.m.count.tooLargeForClient.Inc()

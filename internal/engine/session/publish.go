@@ -167,6 +167,7 @@ func (c *conn) routeMessage(h *hook.Publish, slot *ackSlot, due ticket.Time) {
 	o := PublishOptions{AllowNetsplit: c.mayPublishAlone(), SharePolicy: c.settings.SharePolicy, MustRetain: mustRetain, Due: due, Waker: c.round.Waker()}
 	o.Sender, o.Stamp = describeSender(&c.client), c.stamp
 	m := c.batch.newMessage(c.client.ID.ClientID)
+	c.m.addOrigin(m, c.client.Username)
 	if h.HasExpiry {
 		c.m.setExpiry(m, h.Expiry)
 		c.m.postponeExpiry(m, due)

@@ -122,6 +122,7 @@ func (m *Manager) routeRequest(ctx context.Context, h *hook.Publish, due ticket.
 		Mountpoint: h.Mountpoint, Topic: h.Topic, Payload: h.Payload, QoS: h.QoS, Retain: h.Retain,
 		Publisher: h.Client.ID.ClientID, Properties: h.Properties,
 	}
+	m.addOrigin(msg, h.Client.Username)
 	if h.HasExpiry {
 		m.setExpiry(msg, h.Expiry)
 		m.postponeExpiry(msg, due)

@@ -103,7 +103,12 @@ func (f *flow) publish(t *transfer, now time.Time) {
 	if t.isOwn && p.QoS > 0 {
 		p.PacketID = f.findFreeID()
 	}
-	if !f.to.put(p) {
+	fits := f.to.put(p)
+	if !fits && p.Properties.HasOrigin() { // the broker has added them, and they must not cost the message
+		p.Properties = p.Properties.WithoutOrigin()
+		fits = f.to.put(p)
+	}
+	if !fits {
 		f.drop(t, reasonTooLarge, "larger than the maximum packet size of the remote broker")
 		return
 	}

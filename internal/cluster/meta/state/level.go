@@ -116,6 +116,8 @@ func FeatureOfSetting(key string) feature.Feature {
 		return feature.AccessLimits
 	case "allow_wide_subscriptions":
 		return feature.WideFilters
+	case "origin_properties":
+		return feature.OriginProperties
 	}
 	return feature.Settings
 }

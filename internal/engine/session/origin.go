@@ -1,0 +1,49 @@
+package session
+
+import (
+	"slices"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
+)
+
+// This file applies the setting origin_properties. The properties become part of a message before it is routed, and after the
+// plugins have changed it. Queues, copies, bridges and sinks then carry them like any others.
+
+// namesOrigin reports whether the messages of a topic name their publisher. It reads the current setting, because a connection
+// with an older copy could forge the properties.
+func (m *Manager) namesOrigin(name string) bool {
+	filters := m.cfg.Settings().OriginTopics
+	if len(filters) == 0 || m.cfg.SupportsOrigin != nil && !m.cfg.SupportsOrigin() {
+		return false
+	}
+	return slices.ContainsFunc(filters, func(filter string) bool { return topic.Match(filter, name) })
+}
+
+// addOrigin names the publisher of msg in its properties, if the setting asks for that. A message that would exceed a fixed limit
+// only because of them goes without.
+func (m *Manager) addOrigin(msg *message.Message, username string) {
+	if !m.namesOrigin(msg.Topic) {
+		return
+	}
+	plain := msg.Properties.WithoutOrigin()
+	msg.Properties = plain
+	limit := packet.MaxRemaining
+	if msg.Retain && msg.Size() <= m.cfg.MaxRetainedSize {
+		limit = m.cfg.MaxRetainedSize
+	}
+	msg.Properties = plain.WithOrigin(msg.Publisher, username, m.cfg.Clock.Wall())
+	if msg.Size() > limit {
+		msg.Properties = plain
+	}
+}
+
+// omitOrigin removes the broker's properties from a packet that is too large for its receiver, and reports whether there were any.
+func (m *Manager) omitOrigin(p *packet.Publish, name string) bool {
+	if !p.Properties.HasOrigin() || !m.namesOrigin(name) { // those of a publisher must arrive unaltered [MQTT-3.3.2-17]
+		return false
+	}
+	p.Properties = p.Properties.WithoutOrigin()
+	return true
+}
