@@ -100,6 +100,7 @@ var eventTypes = map[event.Type]pb.EventType{
 	event.MessagesDropped:    pb.EventType_EVENT_TYPE_MESSAGES_DROPPED,
 	event.PublishDenied:      pb.EventType_EVENT_TYPE_PUBLISH_DENIED,
 	event.SubscribeDenied:    pb.EventType_EVENT_TYPE_SUBSCRIBE_DENIED,
+	event.ConnectionFailed:   pb.EventType_EVENT_TYPE_CONNECTION_FAILED,
 	event.MemberJoined:       pb.EventType_EVENT_TYPE_MEMBER_JOINED,
 	event.MemberLeft:         pb.EventType_EVENT_TYPE_MEMBER_LEFT,
 	event.MemberReached:      pb.EventType_EVENT_TYPE_MEMBER_REACHED,

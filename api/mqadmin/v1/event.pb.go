@@ -47,6 +47,9 @@ const (
 	// A client was not authorized to subscribe. Repeated denials within one
 	// minute produce only one event.
 	EventType_EVENT_TYPE_SUBSCRIBE_DENIED EventType = 8
+	// A connection ended before its CONNECT, for example in the TLS handshake. The event includes
+	// the address and the likely cause. Repeated failures within one minute produce only one event.
+	EventType_EVENT_TYPE_CONNECTION_FAILED EventType = 9
 	// A node has joined the cluster.
 	EventType_EVENT_TYPE_MEMBER_JOINED EventType = 10
 	// A node has left the cluster.
@@ -79,6 +82,7 @@ var (
 		6:  "EVENT_TYPE_MESSAGES_DROPPED",
 		7:  "EVENT_TYPE_PUBLISH_DENIED",
 		8:  "EVENT_TYPE_SUBSCRIBE_DENIED",
+		9:  "EVENT_TYPE_CONNECTION_FAILED",
 		10: "EVENT_TYPE_MEMBER_JOINED",
 		11: "EVENT_TYPE_MEMBER_LEFT",
 		12: "EVENT_TYPE_MEMBER_REACHED",
@@ -99,6 +103,7 @@ var (
 		"EVENT_TYPE_MESSAGES_DROPPED":    6,
 		"EVENT_TYPE_PUBLISH_DENIED":      7,
 		"EVENT_TYPE_SUBSCRIBE_DENIED":    8,
+		"EVENT_TYPE_CONNECTION_FAILED":   9,
 		"EVENT_TYPE_MEMBER_JOINED":       10,
 		"EVENT_TYPE_MEMBER_LEFT":         11,
 		"EVENT_TYPE_MEMBER_REACHED":      12,
@@ -524,7 +529,7 @@ const file_mqadmin_v1_event_proto_rawDesc = "" +
 	"\x06reason\x18\b \x01(\tR\x06reason\x12\x16\n" +
 	"\x06member\x18\t \x01(\tR\x06member\x12\x14\n" +
 	"\x05topic\x18\n" +
-	" \x01(\tR\x05topic*\xb7\x04\n" +
+	" \x01(\tR\x05topic*\xd9\x04\n" +
 	"\tEventType\x12\x1a\n" +
 	"\x16EVENT_TYPE_UNSPECIFIED\x10\x00\x12\x1f\n" +
 	"\x1bEVENT_TYPE_CLIENT_CONNECTED\x10\x01\x12\"\n" +
@@ -534,7 +539,8 @@ const file_mqadmin_v1_event_proto_rawDesc = "" +
 	"\x18EVENT_TYPE_CLIENT_SLOWED\x10\x05\x12\x1f\n" +
 	"\x1bEVENT_TYPE_MESSAGES_DROPPED\x10\x06\x12\x1d\n" +
 	"\x19EVENT_TYPE_PUBLISH_DENIED\x10\a\x12\x1f\n" +
-	"\x1bEVENT_TYPE_SUBSCRIBE_DENIED\x10\b\x12\x1c\n" +
+	"\x1bEVENT_TYPE_SUBSCRIBE_DENIED\x10\b\x12 \n" +
+	"\x1cEVENT_TYPE_CONNECTION_FAILED\x10\t\x12\x1c\n" +
 	"\x18EVENT_TYPE_MEMBER_JOINED\x10\n" +
 	"\x12\x1a\n" +
 	"\x16EVENT_TYPE_MEMBER_LEFT\x10\v\x12\x1d\n" +

@@ -103,7 +103,8 @@ func eventText(t pb.EventType) string {
 // eventState is the colour of an event.
 func eventState(t pb.EventType) string {
 	switch t {
-	case pb.EventType_EVENT_TYPE_CLIENT_REFUSED, pb.EventType_EVENT_TYPE_MEMBER_LOST, pb.EventType_EVENT_TYPE_MESSAGES_DROPPED:
+	case pb.EventType_EVENT_TYPE_CLIENT_REFUSED, pb.EventType_EVENT_TYPE_MEMBER_LOST, pb.EventType_EVENT_TYPE_MESSAGES_DROPPED,
+		pb.EventType_EVENT_TYPE_CONNECTION_FAILED:
 		return "bad"
 	case pb.EventType_EVENT_TYPE_CLIENT_SLOWED, pb.EventType_EVENT_TYPE_LISTENER_STOPPED, pb.EventType_EVENT_TYPE_MEMBER_LEFT, pb.EventType_EVENT_TYPE_BAN_ADDED:
 		return "warn"

@@ -116,6 +116,10 @@ func (c *webConn) Read(b []byte) (int, error) {
 	c.inflow.Add(n)
 	if n > 0 && !c.spoke.Load() {
 		c.spoke.Store(true)
+		if refusal := c.e.checkFirstByte(b[0]); refusal != nil {
+			c.refusal = refusal
+			return 0, refusal
+		}
 	}
 	return n, err
 }

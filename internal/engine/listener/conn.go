@@ -80,7 +80,7 @@ func (e *entry) handshake(tc *tls.Conn, info *Info) error {
 	// A context that cannot end costs no goroutine; the deadline ends it.
 	if err := tc.HandshakeContext(context.Background()); err != nil {
 		tc.NetConn().Close() // and gives its place among the handshakes back
-		return e.explainHandshake(err)
+		return e.explainHandshake(tc, err)
 	}
 	if err := tc.SetDeadline(time.Time{}); err != nil {
 		return fmt.Errorf("TLS handshake: %w", err)

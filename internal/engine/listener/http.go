@@ -32,6 +32,7 @@ func (e *entry) newServer() *http.Server {
 		Protocols:         protocols,
 		ReadHeaderTimeout: e.cfg.HandshakeTimeout, ReadTimeout: requestTimeout, WriteTimeout: requestTimeout, IdleTimeout: idleTimeout,
 		ErrorLog:    slog.NewLogLogger(serverLog{e.log.Handler(), e}, slog.LevelInfo),
+		ConnState:   e.reportFailedTransport,
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context { return context.WithValue(ctx, connKey{}, c) },
 	}
 	handler := e.handler
@@ -44,18 +45,22 @@ func (e *entry) newServer() *http.Server {
 	}
 	e.limit(srv, handler)
 	if e.cfg.Type == HTTPS {
-		srv.Handler, srv.ConnState = e.refuseRevoked(srv.Handler), e.logFailedHandshake
+		srv.Handler = e.refuseRevoked(srv.Handler)
 	}
 	return srv
 }
 
-// logFailedHandshake is the ConnState hook of https.
-func (e *entry) logFailedHandshake(c net.Conn, s http.ConnState) {
+// reportFailedTransport is the ConnState hook of http and https.
+func (e *entry) reportFailedTransport(c net.Conn, s http.ConnState) {
 	if s != http.StateClosed {
 		return
 	}
-	if err := e.findTransportError(c); err != nil {
-		e.logRejection(err, "peer", c.RemoteAddr().String())
+	err := e.findTransportError(c)
+	if w := webConnOf(c); w != nil && (errors.Is(w.refusal, errNotWeb) || errors.Is(w.refusal, errTLSToWeb)) {
+		err = w.refusal
+	}
+	if err != nil {
+		e.reportRejection(c.RemoteAddr(), err)
 	}
 }
 

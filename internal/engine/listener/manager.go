@@ -49,7 +49,7 @@ type Options struct {
 	ReadFile func(path string) ([]byte, error)
 	// OnPanic receives a panic of Serve for the crash log. Only that connection is closed.
 	OnPanic func(value any, stack []byte, info *Info)
-	// Events records opened and closed listeners; may be nil.
+	// Events records opened and closed listeners, and connections that fail before MQTT; may be nil.
 	Events  *event.Log
 	Logger  *slog.Logger
 	Metrics *metrics.Registry

@@ -76,7 +76,7 @@ func (e *entry) refuseSecured(c net.Conn) {
 		netio.Linger(conn, maxRefusedRequest)
 	}
 	if err != nil {
-		e.logRejection(errNoRoom, "peer", conn.RemoteAddr().String())
+		e.reportRejection(conn.RemoteAddr(), errNoRoom)
 	}
 }
 
@@ -84,7 +84,7 @@ func (e *entry) refuseSecured(c net.Conn) {
 func (e *entry) refuseKnown(conn net.Conn, info *Info) bool {
 	ok := conn.SetDeadline(time.Now().Add(refusalTime)) == nil && e.o.Refuse(conn, info)
 	if !ok {
-		e.logRejection(errNoRoom, "peer", conn.RemoteAddr().String())
+		e.reportRejection(conn.RemoteAddr(), errNoRoom)
 	}
 	return ok
 }
@@ -114,7 +114,7 @@ func (e *entry) dismiss(c net.Conn) {
 	answer := e.answer()
 	nameless := answer == nil || e.cfg.Type.served() // CONNECT would come behind a handshake
 	if nameless {
-		e.logRejection(errNoRoom, "peer", c.RemoteAddr().String())
+		e.reportRejection(c.RemoteAddr(), errNoRoom)
 	}
 	if answer == nil {
 		c.Close()
@@ -124,7 +124,7 @@ func (e *entry) dismiss(c net.Conn) {
 		if !e.answerNow(c, answer) {
 			e.count.unanswered.Inc()
 			if !nameless {
-				e.logRejection(errNoRoom, "peer", c.RemoteAddr().String())
+				e.reportRejection(c.RemoteAddr(), errNoRoom)
 			}
 		}
 		c.Close()

@@ -134,7 +134,8 @@ func TestReasonOfRefusalIsLogged(t *testing.T) {
 		{"cookies", upgrade + "Cookie: " + strings.Repeat("x", 101) + "\r\n\r\n", "max_header_value_length", Config{Key: Key{WS, "x"}, MaxHeaderValue: 100}},
 		{"no upgrade", upgrade + "Sec-WebSocket-Protocol: mqtt\r\n\r\n", "does not contain Upgrade", Config{Key: Key{WS, "x"}}},
 		{"untrusted", upgrade + "Sec-WebSocket-Protocol: mqtt\r\n\r\n", "not from a trusted proxy", Config{Key: Key{WS, "x"}, Forwarded: &Forwarded{Trusted: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}}}},
-		{"no HTTP", "\x10\x0c\x00\x04MQTT\r\n\r\n", "did not send a WebSocket handshake", Config{Key: Key{WS, "x"}}},
+		{"no HTTP", "hello\r\n\r\n", "did not send a WebSocket handshake", Config{Key: Key{WS, "x"}}},
+		{"plain MQTT", "\x10\x0c\x00\x04MQTT", "speaks plain MQTT", Config{Key: Key{WS, "x"}}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			log := &lines{}
@@ -169,7 +170,7 @@ func TestReasonOfFailedHandshakeIsLogged(t *testing.T) {
 	_, _ = c.Write([]byte("\x10\x0c\x00\x04MQTT\x04\x02\x00\x00\x00\x00"))
 	_, _ = io.ReadAll(c)
 	awaitStatus(t, m, "both failures and a line", func(s Status) bool { return s.Failed == 2 && s.Active == 0 && log.String() != "" })
-	if got := log.String(); strings.Count(got, "\n") != 1 || !strings.Contains(got, "does not look like a TLS handshake") {
+	if got := log.String(); strings.Count(got, "\n") != 1 || !strings.Contains(got, "speaks MQTT without TLS") {
 		t.Errorf("%s", got)
 	}
 }

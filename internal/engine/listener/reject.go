@@ -8,7 +8,6 @@ import (
 	"io"
 	"log/slog"
 	"net"
-	"os"
 	"strings"
 	"sync"
 	"time"
@@ -16,18 +15,34 @@ import (
 	"github.com/pires/go-proxyproto"
 
 	"github.com/mqadmin/mqadmin/internal/base/neterr"
+	"github.com/mqadmin/mqadmin/internal/observe/event"
 )
 
 // errHungUp is how connections end that say nothing, such as those of load
 // balancers that look whether the port is open.
 var errHungUp = errors.New("the client closed the connection without sending anything")
 
-// reject counts a connection that never came to speak MQTT, and logs why.
+// reject counts a connection that never came to speak MQTT, and reports why.
 func (e *entry) reject(peer net.Addr, err error) {
 	e.count.failed.Inc()
 	e.failedHere.Add(1)
-	e.logRejection(err, "peer", peer.String())
+	e.reportRejection(peer, err)
 }
+
+// reportRejection tells the operator why a connection has ended, in an event and in the log.
+func (e *entry) reportRejection(peer net.Addr, reason error) {
+	failure := event.Event{Type: event.ConnectionFailed, Peer: addrPort(peer), Reason: e.cfg.Key.String() + ": " + shortenReason(reason)}
+	switch {
+	case !errors.Is(reason, errHungUp):
+		e.o.Events.AddFailure(failure)
+	case e.handler == nil: // browsers open spare connections to an HTTP listener
+		e.o.Events.AddProbe(failure)
+	}
+	e.logRejection(reason, "peer", peer.String())
+}
+
+// shortenReason bounds a reason, which may quote the client.
+func shortenReason(reason error) string { return fmt.Sprintf("%.500s", reason) }
 
 // logRejection logs the reason of a refusal. As strangers can cause any number of them, further
 // ones, and those of clients that gave up, are logged at debug level.
@@ -51,7 +66,7 @@ func (e *entry) logRejection(reason error, attrs ...any) {
 // isHangUp reports whether the client has ended the connection.
 func isHangUp(err error) bool {
 	return errors.Is(err, errHungUp) || errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) || errors.Is(err, neterr.Reset) ||
-		errors.Is(err, errHandshakeGone)
+		errors.Is(err, errHandshakeGone) || errors.Is(err, errLeftHandshake)
 }
 
 // So many refusals of one listener are logged in each noticePeriod.
@@ -95,17 +110,6 @@ func noProxyHeader(pc *proxyproto.Conn) error {
 	return errors.Join(errNoProxyHeader, err)
 }
 
-// explainHandshake adds the setting or the certificate to the error of a TLS handshake.
-func (e *entry) explainHandshake(err error) error {
-	if errors.Is(err, os.ErrDeadlineExceeded) {
-		return fmt.Errorf("TLS handshake: the client did not finish within %v; for slow devices, raise %s.tls_handshake_timeout", e.cfg.HandshakeTimeout, e.cfg.Key)
-	}
-	if bad, ok := errors.AsType[*tls.CertificateVerificationError](err); ok && len(bad.UnverifiedCertificates) > 0 {
-		return fmt.Errorf("TLS handshake: %s: %w", describeCertificate(bad.UnverifiedCertificates[0]), bad.Err)
-	}
-	return fmt.Errorf("TLS handshake: %w", err)
-}
-
 // findTransportError returns why the PROXY header or the TLS handshake failed on a connection that net/http has closed, or nil.
 func (e *entry) findTransportError(c net.Conn) error {
 	tc, isTLS := c.(*tls.Conn)
@@ -120,7 +124,7 @@ func (e *entry) findTransportError(c net.Conn) error {
 	}
 	if isTLS {
 		if err := tc.Handshake(); err != nil { // repeats how the handshake ended
-			return e.explainHandshake(err)
+			return e.explainHandshake(tc, err)
 		}
 	}
 	return nil

@@ -50,7 +50,7 @@ func (e *entry) connState(c net.Conn, s http.ConnState) {
 		w.refusal = errNotHTTP // until a handler says something else
 	case http.StateClosed:
 		if w.end != nil { // it has been counted
-			e.logRejection(errNoRoom, "peer", c.RemoteAddr().String())
+			e.reportRejection(c.RemoteAddr(), errNoRoom)
 			return
 		}
 		e.reject(c.RemoteAddr(), cmp.Or(w.refusal, e.findTransportError(c), errHungUp))

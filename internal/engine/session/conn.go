@@ -195,7 +195,7 @@ func (c *conn) handlePackets(b []byte) (size int, open bool) {
 		}
 		p, n, err := c.dec.Decode(b[size:])
 		if err != nil {
-			c.refuseInvalidPacket(err)
+			c.refuseInvalidPacket(err, b[size:])
 			return size, false
 		}
 		if p == nil {
@@ -223,8 +223,8 @@ func (c *conn) handlePackets(b []byte) (size int, open bool) {
 	}
 }
 
-// refuseInvalidPacket ends the connection after a packet that cannot be decoded.
-func (c *conn) refuseInvalidPacket(err error) {
+// refuseInvalidPacket ends the connection after a packet that cannot be decoded. b begins with that packet.
+func (c *conn) refuseInvalidPacket(err error, b []byte) {
 	var pe *packet.Error
 	if !errors.As(err, &pe) {
 		pe = &packet.Error{Reason: packet.UnspecifiedError}
@@ -243,7 +243,11 @@ func (c *conn) refuseInvalidPacket(err error) {
 		c.version = pe.Version
 		c.out.setConnackDue()
 	}
-	c.fail(pe.Reason, pe.Msg)
+	end := closeReason{code: pe.Reason, notify: true, text: pe.Msg}
+	if c.version == 0 {
+		end.cause = explainFirstBytes(b)
+	}
+	c.terminate(end)
 }
 
 // fail ends the connection and sends the reason to the client, as far as its protocol version

@@ -52,9 +52,11 @@ type incident struct {
 	routine bool
 	// isOfProbe: see Internal.IsProbe.
 	isOfProbe bool
-	id        message.SessionID
-	user      string
-	peer      netip.AddrPort
+	// isOfStranger: the connection has ended without a CONNECT.
+	isOfStranger bool
+	id           message.SessionID
+	user         string
+	peer         netip.AddrPort
 	// takeover: the session was taken over by another connection.
 	takeover bool
 	reason   string    // empty only for clientConnected
@@ -138,6 +140,10 @@ func (j *journal) addEvent(id message.SessionID, i *incident) {
 	}
 	if i.event == publishDenied || i.event == subscribeDenied {
 		e.Topic = i.detail.Value.String()
+	}
+	if i.isOfStranger {
+		j.events.AddFailure(e)
+		return
 	}
 	j.events.Add(e)
 }

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"log/slog"
@@ -10,6 +11,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/observe/event"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 )
 
@@ -22,9 +24,9 @@ const (
 )
 
 // newIncident returns an incident of this connection.
-func (c *conn) newIncident(event, reason string) incident {
+func (c *conn) newIncident(name, reason string) incident {
 	return incident{
-		event: event, level: slog.LevelInfo, id: c.client.ID, user: c.client.Username, peer: c.listener.Peer, reason: reason,
+		event: name, level: slog.LevelInfo, id: c.client.ID, user: c.client.Username, peer: c.listener.Peer, reason: reason,
 		isOfProbe: c.listener.Internal != nil && c.listener.Internal.IsProbe,
 	}
 }
@@ -37,10 +39,11 @@ func (c *conn) reportClose(e *closeReason) {
 	connackDue := c.out.isConnackDue()
 	switch {
 	case !c.isAttached() && !connackDue: // the client has not sent CONNECT
-		if e.text == "" { // probably a port check
+		if e.text == "" {
+			c.reportSilentClose(e)
 			return
 		}
-		i.event = clientRefused
+		i.event, i.isOfStranger = clientRefused, true
 		if e.code == packet.NotAuthorized {
 			i.reason = "the client did not send CONNECT within mqtt_connect_timeout"
 		}
@@ -58,6 +61,33 @@ func (c *conn) reportClose(e *closeReason) {
 		i.level = slog.LevelWarn
 	}
 	c.m.journal.write(i)
+}
+
+// reportSilentClose reports a client that has left before its CONNECT. That is usually a port check, so it is not logged.
+func (c *conn) reportSilentClose(e *closeReason) {
+	l := c.listener
+	if e.notify || l.Internal != nil {
+		return
+	}
+	failure := event.Event{Type: event.ConnectionFailed, Peer: l.Peer}
+	failure.Reason = fmt.Sprintf("listener.%s.%s: the client closed the connection before CONNECT", l.Type, l.Name)
+	if l.Type == "ssl" || l.Type == "wss" { // some libraries compare the names only after the handshake
+		failure.Reason += "; unless this is a port check, the client may not find the broker's name or address in the certificate"
+	}
+	c.m.cfg.Events.AddProbe(failure)
+}
+
+// explainFirstBytes returns the likely cause if a client has sent something other than MQTT, or "".
+func explainFirstBytes(b []byte) string {
+	switch {
+	case bytes.HasPrefix(b, []byte{0x16, 0x03}):
+		return "the client speaks TLS, but this listener expects plain MQTT; use the port of an ssl listener"
+	case bytes.HasPrefix(b, []byte("GET ")):
+		return "the client speaks HTTP or WebSocket, but this listener expects plain MQTT; use the port of a ws, wss or http listener"
+	case bytes.HasPrefix(b, []byte("PROXY ")), bytes.HasPrefix(b, []byte("\r\n\r\n\x00\r\nQUIT")):
+		return "a proxy has sent a PROXY header, but proxy_protocol is off for this listener"
+	}
+	return ""
 }
 
 // describe returns the reason in words for an operator.

@@ -26,6 +26,7 @@ const (
 	MessagesDropped
 	PublishDenied
 	SubscribeDenied
+	ConnectionFailed
 	MemberJoined
 	MemberLeft
 	MemberReached
@@ -74,6 +75,8 @@ type Log struct {
 	clients, others ring
 	next            uint64          // number of the next event; the first is 1
 	changed         latch.Broadcast // woken by each event
+	// failures and probes limit the events about strangers, see AddFailure and AddProbe.
+	failures, probes limiter
 }
 
 // New returns a Log that keeps the given number of events of clients, and as many others.
@@ -88,6 +91,11 @@ func (l *Log) Add(e Event) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.add(e)
+}
+
+// add is called with mu held.
+func (l *Log) add(e Event) {
 	e.Time = time.Now()
 	r := &l.others
 	if e.ofClients() {
