@@ -137,15 +137,17 @@ func (v lossService) local(req *pb.ShowLossesRequest, since time.Duration) (*pb.
 			resp.Losses = []*pb.Loss{total}
 		}
 	case pb.LossKey_LOSS_KEY_REASON, pb.LossKey_LOSS_KEY_UNSPECIFIED:
-		for _, reason := range total.GetReasons() {
-			resp.Losses = append(resp.Losses, &pb.Loss{Reason: reason.GetReason(), Messages: reason.GetMessages(), Last: total.GetLast()})
+		for i, n := range r.Total.Counts {
+			if why := loss.Reason(i); n > 0 {
+				resp.Losses = append(resp.Losses, &pb.Loss{Reason: why.String(), Messages: n, Last: timestamp(r.Total.FindLastOf(why))})
+			}
 		}
 	}
 	return resp, nil
 }
 
 func rowToProto(r *loss.Row) *pb.Loss {
-	out := &pb.Loss{Messages: r.Sum(), Partial: r.Partial, Last: timestamp(r.Last)}
+	out := &pb.Loss{Messages: r.Sum(), Partial: r.Partial, Last: timestamp(r.FindLast())}
 	for reason, n := range r.Counts {
 		if n > 0 {
 			out.Reasons = append(out.Reasons, &pb.LossReason{Reason: loss.Reason(reason).String(), Messages: n})

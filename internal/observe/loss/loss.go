@@ -3,6 +3,7 @@
 package loss
 
 import (
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -80,11 +81,24 @@ type Key struct{ Mountpoint, Name string }
 type Row struct {
 	Key
 	Counts [reasons]uint64
-	// Last is when the last of them was counted. It is less exact for older losses.
-	Last time.Time
+	// LastMinutes has the minute of each reason's last loss, or 0.
+	LastMinutes [reasons]uint32
 	// Partial: the key had no row for a part of the time. Its losses in that part are only in the
 	// total.
 	Partial bool
+}
+
+// FindLast returns when the last loss was counted, or the zero time. It is less exact for older losses.
+func (r Row) FindLast() time.Time { return optionalTimeOf(slices.Max(r.LastMinutes[:])) }
+
+// FindLastOf is FindLast for one reason.
+func (r Row) FindLastOf(why Reason) time.Time { return optionalTimeOf(r.LastMinutes[why]) }
+
+func optionalTimeOf(minute uint32) time.Time {
+	if minute == 0 {
+		return time.Time{}
+	}
+	return timeOf(minute)
 }
 
 // Sum is the number of messages.
@@ -233,7 +247,7 @@ func (l *Ledger) report(since time.Duration, of func(*history) *table) Report {
 	from := h.scale.findStart(now, since)
 	h.all.fold(h.scale, now)
 	r := Report{From: timeOf(from)}
-	r.Total.Counts, r.Total.Last = h.all.sum(from)
+	h.all.addTo(&r.Total, from)
 	if of == nil {
 		return r
 	}

@@ -51,6 +51,19 @@ func TestLossesAreCountedByEachKey(t *testing.T) {
 	})
 }
 
+func TestEachReasonHasItsOwnLastTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, denied := New(1), time.Now()
+		l.Add(of("a", "t", PublishDenied))
+		time.Sleep(4 * time.Minute)
+		l.Add(of("a", "t", QueueFull))
+		total := l.Total(time.Hour).Total
+		if !total.FindLastOf(PublishDenied).Equal(denied) || !total.FindLast().Equal(time.Now()) || !total.FindLastOf(Expired).IsZero() {
+			t.Errorf("%+v", total)
+		}
+	})
+}
+
 // Of the last hour each minute is known, of the day each quarter of an hour, and nothing
 // is lost where one becomes the other.
 func TestLossesAreKnownForADay(t *testing.T) {

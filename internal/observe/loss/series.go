@@ -82,19 +82,14 @@ func drop(cells []cell, n int) []cell {
 	return cells[:copy(cells, cells[n:])]
 }
 
-// sum returns the counts of the periods that began at from or later.
-func (s *series) sum(from uint32) (counts [reasons]uint64, last time.Time) {
-	newest := uint32(0)
+// addTo adds to r the periods that began at from or later.
+func (s *series) addTo(r *Row, from uint32) {
 	for _, cells := range [][]cell{s.periods, s.minutes} {
 		for _, c := range cells {
 			if c.at >= from {
-				counts[c.reason] += c.n
-				newest = max(newest, c.at)
+				r.Counts[c.reason] += c.n
+				r.LastMinutes[c.reason] = max(r.LastMinutes[c.reason], c.at)
 			}
 		}
 	}
-	if newest > 0 {
-		last = timeOf(newest)
-	}
-	return counts, last
 }

@@ -78,7 +78,7 @@ func (t *table) thin(now uint32) {
 func (e *entry) row(sc scale, now, from uint32) Row {
 	e.series.fold(sc, now)
 	r := Row{Key: e.key, Partial: e.entered > from}
-	r.Counts, r.Last = e.series.sum(from)
+	e.series.addTo(&r, from)
 	return r
 }
 
