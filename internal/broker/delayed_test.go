@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"strings"
 	"testing"
 
 	jwtlib "github.com/golang-jwt/jwt/v5"
@@ -37,5 +38,13 @@ func TestDelayDoesNotEvadeADenyRule(t *testing.T) {
 	b.producer.write(&packet.Publish{Topic: "$delayed/1/jobs", QoS: 1, PacketID: 1})
 	if ack, ok := b.producer.read().(*packet.Ack); !ok || ack.Reason != packet.NotAuthorized || b.groups.CountDelayed() != 0 {
 		t.Errorf("the publisher got %+v", ack)
+	}
+}
+
+func TestEventOfADroppedDelayNamesTheSetting(t *testing.T) {
+	b := serveBroker(t, openACL(t)...)
+	enter(t, b, "oven", packet.Connect{CleanStart: true}).publish("$delayed/5/a")
+	if out, _ := runAdmin(t, b, "", "events", "type=publish_denied"); !strings.Contains(out, "delayed_publish = on") {
+		t.Errorf("mqadmin events prints %s", out)
 	}
 }

@@ -228,7 +228,7 @@ func (c *conn) authorizeWill(w *packet.Will) hook.Result {
 		return res
 	}
 	if isReserved(topic) { // as with PUBLISH, the topic is not routed and the client stays connected
-		c.reportDeniedPublish(w.Topic, "will: "+reservedTopic)
+		c.reportDeniedPublish(w.Topic, "will: "+explainReserved(topic))
 		return hook.Allow()
 	}
 	delay := time.Duration(p.WillDelay) * time.Second

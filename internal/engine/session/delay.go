@@ -27,6 +27,14 @@ var (
 	ErrDelayOff     = errors.New(reservedTopic + "; to use " + DelayPrefix + ", set delayed_publish = on")
 )
 
+// explainReserved returns the cause of refusing a topic for which isReserved is true.
+func explainReserved(topic string) string {
+	if strings.HasPrefix(topic, DelayPrefix) {
+		return ErrDelayOff.Error()
+	}
+	return reservedTopic
+}
+
 // delay is the content of a topic with DelayPrefix.
 type delay struct {
 	seconds uint64

@@ -81,7 +81,7 @@ func (c *conn) authorizeMessage(p *packet.Publish, slot *ackSlot) (throttle time
 	}
 	if isReserved(topic) { // the client still needs its acknowledgement
 		slot.complete(c.refusalReason(packet.NotAuthorized), "")
-		c.reportDeniedPublish(p.Topic, reservedTopic)
+		c.reportDeniedPublish(p.Topic, explainReserved(topic))
 		return 0, true
 	}
 	if p.QoS == 2 && c.isIntercepted() && c.answerRepeated(p, slot) {

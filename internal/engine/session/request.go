@@ -58,7 +58,7 @@ func (m *Manager) PublishRequest(ctx context.Context, r Request) error {
 		return err
 	}
 	h := &hook.Publish{Client: *client, Mountpoint: client.ID.Mountpoint, Topic: name, Payload: p.Payload, QoS: p.QoS, Retain: p.Retain, Properties: p.Properties}
-	res := deny(packet.NotAuthorized, reservedTopic)
+	res := deny(packet.NotAuthorized, "%s", explainReserved(name))
 	if !isReserved(name) {
 		res = m.cfg.Chain.AuthOnPublish(ctx, h)
 	}
