@@ -48,7 +48,7 @@ func newHistory(r *metrics.Registry) *metrics.History {
 		return slices.ContainsFunc(labels, func(l metrics.Label) bool { return l.Value == "server_unavailable" })
 	}
 	return metrics.NewHistory(r, historySamples,
-		metrics.Figure{Name: "mqtt_publish_received"}, metrics.Figure{Name: "mqtt_publish_sent"},
+		metrics.Figure{Name: "mqtt_publish_received"}, metrics.Figure{Name: "mqtt_publish_sent"}, metrics.Figure{Name: "worker_jobs_sent"},
 		metrics.Figure{Name: "mqtt_connect_received"}, metrics.Figure{Name: "mqtt_connack_refused", Metric: "mqtt_connack_sent", Counts: isRefusal},
 		metrics.Figure{Name: "queue_message_drop"}, metrics.Figure{Name: "queue_message_expired"}, metrics.Figure{Name: "queue_message_unhandled"},
 		metrics.Figure{Name: "queue_message_waiting"}, metrics.Figure{Name: "total_active_connections"},

@@ -60,6 +60,9 @@ func TestClientsGetNoJobsOfASink(t *testing.T) {
 		publisher.publish("jobs")
 	}
 	poll.Until(t, "all jobs at the target", func() bool { return len(bodies) == jobs })
+	if sent := metric(b, "worker_jobs_sent"); sent != jobs { // top and the console add them to the outgoing messages
+		t.Errorf("worker_jobs_sent is %d, want %d", sent, jobs)
+	}
 }
 
 func TestSecretsOfSinksAreInNoOutput(t *testing.T) {

@@ -188,7 +188,7 @@ type NodeActivity struct {
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	// Messages received from clients per second.
 	Received float64 `protobuf:"fixed64,2,opt,name=received,proto3" json:"received,omitempty"`
-	// Messages sent to clients per second.
+	// Messages sent to clients, sinks and workers per second.
 	Sent float64 `protobuf:"fixed64,3,opt,name=sent,proto3" json:"sent,omitempty"`
 	// Number of messages per second that the node dropped because a limit was reached.
 	Dropped float64 `protobuf:"fixed64,4,opt,name=dropped,proto3" json:"dropped,omitempty"`

@@ -95,6 +95,7 @@ func (s *Console) overview(r *request) error {
 const (
 	receivedMetric  = "mqtt_publish_received"
 	sentMetric      = "mqtt_publish_sent"
+	jobsMetric      = "worker_jobs_sent"
 	clientsMetric   = "total_active_connections"
 	connectsMetric  = "mqtt_connect_received"
 	refusedMetric   = "mqtt_connack_refused"
@@ -110,7 +111,7 @@ func (w *window) drawCharts(queued int64) []chart {
 	waiting.Now = float64(queued)
 	rate := func(label string, metrics ...string) line { return w.sum(label, "", mean, metrics...) }
 	charts := []chart{
-		{ID: "messages", Title: "Messages", Unit: "/s", IsWide: true, Lines: []line{rate("in", receivedMetric), rate("out", sentMetric)}},
+		{ID: "messages", Title: "Messages", Unit: "/s", IsWide: true, Lines: []line{rate("in", receivedMetric), rate("out", sentMetric, jobsMetric)}},
 		{ID: "online", Title: "Clients", Lines: []line{w.sum("connected", "", peak, clientsMetric)}},
 		{ID: "connects", Title: "Connection attempts", Unit: "/s", Lines: []line{rate("attempts", connectsMetric), rate("refused", refusedMetric)}},
 		{ID: "waiting", Title: "Waiting messages", Lines: []line{waiting}},
@@ -128,7 +129,7 @@ func (w *window) drawCharts(queued int64) []chart {
 // drawSparks returns the small lines next to the name of a node.
 func (w *window) drawSparks(node string) []line {
 	return []line{
-		w.sum("in/s", node, mean, receivedMetric), w.sum("out/s", node, mean, sentMetric), w.sum("clients", node, peak, clientsMetric),
+		w.sum("in/s", node, mean, receivedMetric), w.sum("out/s", node, mean, sentMetric, jobsMetric), w.sum("clients", node, peak, clientsMetric),
 		w.sum("waiting", node, peak, waitingMetric), w.sum("dropped/s", node, mean, droppedMetric, expiredMetric, unhandledMetric),
 	}
 }

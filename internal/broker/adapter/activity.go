@@ -28,7 +28,7 @@ func (a Activity) Measure(ctx context.Context, period time.Duration, limit int) 
 	seconds := busy.Period.Seconds()
 	rate := func(metric string) float64 { return max(float64(after[metric]-before[metric])/seconds, 0) } // 0 after a reset
 	resp := &pb.ShowActivityResponse{Nodes: []*pb.NodeActivity{{
-		Node: a.Name, Received: rate("mqtt_publish_received"), Sent: rate("mqtt_publish_sent"),
+		Node: a.Name, Received: rate("mqtt_publish_received"), Sent: rate("mqtt_publish_sent") + rate("worker_jobs_sent"),
 		Dropped: rate("queue_message_drop"), Connects: rate("mqtt_connect_received"),
 		Clients: a.Sessions.CountClients(), Waiting: after[waitingMetric],
 		Cpu: (used - usedBefore).Seconds() / seconds, Memory: after["vm_memory_total"],

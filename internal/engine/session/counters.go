@@ -82,6 +82,7 @@ type counters struct {
 	userThrottled, slowed, jobErrorsCut                                                *metrics.Counter
 
 	connectReceived, publishReceived, subscribeReceived, unsubscribeReceived, pingreqReceived perVersion
+	jobsToWorkers                                                                             *metrics.Counter
 	publishSent, subackSent, unsubackSent, pingrespSent                                       perVersion
 	publishAuthError, subscribeAuthError, invalidSize                                         perVersion
 	publishError, subscribeError, unsubscribeError, keepaliveExpired                          perVersion
@@ -143,6 +144,8 @@ func (c *counters) register(r *metrics.Registry) {
 	c.unsubscribeReceived = byVersion(r, "mqtt_unsubscribe_received", "UNSUBSCRIBE packets received from clients.")
 	c.pingreqReceived = byVersion(r, "mqtt_pingreq_received", "PINGREQ packets received from clients.")
 	c.publishSent = byVersion(r, "mqtt_publish_sent", "PUBLISH packets sent to clients, including retransmissions.")
+	c.jobsToWorkers = r.Counter("worker_jobs_sent", "Jobs given to sinks and to the workers of the admin API, including repeated attempts. "+
+		"The metric mqtt_publish_sent does not count them.")
 	c.subackSent = byVersion(r, "mqtt_suback_sent", "SUBACK packets sent to clients.")
 	c.unsubackSent = byVersion(r, "mqtt_unsuback_sent", "UNSUBACK packets sent to clients.")
 	c.pingrespSent = byVersion(r, "mqtt_pingresp_sent", "PINGRESP packets sent to clients.")

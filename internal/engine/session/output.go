@@ -280,7 +280,8 @@ func (c *conn) encodeMessage(s *scratch, o *queue.Out, att *queue.Attachment, is
 	}
 	if w := c.listener.Internal.findWorker(); w != nil {
 		w.OnJob(o)
-		c.sent.Add(1) // no packet is sent, so this is not traffic of the node
+		c.sent.Add(1)
+		c.m.count.jobsToWorkers.Inc() // no packet is sent
 		return
 	}
 	m := o.Message
