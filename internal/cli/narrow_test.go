@@ -20,7 +20,7 @@ func TestNarrowTerminalKeepsTheIdentifyingColumns(t *testing.T) {
 	entry := &pb.AuditEntry{
 		Caller: "API key 7d865e959b2466f9 (deploy)", Method: "ManifestService/ApplyManifest", Code: "PermissionDenied", Time: timestamppb.Now(),
 	}
-	group := &pb.Group{Name: "billing-europe", Topic: "jobs/invoices/#", Dead: 4711, Verdict: []*pb.GroupFinding{{Kind: "no_members"}}}
+	group := &pb.Group{Name: "billing-europe", Topic: "jobs/invoices/#", DeadLetters: 4711, Verdict: []*pb.GroupFinding{{Kind: "no_members"}}}
 	letter := &pb.GroupJob{Id: "065f1c2a3b4d5eu9f8e7d6c5b4a3921-00000001", Group: "billing", Reason: "unconfirmed", Topic: "jobs/invoice"}
 	user := &pb.MqttUser{Name: "production-device", ClientId: "device-*", MaxConnections: "10", MaxSessions: "20", MaxMessageRate: "4711"}
 	for _, c := range []struct {

@@ -26,7 +26,7 @@ func newShow(f *command.Factory) *cobra.Command {
 		Short:   "List the nodes and their states",
 		Long: "Lists the nodes of the cluster, sorted by name. The main columns are:\n\n" +
 			"  Running   whether the node responds\n" +
-			"  State     not ready, cordoned or diverged; otherwise empty, or on a terminal ready or down\n" +
+			"  State     ready, down, not ready, cordoned or diverged; other formats omit ready and down\n" +
 			"  Sessions  number of sessions that the node owns\n" +
 			"  Since     when the node started, or when it became unreachable\n" +
 			"  Applied   index of the last metadata change that the node has applied (--wide)\n" +
@@ -76,7 +76,7 @@ func show(ctx context.Context, f *command.Factory, o showOptions) error {
 	f.HideColumns(t, listUnusedColumns(resp)...)
 	for _, m := range resp.GetMembers() {
 		err := t.Row(m.GetNode(), m.GetRunning(), roleName(m.GetRole()), output.Value(m.Applied), output.Value(m.Lag),
-			m.GetVersion(), m.GetAddress(), state(m, f.IsForTerminal()), output.Value(m.Sessions), output.Value(m.Queued), output.Time(m.GetSince()), m.GetSpooledBytes(),
+			m.GetVersion(), m.GetAddress(), state(m, f.IsForPeople()), output.Value(m.Sessions), output.Value(m.Queued), output.Time(m.GetSince()), m.GetSpooledBytes(),
 			holderName(m), copyStateName(m.GetCopyState()), m.GetWitness(), zoneName(m))
 		if err != nil {
 			return err
@@ -194,8 +194,8 @@ func roleName(r pb.MemberRole) any {
 	}
 }
 
-// state is empty in the ordinary cases, as scripts expect. A terminal names them too.
-func state(m *pb.Member, isForTerminal bool) any {
+// state is empty in the ordinary cases, as the readers of the other formats expect. The table for people names them too.
+func state(m *pb.Member, isForPeople bool) any {
 	var s []string
 	if m.Ready != nil && !m.GetReady() {
 		s = append(s, "not ready")
@@ -209,9 +209,9 @@ func state(m *pb.Member, isForTerminal bool) any {
 	switch {
 	case s != nil:
 		return strings.Join(s, " ")
-	case isForTerminal && !m.GetRunning():
+	case isForPeople && !m.GetRunning():
 		return "down"
-	case isForTerminal && m.GetReady():
+	case isForPeople && m.GetReady():
 		return "ready"
 	}
 	return nil

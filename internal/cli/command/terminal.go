@@ -9,8 +9,11 @@ import (
 // IsForTerminal reports whether a person reads the result on a terminal. Only then may its form differ from the one
 // that scripts rely on.
 func (f *Factory) IsForTerminal() bool {
-	return f.IO.OutTTY && f.OutputFormat() == output.Human && !f.NoHeaders
+	return f.IO.OutTTY && f.IsForPeople()
 }
+
+// IsForPeople reports whether the result has the format for people, on a terminal or in a pipe.
+func (f *Factory) IsForPeople() bool { return f.OutputFormat() == output.Human && !f.NoHeaders }
 
 // Room returns the width that the lines of the result may have, or 0 for any width.
 func (f *Factory) Room() int { return f.IO.Room(f.IsForTerminal()) }

@@ -24,7 +24,7 @@ func newShow(f *command.Factory) *cobra.Command {
 		Long: "Lists declared and undeclared groups, with figures for the whole cluster. in_rate and out_rate are\n" +
 			"the accepted and completed jobs per second over the last 10 seconds. The column state names the main\n" +
 			"problem, and says when the group will be empty or full at these rates. The column retrying appears\n" +
-			"while failed jobs wait for their next attempt.\n\n" +
+			"while failed jobs wait for their next attempt. dead_letters is the number that the group has now.\n\n" +
 			"--wide adds the counts, which survive restarts:\naccepted = waiting + retrying + in_flight + completed + dead + dropped + moved.",
 		Example: "  mqadmin group show\n  mqadmin group show name=billing --wide",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -43,9 +43,9 @@ func newShow(f *command.Factory) *cobra.Command {
 	args[0].Required = false
 	bindArgs(cmd, args...)
 	command.MarkReading(cmd)
-	command.MarkMinor(cmd, "in_rate", "topic", "dead", "in_flight", "members", "out_rate")
-	command.MarkWide(cmd, "mountpoint", "declared", "online_members", "oldest_seconds", "next_retry_seconds", "accepted", "completed", "dropped",
-		"moved", "refused", "unconfirmed", "dead_letters", "dead_letter_bytes")
+	command.MarkMinor(cmd, "in_rate", "topic", "dead_letters", "in_flight", "members", "out_rate")
+	command.MarkWide(cmd, "mountpoint", "declared", "online_members", "oldest_seconds", "next_retry_seconds", "accepted", "completed", "dead", "dropped",
+		"moved", "refused", "unconfirmed", "dead_letter_bytes")
 	return cmd
 }
 
