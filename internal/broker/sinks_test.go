@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -112,4 +113,38 @@ func TestSecretsOfSinksAreInNoOutput(t *testing.T) {
 	}
 	expectNoMarker(t, "the report", inflate(t, string(packed)))
 	expectNoMarker(t, "the log", readFile(t, logFile))
+}
+
+func TestSinkDoesNotBlockARestore(t *testing.T) {
+	var posts atomic.Int64
+	service := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodPost {
+			posts.Add(1)
+		}
+	}))
+	defer service.Close()
+	addSink := func(b *Broker) {
+		runAdmin(t, b, "", "sink", "add", "name=s", "topic=jobs", "type=http", "url="+service.URL)
+	}
+	lost, file := serveBroker(t), filepath.Join(t.TempDir(), "backup")
+	addSink(lost)
+	runAdmin(t, lost, "", "sink", "pause", "name=s")
+	runAdmin(t, lost, "", "pub", "topic=jobs", "message=job", "qos=2")
+	runAdmin(t, lost, "", "backup", file)
+
+	b := serveBroker(t)
+	addSink(b)
+	awaitWorker := func() {
+		poll.Until(t, "the sink's worker", func() bool { return b.sessions.Connections() > 0 })
+	}
+	awaitWorker()
+	if out, notes := runAdmin(t, b, "", "restore", file, "--format", "api", "--jq", ".changed"); out != "true\n" {
+		t.Fatal(out, notes)
+	}
+	runAdmin(t, b, "", "sink", "resume", "name=s")
+	poll.Until(t, "the restored job", func() bool { return posts.Load() == 1 })
+	awaitWorker()
+	if out, notes := runAdmin(t, b, "", "restore", file, "--format", "api", "--jq", ".changed"); out != "false\n" {
+		t.Errorf("a second restore would repeat the job: %s%s", out, notes)
+	}
 }

@@ -39,11 +39,13 @@ func (s *Service) Restore(ctx context.Context, file io.Reader, dryRun bool) (*pb
 		return confirmRestored(view, file, dryRun, refusal)
 	}
 	resp := &pb.RestoreBackupResponse{Changed: true, DryRun: dryRun, DeletedSessions: countClientSessions(view)}
+	hash := sha256.New()
 	if dryRun {
-		resp.Contents, err = readFile(file, countExceptions(view, resp))
+		resp.Contents, err = readFile(io.TeeReader(file, hash), countExceptions(view, resp))
 		if err != nil {
 			return resp, err
 		}
+		resp.Changed = !wouldRepeatJobs(view, hash.Sum(nil))
 		return resp, checkAccessLimits(view, resp.GetContents())
 	}
 	waiting, cancel := context.WithTimeout(ctx, answerTimeout) // an interrupted restore may still be ending
@@ -53,7 +55,6 @@ func (s *Service) Restore(ctx context.Context, file io.Reader, dryRun bool) (*pb
 	}
 	defer s.restoring.Release(1)
 	defer s.removeUpload()
-	hash := sha256.New()
 	resp.Contents, err = s.storeUpload(io.TeeReader(file, hash), countExceptions(view, resp))
 	if err != nil {
 		return nil, err
@@ -67,6 +68,9 @@ func (s *Service) Restore(ctx context.Context, file io.Reader, dryRun bool) (*pb
 	}
 	if err := checkNoSessions(view); err != nil {
 		return nil, err
+	}
+	if wouldRepeatJobs(view, hash.Sum(nil)) {
+		return &pb.RestoreBackupResponse{Contents: resp.GetContents()}, nil
 	}
 	resp.DeletedSessions, err = s.runRestore(ctx, hash.Sum(nil), func(ctx context.Context, id uint64) error {
 		return s.distributeUpload(ctx, &clusterpb.LoadRequest{
@@ -134,17 +138,30 @@ func (s *Service) checkTarget(ctx context.Context) (*state.View, error) {
 
 // checkNoSessions returns an error if clients have sessions that do not come from an unfinished restore.
 func checkNoSessions(view *state.View) error {
-	if view.UnfinishedRestore() == 0 {
-		for session := range view.ClientSessions {
-			return apierror.New(pb.ErrorReason_ERROR_REASON_HAS_SESSIONS, fmt.Sprintf(
-				"a backup can be restored only into a cluster without sessions; this cluster has %d session(s), for example %q", countClientSessions(view), session.ID))
+	if view.UnfinishedRestore() != 0 {
+		return nil
+	}
+	for session := range view.SessionsAgainstRestore {
+		text := fmt.Sprintf("a backup can be restored only into a cluster without sessions; this cluster has %d session(s), for example %q",
+			countClientSessions(view), session.ID)
+		if session.ID.IsWorker() {
+			text += `; the workers of sinks count until you run "mqadmin cluster finalize" or "mqadmin sink pause"`
 		}
+		return apierror.New(pb.ErrorReason_ERROR_REASON_HAS_SESSIONS, text)
 	}
 	return nil
 }
 
+// wouldRepeatJobs reports whether the last restore has loaded the file with this hash, and sinks may have done its jobs since.
+func wouldRepeatJobs(view *state.View, hash []byte) bool {
+	for range view.ClientSessions {
+		return bytes.Equal(hash, view.RestoredFile())
+	}
+	return false
+}
+
 func countClientSessions(v *state.View) (n uint64) {
-	for range v.ClientSessions {
+	for range v.SessionsAgainstRestore {
 		n++
 	}
 	return n
@@ -220,15 +237,14 @@ func (s *Service) explainInterruption(id uint64, err error) error {
 	}
 }
 
-func (s *Service) deleteClientSessions(ctx context.Context, restore uint64) (n uint64, err error) {
+func (s *Service) deleteClientSessions(ctx context.Context, restore uint64) (uint64, error) {
 	view := s.cfg.Meta.View()
 	if view.UnfinishedRestore() != restore { // the sessions belong to a later restore
 		return 0, state.ErrRestoreReplaced
 	}
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(commandsAtOnce)
-	for session := range view.ClientSessions {
-		n++
+	for session := range view.ClientSessions { // with the built-in members, which must not take jobs before all are loaded
 		group.Go(func() error {
 			_, err := s.cfg.Meta.DeleteSession(ctx, session.ID, session.Epoch)
 			if errors.Is(err, state.ErrNoSession) { // it has expired
@@ -237,5 +253,5 @@ func (s *Service) deleteClientSessions(ctx context.Context, restore uint64) (n u
 			return err
 		})
 	}
-	return n, group.Wait()
+	return countClientSessions(view), group.Wait()
 }

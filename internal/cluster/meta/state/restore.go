@@ -28,6 +28,13 @@ func (v *View) ClientSessions(fn func(*Session) bool) {
 	v.sessions.Scan(func(_ string, s *Session) bool { return s.ID.IsBridge() || fn(s) })
 }
 
+// SessionsAgainstRestore calls fn for each session that prevents a restore, until it returns false. Sinks and other built-in members
+// start by themselves and keep nothing, so a restore ends their sessions instead. Earlier releases apply the log without that exception.
+func (v *View) SessionsAgainstRestore(fn func(*Session) bool) {
+	endsWorkers := v.level >= LevelV08
+	v.ClientSessions(func(s *Session) bool { return endsWorkers && s.ID.IsWorker() || fn(s) })
+}
+
 // setRestore begins or finishes a restore. A new restore replaces an unfinished one, whose sessions it then has to delete.
 func (s *State) setRestore(r *metapb.SetRestore) Result {
 	switch {
@@ -37,7 +44,7 @@ func (s *State) setRestore(r *metapb.SetRestore) Result {
 		s.restore, s.restoredFile = 0, r.GetFileHash()
 		return Result{}
 	case s.restore == 0:
-		for range s.ClientSessions {
+		for range s.SessionsAgainstRestore {
 			return Result{Err: ErrHasSessions}
 		}
 	}

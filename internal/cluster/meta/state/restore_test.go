@@ -18,8 +18,10 @@ func TestRestoreExcludesClientsAndEarlierRestores(t *testing.T) {
 		want    error
 	}{
 		{registerCmd(message.BridgePrefix+"a", false, true), nil},
+		{registerCmd(message.WorkerPrefix+"sink/a", true, false), nil},
 		{NewCommand(&metapb.SetRestore{Id: 1}), nil},
 		{registerCmd("client", true, false), ErrRestoring},
+		{registerCmd(message.WorkerPrefix+"sink/a", true, false), ErrRestoring},
 		{registerCmd(message.BridgePrefix+"b", false, true), nil},
 		{importFor(1), nil},
 		{NewCommand(&metapb.SetRestore{Id: 2}), nil},
