@@ -49,15 +49,24 @@ func needsV06(v *state.View) bool {
 	})
 }
 
-// hasWorkerKeys reports whether an API key has a role that nodes below state.LevelV08 do not know.
-func hasWorkerKeys(v *state.View) bool { return slices.ContainsFunc(v.Keys(), state.IsWorkerKey) }
+// needsV08 reports whether the cluster has API keys, settings or groups that nodes below state.LevelV08 do not know.
+func needsV08(v *state.View) bool {
+	for key := range v.Settings() {
+		if state.LevelOfFeature(state.FeatureOfSetting(key)) >= state.LevelV08 {
+			return true
+		}
+	}
+	return slices.ContainsFunc(v.Keys(), state.IsWorkerKey) || slices.ContainsFunc(v.Declarations(), func(d *groupinfo.Declaration) bool {
+		return state.LevelOfFeature(state.FeatureOfGroup(state.DeclarationToPB(d))) >= state.LevelV08
+	})
+}
 
 // checkAccessLimits refuses a file whose limits or settings a node of the target would ignore.
 func checkAccessLimits(target *state.View, file *pb.BackupContents) error {
 	var err error
 	switch format := file.GetFormat(); {
-	case format >= backupfile.FormatWithWorkerKeys:
-		err = target.Require(feature.WorkerKeys)
+	case format >= backupfile.FormatV08:
+		err = target.Require(feature.BackupsV08)
 	case format >= backupfile.FormatV06:
 		err = target.Require(feature.BackupsV06)
 	case format >= backupfile.FormatWithSinks:

@@ -90,7 +90,7 @@ func (w *saver) saveCut(ctx context.Context) (contents *pb.BackupContents, err e
 	header.HasFineLimits = hasFineLimits(w.cut.view)
 	header.HasSinks = hasSinks(w.cut.view)
 	header.NeedsV06 = needsV06(w.cut.view)
-	header.HasWorkerKeys = hasWorkerKeys(w.cut.view)
+	header.NeedsV08 = needsV08(w.cut.view)
 	w.file, err = backupfile.NewWriter(&w.out, header)
 	if err != nil {
 		return nil, err

@@ -649,8 +649,8 @@ type BackupHeader struct {
 	HasSinks bool `protobuf:"varint,20,opt,name=has_sinks,json=hasSinks,proto3" json:"has_sinks,omitempty"`
 	// A user, setting or group needs release 0.6, as quotas and retired groups do. The file then has format 6.
 	NeedsV06 bool `protobuf:"varint,30,opt,name=needs_v06,json=needsV06,proto3" json:"needs_v06,omitempty"`
-	// An API key has the role worker, which needs release 0.8. The file then has format 7.
-	HasWorkerKeys bool `protobuf:"varint,40,opt,name=has_worker_keys,json=hasWorkerKeys,proto3" json:"has_worker_keys,omitempty"`
+	// An API key, setting or group needs release 0.8, as keys of workers and histories do. The file then has format 7.
+	NeedsV08      bool `protobuf:"varint,40,opt,name=needs_v08,json=needsV08,proto3" json:"needs_v08,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -769,9 +769,9 @@ func (x *BackupHeader) GetNeedsV06() bool {
 	return false
 }
 
-func (x *BackupHeader) GetHasWorkerKeys() bool {
+func (x *BackupHeader) GetNeedsV08() bool {
 	if x != nil {
-		return x.HasWorkerKeys
+		return x.NeedsV08
 	}
 	return false
 }
@@ -1236,7 +1236,7 @@ const file_backup_proto_rawDesc = "" +
 	"\x05queue\x18\x05 \x01(\v2\x1d.mqadmin.cluster.v1.SessionIDH\x00R\x05queue\x12=\n" +
 	"\amessage\x18\x06 \x01(\v2!.mqadmin.cluster.v1.BackupMessageH\x00R\amessage\x12=\n" +
 	"\atrailer\x18\a \x01(\v2!.mqadmin.cluster.v1.BackupTrailerH\x00R\atrailerB\a\n" +
-	"\x05value\"\xb8\x03\n" +
+	"\x05value\"\xad\x03\n" +
 	"\fBackupHeader\x12\x18\n" +
 	"\acreated\x18\x01 \x01(\x03R\acreated\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\x06R\acluster\x12\x18\n" +
@@ -1250,8 +1250,8 @@ const file_backup_proto_rawDesc = "" +
 	"hasRetries\x12&\n" +
 	"\x0fhas_fine_limits\x18\x0e \x01(\bR\rhasFineLimits\x12\x1b\n" +
 	"\thas_sinks\x18\x14 \x01(\bR\bhasSinks\x12\x1b\n" +
-	"\tneeds_v06\x18\x1e \x01(\bR\bneedsV06\x12&\n" +
-	"\x0fhas_worker_keys\x18( \x01(\bR\rhasWorkerKeys\"\xca\x02\n" +
+	"\tneeds_v06\x18\x1e \x01(\bR\bneedsV06\x12\x1b\n" +
+	"\tneeds_v08\x18( \x01(\bR\bneedsV08\"\xca\x02\n" +
 	"\rBackupSession\x12-\n" +
 	"\x02id\x18\x01 \x01(\v2\x1d.mqadmin.cluster.v1.SessionIDR\x02id\x12\x16\n" +
 	"\x06expiry\x18\x02 \x01(\rR\x06expiry\x12#\n" +

@@ -38,8 +38,8 @@ const (
 	FormatWithSinks = 5
 	// FormatV06 keeps a file with Header.NeedsV06 from the versions that would ignore its quotas, or new options of its groups.
 	FormatV06 = 6
-	// FormatWithWorkerKeys keeps a file with Header.HasWorkerKeys from the versions that do not know that role.
-	FormatWithWorkerKeys = 7
+	// FormatV08 keeps a file with Header.NeedsV08 from the versions that do not know keys of workers, Kafka sinks or histories.
+	FormatV08 = 7
 	// window is the size of the zstd window in bytes.
 	window = 1 << 20
 	// maxRecord is the size limit of a record. A message may have 256 MiB, the limit of MQTT.
@@ -91,8 +91,8 @@ type Entry struct {
 
 func formatOf(h *Header) byte {
 	switch {
-	case h.GetHasWorkerKeys():
-		return FormatWithWorkerKeys
+	case h.GetNeedsV08():
+		return FormatV08
 	case h.GetNeedsV06():
 		return FormatV06
 	case h.GetHasSinks():

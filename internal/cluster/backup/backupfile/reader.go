@@ -129,9 +129,9 @@ func (r *summingReader) readFormat() error {
 		return &InvalidError{"the backup file was converted to text, probably by a redirection in PowerShell, and cannot be read"}
 	case !bytes.HasPrefix(head, []byte(magic)):
 		return &InvalidError{`the file is not a backup from "mqadmin backup"`}
-	case head[len(magic)] < format || head[len(magic)] > FormatWithWorkerKeys:
+	case head[len(magic)] < format || head[len(magic)] > FormatV08:
 		return &InvalidError{fmt.Sprintf("the backup file has format %d, but this version reads only formats up to %d; use a newer version",
-			head[len(magic)], FormatWithWorkerKeys)}
+			head[len(magic)], FormatV08)}
 	}
 	if _, err := io.CopyN(io.Discard, r, int64(len(head))); err != nil {
 		return r.explain(err)
