@@ -1,16 +1,15 @@
 // Package failover handles the stop, the failure and the return of nodes. Package phase takes its decisions. This package
 // gathers their inputs and carries them out. The rules are in ../DESIGN.md.
 //
-//	something happens    events.go, contacts.go
-//	this node returns    tracker.go, ask.go    its phase, and the question that ends each phase
-//	                     journals.go           the changes that the members have made without a majority
-//	                     report.go             which of its jobs the holder has dispatched
-//	                     held.go, wiped.go     the work that waits for that report
-//	a member is down     outage.go, adopt.go   the takeover, and the sessions that move
-//	                     settle.go             the jobs that this node had dispatched to it
-//	this node stops      stop.go, heir.go      a planned stop, and the jobs that it passes on
-//	an operator asks     waits.go, waiver.go   what waits for a member, and the end of that wait
-//	other packages ask   answers.go, copies.go, expected.go
+//	something happens    events.go     the links, the metadata and the replica change
+//	this node returns    tracker.go    its phase, and the question that ends each phase
+//	                     journals.go   the changes that the members have made without a majority
+//	                     report.go     the stored jobs that wait until the holder has reported which of them it has dispatched
+//	a member is down     outage.go     the takeover, the sessions that move, and the jobs that this node had dispatched to it
+//	this node stops      stop.go       a planned stop, and the jobs that it passes on
+//	an operator asks     waits.go      what waits for a member, and the end of that wait
+//	other packages ask   answers.go    what this node may do now
+//	                     peers.go      what to expect of another member
 package failover
 
 import (
@@ -125,7 +124,7 @@ type Failover struct {
 	hasAcceptedAlone atomic.Bool
 	// isStopping: this node has announced its stop.
 	isStopping atomic.Bool
-	// expectsJoin is explained in wiped.go.
+	// expectsJoin is explained at minJoinWait.
 	expectsJoin atomic.Bool
 	downs       *metrics.Counter
 	yields      disorder.Counters

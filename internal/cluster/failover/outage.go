@@ -2,11 +2,20 @@ package failover
 
 import (
 	"context"
+	"slices"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/mqadmin/mqadmin/internal/base/fields"
+	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/failover/phase"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
 
 const (
@@ -182,4 +191,149 @@ func (o *outage) declareDown(m *state.Member, role phase.Role) {
 	case o.cfg.Context().Err() == nil:
 		o.cfg.Log.Warn("could not mark an unreachable node as down", "node", m.Name, "error", err)
 	}
+}
+
+// The sessions of a member that is down move to other nodes. A client that reconnects does not wait for that, because its new owner
+// fetches the queue by itself.
+
+// adoption is the progress of the moves during one outage.
+type adoption struct {
+	// workers are the durable sessions in shared groups that the member still owns. They are valid if isListed is set.
+	workers  []*state.Session
+	isListed bool
+	// isComplete: all durable sessions have moved.
+	isComplete bool
+}
+
+func (o *outage) moveSessions(m *state.Member, move phase.Move) {
+	if move == phase.MoveNone || o.adoption.isComplete || !o.HasReplica(o.node) {
+		return
+	}
+	sessions := o.selectSessions(move)
+	if len(sessions) > 0 {
+		o.cfg.Log.Warn("moving sessions of a node that is down to other nodes", "node", m.Name, "sessions", len(sessions))
+	}
+	err := o.cfg.Sessions.MoveOffline(o.cfg.Context(), sessions)
+	if err != nil && o.cfg.Context().Err() == nil {
+		o.cfg.Log.Warn("could not move all sessions of a node that is down; retrying", "node", m.Name, "error", err)
+	}
+	o.adoption.isComplete = err == nil && move == phase.MoveAll
+}
+
+func (o *outage) selectSessions(move phase.Move) []*state.Session {
+	switch move {
+	case phase.MoveWantedWorkers:
+		if !o.isTakenOver { // they would move without their jobs
+			return nil
+		}
+		return slices.DeleteFunc(o.listWorkers(), func(s *state.Session) bool { return !o.hasOnlinePartner(s.ID) })
+	case phase.MoveOfflineWorkers:
+		return slices.DeleteFunc(o.listWorkers(), func(s *state.Session) bool { return s.Absence == state.AbsenceOwnerDown })
+	case phase.MoveWorkers:
+		return o.listWorkers()
+	default:
+		return o.cfg.FindSessions(o.ownsDurable)
+	}
+}
+
+func (o *outage) ownsDurable(s *state.Session) bool { return s.Owner == o.node && s.Durable }
+
+// listWorkers returns a copy of adoption.workers. Only its first call reads all sessions.
+func (o *outage) listWorkers() []*state.Session {
+	a := &o.adoption
+	if !a.isListed {
+		a.isListed = true
+		a.workers = o.cfg.FindSessions(func(s *state.Session) bool {
+			return o.ownsDurable(s) && slices.ContainsFunc(o.cfg.Meta.Subscriptions(s.ID), isShared)
+		})
+	}
+	a.workers = slices.DeleteFunc(a.workers, func(s *state.Session) bool {
+		now, ok := o.cfg.Meta.Session(s.ID)
+		return !ok || now.Owner != o.node
+	})
+	return slices.Clone(a.workers)
+}
+
+func isShared(s message.Subscription) bool { return topic.IsShared(s.Filter) }
+
+// hasOnlinePartner reports whether another member of one of a session's shared groups is online.
+func (f *Failover) hasOnlinePartner(id message.SessionID) bool {
+	return slices.ContainsFunc(f.cfg.Meta.Subscriptions(id), func(s message.Subscription) bool {
+		group, filter, ok := topic.SplitShare(s.Filter)
+		return ok && f.cfg.Groups.HasOtherOnline(id, group, filter)
+	})
+}
+
+// hasWorkers reports whether any shared group has a member.
+func (f *Failover) hasWorkers() bool {
+	for range f.cfg.Meta.View().SharedMembers {
+		return true
+	}
+	return false
+}
+
+// This node keeps each job that it has dispatched to a clean member, and takes it back if the member's node is down. That node may
+// have finished and counted the job just before. Its replica shows that, so the jobs wait until the holder has been asked. Without a
+// replica, they wait for a node that may only be the slower one to start.
+
+// AwaitsSettlements implements outbox.Failover.
+func (f *Failover) AwaitsSettlements(node message.NodeID) bool {
+	if !f.cfg.Meta.IsMember(node) {
+		return f.isEmptyingReplica(node)
+	}
+	_, isSettled := f.contacts.settled.Load(node)
+	return !isSettled
+}
+
+// settleJobs ends AwaitsSettlements for a member that was declared down, or leaves that to a later round.
+func (o *outage) settleJobs(holder message.NodeID, choice phase.Takeover) {
+	if !o.AwaitsSettlements(o.node) {
+		return
+	}
+	if o.cfg.Outboxes.HasDispatched(o.node) {
+		err := o.deleteSettled(holder, choice)
+		lacksReplica := status.Code(err) == codes.NotFound || status.Code(err) == codes.Unimplemented // release 0.6 lacks the call
+		mayGiveUp := lacksReplica && !o.mayBeStarting(o.node)
+		if err != nil && !mayGiveUp {
+			return
+		}
+	}
+	o.contacts.settled.Store(o.node, nil)
+	o.cfg.Outboxes.Wake()
+}
+
+// deleteSettled deletes the jobs that the replica shows as settled. It does not ask for a replica that will not be taken over.
+func (o *outage) deleteSettled(holder message.NodeID, choice phase.Takeover) error {
+	if choice == phase.NoTakeover || !o.HasReplica(o.node) {
+		return status.Error(codes.NotFound, "the second copy cannot be used")
+	}
+	settled, err := o.readSettled(holder)
+	if err == nil {
+		o.cfg.Txns.Do(func(tx *txn.Tx) { o.cfg.Outboxes.SettleAll(tx, o.node, settled) })
+	}
+	return err
+}
+
+func (o *outage) readSettled(holder message.NodeID) (ticket.Set, error) {
+	if holder == o.cfg.Self {
+		return o.cfg.StandIns.ReadSettled(o.cfg.Context(), o.node)
+	}
+	ctx, cancel := o.cfg.Port.WhileUp(o.cfg.Context(), holder)
+	defer cancel()
+	resp, err := o.restartClientOf(holder).ReadSettled(ctx, &clusterpb.ReadSettledRequest{ReplicaOf: uint64(o.node)})
+	if err != nil {
+		return nil, err
+	}
+	r := fields.Reader{Rest: resp.GetTickets()}
+	settled := ticket.ReadSet(&r)
+	return settled, r.Err
+}
+
+// ReadSettled answers a member that has dispatched jobs to a node that is down.
+func (s restartService) ReadSettled(ctx context.Context, req *clusterpb.ReadSettledRequest) (*clusterpb.ReadSettledResponse, error) {
+	if _, err := s.f.cfg.CheckCaller(ctx); err != nil {
+		return nil, err
+	}
+	settled, err := s.f.cfg.StandIns.ReadSettled(ctx, message.NodeID(req.GetReplicaOf()))
+	return &clusterpb.ReadSettledResponse{Tickets: settled.AppendBinary(nil)}, err
 }

@@ -4,12 +4,18 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/failover/phase"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
@@ -188,4 +194,213 @@ func (f *Failover) deleteTakenBy(ctx context.Context, node message.NodeID, segme
 	}
 	f.cfg.Groups.DeleteTaken(taken)
 	return nil
+}
+
+// The following functions begin and end the hold, and describe it to operators.
+
+// holdJobs stops dispatching the jobs that are stored now.
+func (f *Failover) holdJobs() {
+	f.report.mu.Lock()
+	defer f.report.mu.Unlock()
+	r, _ := f.cfg.Meta.Replica(f.cfg.Self)
+	_, _, isHeld := f.cfg.Groups.ListSegments()
+	if isHeld && !f.cfg.Port.IsUp(r.Holder) { // the newer jobs have not reached the holder
+		return
+	}
+	f.cfg.Groups.Hold()
+	f.perform(f.tracker.step(phase.JobsHeld))
+}
+
+// bypassHeldJobs lets the work flow that the holder has never had.
+func (f *Failover) bypassHeldJobs() {
+	if exposed := f.cfg.Primary.FindExposed(); exposed != 0 && !f.isBetweenClusters() {
+		f.cfg.Groups.ReleaseNewer(exposed)
+	}
+	f.cfg.Groups.BypassHeld()
+}
+
+// releaseDispatched precedes releaseJobs, because the jobs that the previous process has dispatched are the older ones.
+func (f *Failover) releaseDispatched(ctx context.Context) {
+	if !f.cfg.Outboxes.ReleaseJobs() {
+		return
+	}
+	for _, node := range append([]message.NodeID{f.cfg.Self}, f.cfg.ListLinkedDataNodes()...) {
+		_ = f.cfg.Outboxes.FlushDispatched(ctx, node) // the end of ctx voids the caller's answer too
+	}
+}
+
+func (f *Failover) releaseJobs() {
+	f.cfg.Groups.Release(f.report.edition)
+	f.report.holder = 0
+}
+
+// rememberRelease lets the next process know that nothing is held, once the reported jobs are deleted from the disk. ctx ends with
+// the next hold.
+func (f *Failover) rememberRelease(ctx context.Context) {
+	isUnused := func() bool {
+		_, hasReplica := f.cfg.Meta.Replica(f.cfg.Self)
+		return hasReplica && !f.isOwnReplicaInUse()
+	}
+	if f.cfg.Primary.FindExposed() == 0 || !f.awaitChange(ctx, isUnused) {
+		return
+	}
+	cadence.Await(ctx, retryInterval, func() bool {
+		return !f.cfg.Groups.IsDeletingTaken() && f.cfg.Txns.Flush(ctx) == nil && f.cfg.Primary.EndExposure(ctx) == nil
+	})
+}
+
+// isOwnReplicaInUse reports whether this node knows of a takeover of its replica that is still in force.
+func (f *Failover) isOwnReplicaInUse() bool {
+	r, _ := f.cfg.Meta.Replica(f.cfg.Self)
+	return r.Fenced != 0 || r.Log == f.report.takenLog.Load()
+}
+
+// NameAwaitedHolder returns the name of the holder if stored work waits for it and it is out of reach, and otherwise "".
+func (f *Failover) NameAwaitedHolder() string {
+	r, _ := f.cfg.Meta.Replica(f.cfg.Self)
+	p := f.Phase()
+	isWaiting := p == phase.Withholding || p == phase.Collecting
+	awaited := f.findAwaited(r, f.cfg.Port.IsUp)
+	if !isWaiting || awaited == 0 || f.lacksMajority() {
+		return ""
+	}
+	return f.cfg.NameOf(awaited)
+}
+
+// lacksMajority reports whether the node could dispatch no job even with the report.
+func (f *Failover) lacksMajority() bool {
+	r, _ := f.cfg.Meta.Replica(f.cfg.Self)
+	return !r.MayGoAlone && !f.cfg.Meta.Status().Quorum
+}
+
+// releaseHeld ends the wait for the holder or for a join, and returns when the stored jobs are dispatched.
+func (f *Failover) releaseHeld(ctx context.Context) error {
+	f.cfg.Log.Warn("an operator is releasing the stored work without the report of the holder; QoS 2 messages can repeat")
+	f.report.isWaived.Store(true)
+	defer f.report.isWaived.Store(false)
+	f.expectsJoin.Store(false)
+	f.tracker.changes.Wake()
+	isReleased := false
+	f.awaitChange(ctx, func() bool {
+		isReleased = f.Phase().DispatchesStoredJobs()
+		return isReleased || f.lacksMajority()
+	})
+	if isReleased || ctx.Err() != nil {
+		return ctx.Err()
+	}
+	return apierror.New(pb.ErrorReason_ERROR_REASON_NO_QUORUM, "node "+f.cfg.Name+" has lost its majority, so its stored work stays held; start the other nodes")
+}
+
+// DescribeHold explains why this node holds jobs back. holder is the name of the node whose report it waits for, or "".
+// until is the time at which it stops waiting, or zero if it waits for as long as that node is a member.
+func (f *Failover) DescribeHold() (holder string, until time.Time) {
+	r, _ := f.cfg.Meta.Replica(f.cfg.Self)
+	if m, ok := f.cfg.Meta.Member(cmp.Or(f.findAwaited(r, f.cfg.Port.IsUp), r.Holder)); ok {
+		holder = m.Name
+	}
+	switch {
+	case f.expectsJoin.Load():
+		until = f.findEndOfJoinWait()
+	case r.MayGoAlone && f.Phase() == phase.Withholding:
+		until = f.findEndOfWithholding()
+	}
+	return holder, until
+}
+
+// A node that was removed, or whose metadata was deleted, starts as a cluster of one with its old store. Its former holder may have
+// dispatched those jobs, and can report that only after a join. A delayed message would not even wait for a worker. So the jobs stay
+// held until the node has a partner, or its first client shows that it is meant to serve alone, or both reassign_after and
+// minJoinWait have passed. An operator can end the wait too.
+
+// minJoinWait gives the operator time for the join, even if reassign_after is set for quick takeovers.
+const minJoinWait = time.Minute
+
+func (f *Failover) findEndOfJoinWait() time.Time {
+	return f.cfg.Started.Add(max(f.cfg.Settings.ReassignAfter(), minJoinWait))
+}
+
+// OnClient is called before a client is registered.
+func (f *Failover) OnClient() {
+	if f.expectsJoin.CompareAndSwap(true, false) {
+		f.tracker.changes.Wake()
+	}
+}
+
+// awaitJoin reports whether that wait is over, and false if ctx ends first.
+func (f *Failover) awaitJoin(ctx context.Context) bool {
+	if !f.expectsJoin.Load() {
+		return true
+	}
+	waiting, cancel := context.WithDeadline(ctx, f.findEndOfJoinWait())
+	defer cancel()
+	f.awaitChange(waiting, func() bool { return !f.expectsJoin.Load() || len(f.cfg.ListLinkedDataNodes()) > 0 })
+	if ctx.Err() != nil {
+		return false
+	}
+	f.expectsJoin.Store(false)
+	return true
+}
+
+// A join must not repeat the jobs that one side has finished from a replica of the other.
+
+// askJoiner deletes the jobs that a new member has dispatched from this node's replica in a former cluster, as before the metadata of
+// all nodes was wiped. It does not hold the jobs: they have been released already, and most new members have taken none.
+func (f *Failover) askJoiner(node message.NodeID) {
+	ctx := f.cfg.Context()
+	for f.awaitChange(ctx, func() bool { return f.cfg.Port.IsUp(node) || !f.cfg.Meta.IsMember(node) }) {
+		segments, _, _ := f.cfg.Groups.ListSegments()
+		if len(segments) == 0 || !f.cfg.Meta.IsMember(node) {
+			return
+		}
+		asking, cancel := f.cfg.Port.WhileUp(ctx, node)
+		err := f.deleteTakenBy(asking, node, segments)
+		cancel()
+		if err == nil || !cadence.Pause(ctx, reportPause) {
+			return
+		}
+	}
+}
+
+// DeleteFinishedJobs precedes the merge of this node's sessions into the cluster that it has joined. If it was removed from that
+// cluster, members of groups may have got their queues from its replica and have ended since. No merge of queues would show that.
+func (f *Failover) DeleteFinishedJobs(ctx context.Context) error {
+	if !f.cfg.Groups.HasQueuedJobs() {
+		return nil
+	}
+	for _, m := range f.cfg.Meta.DataNodes() {
+		if m.ID == f.cfg.Self {
+			continue
+		}
+		if err := f.deleteFinishedOn(ctx, m.ID); err != nil {
+			return fmt.Errorf("asking node %s for the jobs that it has finished: %w", m.Name, err)
+		}
+	}
+	return nil
+}
+
+// deleteFinishedOn waits for the link to a member, and skips one that is declared down.
+func (f *Failover) deleteFinishedOn(ctx context.Context, node message.NodeID) error {
+	isDown := func() bool {
+		m, ok := f.cfg.Meta.Member(node)
+		return !ok || !m.Up
+	}
+	f.awaitChange(ctx, func() bool { return f.cfg.Port.IsUp(node) || isDown() })
+	if !f.cfg.Port.IsUp(node) {
+		return ctx.Err()
+	}
+	ctx, cancel := f.cfg.Port.WhileUp(ctx, node)
+	defer cancel()
+	resp, err := f.restartClientOf(node).ListFormerMembers(ctx, &clusterpb.ListFormerMembersRequest{})
+	if err != nil && status.Code(err) != codes.Unimplemented { // release 0.6 lacks the call
+		return err
+	}
+	return f.cfg.Groups.DeleteFinishedJobs(resp.GetMembers())
+}
+
+// ListFormerMembers answers a node that is joining.
+func (s restartService) ListFormerMembers(ctx context.Context, _ *clusterpb.ListFormerMembersRequest) (*clusterpb.ListFormerMembersResponse, error) {
+	if _, err := s.f.cfg.CheckCaller(ctx); err != nil {
+		return nil, err
+	}
+	return &clusterpb.ListFormerMembersResponse{Members: s.f.cfg.Groups.EncodeFormerMembers()}, nil
 }

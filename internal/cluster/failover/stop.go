@@ -2,10 +2,14 @@ package failover
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"google.golang.org/grpc"
 
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/failover/phase"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -84,4 +88,76 @@ func (s restartService) AnnounceStop(ctx context.Context, _ *clusterpb.AnnounceS
 	f.cfg.Groups.OnLink()
 	_ = f.cfg.Outboxes.FlushDispatched(ctx, remote.Node) // it fails only if the caller has given up
 	return &clusterpb.AnnounceStopResponse{}, nil
+}
+
+// A node that stops or leaves passes its jobs to another member, the heir.
+
+const (
+	// flushTimeout limits the wait for the outboxes at a stop. The other side may be stopping too, and unsent entries stay on disk.
+	flushTimeout = time.Second
+	// passOnPause is the time between two attempts to empty a node that leaves.
+	passOnPause = 50 * time.Millisecond
+)
+
+// findHeir returns a member that can take this node's jobs, or 0. It prefers a member whose replica this node holds.
+// If that member fails, this node can look up in the replica which jobs have arrived.
+func (f *Failover) findHeir() (heir message.NodeID) {
+	for _, node := range f.cfg.ListLinkedDataNodes() {
+		r, _ := f.cfg.Meta.Replica(node)
+		if f.CanDispatchTo(node) && (heir == 0 || r.Holder == f.cfg.Self) {
+			heir = node
+		}
+	}
+	return heir
+}
+
+// expectsTakeover reports whether the holder will dispatch the jobs of this node after its stop.
+func (f *Failover) expectsTakeover() bool {
+	r, _ := f.cfg.Meta.Replica(f.cfg.Self)
+	if !f.HasReplica(f.cfg.Self) || !f.CanDispatchTo(r.Holder) {
+		return false
+	}
+	canSurvive := f.cfg.Settings.RegistersAlone() && !f.cfg.Meta.HasLegacyLevel()
+	return canSurvive || len(f.cfg.Meta.Members()) > 2
+}
+
+// finishJobs precedes a planned stop.
+func (f *Failover) finishJobs(ctx context.Context) {
+	if heir := f.findHeir(); heir != 0 && !f.expectsTakeover() {
+		if err := f.cfg.Groups.PassOn(ctx, heir, true); err != nil {
+			f.cfg.Log.Warn("some messages of shared subscriptions stay on this node until it starts again", "reason", err)
+		}
+		f.awaitSettled(ctx, heir)
+	}
+	ctx, cancel := context.WithTimeout(ctx, flushTimeout)
+	defer cancel()
+	_ = f.cfg.Outboxes.FlushAll(ctx)
+	_ = f.cfg.Txns.Flush(ctx) // settlements follow their batches
+}
+
+// awaitSettled waits until the jobs have left the outbox. The heir recognizes a repeated offer, but after a wipe of the metadata this node
+// would not know whom to ask, and would dispatch them again.
+func (f *Failover) awaitSettled(ctx context.Context, heir message.NodeID) {
+	cadence.Await(ctx, passOnPause, func() bool { return !f.CanDispatchTo(heir) || !f.cfg.Outboxes.HasPassedOn(heir) })
+}
+
+// PassOnEverything waits until other members have the jobs and the outboxes of this node, which is about to leave with its disk.
+func (f *Failover) PassOnEverything(ctx context.Context) error {
+	var awaited message.NodeID
+	isEmpty := cadence.Await(ctx, passOnPause, func() bool {
+		heir := f.findHeir()
+		isPassedOn := f.cfg.IsWitness() || heir != 0 && f.cfg.Groups.PassOn(ctx, heir, false) == nil
+		awaited = f.cfg.Outboxes.FindWaiting()
+		return isPassedOn && awaited == 0
+	})
+	switch {
+	case isEmpty:
+		return nil
+	case awaited == 0:
+		return apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNREACHABLE,
+			"node "+f.cfg.Name+" still has messages for shared subscriptions that no other node has taken; repeat the command")
+	}
+	return apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNREACHABLE, fmt.Sprintf(
+		"node %s still has undelivered messages for %s; start the destination node or remove it from the cluster, and repeat the command",
+		f.cfg.Name, f.cfg.NameOf(awaited)))
 }
