@@ -80,10 +80,10 @@ func (f *Failover) OnMemberChanged(e state.MemberChanged) {
 		f.cfg.AddTask(func() { f.cfg.Go(func() { f.askJoiner(e.New.ID) }) })
 	}
 	switch {
-	case e.Old == nil:
+	case e.Old == nil: // a new member has nothing of this node yet
 	case isSelf && wasUp && !isUp && !e.Old.Joining: // the holder is about to take over
 		f.cfg.AddTask(f.holdJobs)
-	case e.New == nil, !isSelf && !wasUp && isUp:
+	case e.New == nil, !isSelf && !wasUp && isUp: // the set of members whose journals matter has changed
 		f.tracker.changeContact(phase.ContactChanged)
 	}
 	f.tracker.changes.Wake()
@@ -102,13 +102,16 @@ func (f *Failover) endsCleanSessions(e state.MemberChanged) bool {
 
 // contacts has the history of the links to the members. The zero value is ready to use.
 type contacts struct {
-	// waitBegan has the time from which the outage of each node counts.
+	// waitBegan has the time from which the outage of each node counts. It is never before the last change of the link, nor before
+	// the start of this process, so a time limit can be too long but not too short.
 	waitBegan sync.Map
-	// linked has the nodes to which this process has ever had a link.
+	// linked has the nodes to which this process has ever had a link. It only grows. Any other node may have served clients before
+	// this process began, or may be starting too.
 	linked sync.Map
-	// settled has the nodes for whose present outage settleJobs is done.
+	// settled has the nodes for whose present outage settleJobs is done. An entry is deleted when the outage ends.
 	settled sync.Map
-	// waivers has the waiver for the present outage of some nodes.
+	// waivers has the waiver for the present outage of some nodes. An entry is deleted whenever waitBegan changes, so an operator's
+	// decision never applies to a later outage.
 	waivers sync.Map
 }
 

@@ -133,7 +133,9 @@ type Failover struct {
 // New returns a Failover in the first phase. Start lets it proceed.
 func New(cfg Config) *Failover {
 	_, hasReplica := cfg.Meta.Replica(cfg.Self)
+	// Work can be exposed only if another member has a replica from which it could have handed the work out.
 	isExposed := hasReplica && len(cfg.Meta.Members()) > 1 && cfg.Primary.FindExposed() != 0
+	// The last write before a crash may have dispatched jobs that the holder has dispatched too.
 	cfg.Outboxes.HoldJobs(cfg.Primary.FindUnconfirmed())
 	f := &Failover{cfg: cfg, tracker: newTracker(cfg.Context(), cfg.Stalls, phase.New(isExposed))}
 	f.downs = cfg.Metrics.Counter("cluster_nodes_down", "Number of times that this node, as the cluster leader, declared another node down.")

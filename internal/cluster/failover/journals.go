@@ -29,7 +29,8 @@ type journals struct {
 	ctx    context.Context // ends with the next change
 	forget context.CancelFunc
 
-	mu      sync.Mutex // guards reports
+	mu sync.Mutex // guards reports
+	// reports lacks the members that have not answered. A report of phase.Merged is final until the next change of contact.
 	reports map[message.NodeID]journalReport
 }
 
@@ -85,12 +86,15 @@ func (f *Failover) awaitMerge(ctx context.Context, j *journals, node message.Nod
 			report.journal = phase.Committing
 		}
 		f.recordJournal(j, node, report)
-		if resp.GetMerged() { // in a busy cluster, each further response would have a higher index
+		// The member's changes are committed, but this node may not have applied them yet. It waits for the index in this first
+		// response, because in a busy cluster each further one would have a higher index.
+		if resp.GetMerged() {
 			if f.cfg.Meta.WaitApplied(ctx, resp.GetApplied()) == nil {
 				f.recordJournal(j, node, journalReport{phase.Merged, resp.GetServedAlone(), false})
 			}
 			return
 		}
+		// The member answers only when it has news, so the next call needs no pause unless this one has brought none.
 		if err != nil || !differs(resp, previous) {
 			pause = backoff.Next(pause, firstJournalPause, maxJournalPause)
 			if !cadence.Pause(ctx, pause) {
@@ -122,11 +126,11 @@ func (f *Failover) surveyMembers(j *journals) phase.Survey {
 		HasNoPartner: len(members) <= 1 || st.Merging || f.cfg.Meta.Stage().IsGivenUp(),
 	}
 	for _, m := range members {
-		if !f.mayBeRunning(m) || f.cfg.Port.StateOf(m.ID).HasEnded() {
+		if !f.mayBeRunning(m) || f.cfg.Port.StateOf(m.ID).HasEnded() { // it cannot commit its journal, however long this node waits
 			continue
 		}
 		r := j.find(m.ID)
-		if r.journal != phase.Merged && !f.cfg.Port.IsUp(m.ID) {
+		if r.journal != phase.Merged && !f.cfg.Port.IsUp(m.ID) { // no further answer can come, so the time limit has to apply
 			r = journalReport{journal: phase.Stuck}
 		}
 		survey.Journal = max(survey.Journal, r.journal)
@@ -200,6 +204,7 @@ func (f *Failover) JudgeKnowledge() Knowledge {
 	case !f.cfg.HasMajority(st.Voters, func(id message.NodeID) bool { return f.cfg.Port.StateOf(id).IsAnswering() }):
 		return CutOff
 	}
+	// The links reach a majority, but no leader vouches for this node. It knows as much as the members have told it.
 	survey := f.surveyMembers(s.journals)
 	hasFailed := slices.ContainsFunc(st.Voters, func(id message.NodeID) bool { return s.journals.find(id).hasFailed })
 	mayFallBehind := s.Phase == phase.Ahead && (survey.HasOtherServedAlone || hasFailed)

@@ -27,8 +27,10 @@ const (
 // outage is the time during which this node has no link to one incarnation of a member.
 type outage struct {
 	*Failover
-	node        message.NodeID
+	node message.NodeID
+	// incarnation is that of the member when the link ended. A restart begins a new outage, with new time limits.
 	incarnation uint32
+	// isTakenOver is the last result of StandIns.TakeOver, and is false on any node but the holder.
 	isTakenOver bool
 	adoption    adoption
 }
@@ -49,6 +51,7 @@ func (f *Failover) followOutages(ctx context.Context, node message.NodeID) {
 // follow returns when the member has a link or another incarnation, or ctx has ended.
 func (o *outage) follow(ctx context.Context) {
 	for {
+		// The signals are taken before the facts are read, so a change during act is not missed.
 		changed, linkChanged := o.tracker.changes.Next(), o.cfg.Port.Changes().Next()
 		m, isMember := o.cfg.Meta.Member(o.node)
 		if isMember && m.Incarnation != o.incarnation {
@@ -86,10 +89,12 @@ func (o *outage) findNextDeadline() time.Time {
 func (o *outage) act(m *state.Member) {
 	r, _ := o.cfg.Meta.Replica(o.node)
 	facts := o.describe(m, r)
+	// The declaration comes first. The other steps, on all nodes, follow from that one change of the metadata.
 	if facts.MustDeclare() {
 		o.declareDown(m, facts.Role) // the change of the metadata wakes follow
 		return
 	}
+	// Only the holder takes over, and only while it serves. A node that is catching up may not know that the member is back.
 	choice := facts.ChooseTakeover()
 	if choice != phase.NoTakeover && r.Holder == o.cfg.Self && o.Phase().ServesClients() {
 		wasTakenOver := o.isTakenOver
@@ -101,6 +106,7 @@ func (o *outage) act(m *state.Member) {
 			o.contacts.recordFailedTakeover(o.node)
 		}
 	}
+	// Every node may have dispatched jobs to the member's clean sessions, which have ended with the declaration.
 	if facts.IsDeclared && o.Phase().ServesClients() {
 		o.settleJobs(r.Holder, choice)
 	}
@@ -294,7 +300,7 @@ func (o *outage) settleJobs(holder message.NodeID, choice phase.Takeover) {
 		err := o.deleteSettled(holder, choice)
 		lacksReplica := status.Code(err) == codes.NotFound || status.Code(err) == codes.Unimplemented // release 0.6 lacks the call
 		mayGiveUp := lacksReplica && !o.mayBeStarting(o.node)
-		if err != nil && !mayGiveUp {
+		if err != nil && !mayGiveUp { // a failed call is no reason to repeat jobs; follow tries again
 			return
 		}
 	}

@@ -42,18 +42,19 @@ func (f *Failover) ListPeers() (peers []group.Peer) {
 	return peers
 }
 
+// describeAbsent decides whether by_topic groups still wait for a member without a link, which may have older jobs of any topic.
 func (f *Failover) describeAbsent(m *state.Member) group.Peer {
 	r, hasRecord := f.cfg.Meta.Replica(m.ID)
 	p := group.Peer{Node: m.ID, Name: m.Name, State: group.Awaited, MayBeServing: r.MayGoAlone && !f.cfg.Port.StateOf(m.ID).HasEnded()}
 	role := f.findRole()
 	var isGivenUp bool
 	switch {
-	case f.expectsTakeoverOf(m, role):
+	case f.expectsTakeoverOf(m, role): // the holder will grant the topics in its place, so waiting keeps the order
 		isWaived := f.contacts.findWaiver(m.ID) == takeoverWaived
 		isGivenUp = f.isOverdue(m.ID) && (isWaived || f.hasWaited(m.ID, f.cfg.Settings.ReassignAfter()+takeoverPatience))
 	case role == phase.Bystander && hasRecord: // its own role may be about to change
 		isGivenUp = r.MayGoAlone && f.isOverdue(m.ID)
-	default:
+	default: // nobody will answer for it, so only its own return could keep the order
 		isGivenUp = !m.Up && !f.mayBeStarting(m.ID) || f.isOverdue(m.ID)
 	}
 	if isGivenUp {
@@ -84,13 +85,14 @@ func (f *Failover) IsExpected(node message.NodeID) bool {
 		return false
 	}
 	isInNetsplit := !f.cfg.Meta.Status().NetsplitSince.IsZero()
-	if state.HasEnded() {
+	if state.HasEnded() { // only its replica can answer, and only if some node may take it over
 		_, canBeRead := f.FindHolder(node)
 		return canBeRead && (!isInNetsplit || f.findRole() == phase.Survivor)
 	}
 	if r, ok := f.cfg.Meta.Replica(node); ok && !r.MayGoAlone { // the majority will declare one end of the link down
 		return true
 	}
+	// It may be serving behind a cut, for any length of time. Only a short interruption is worth the wait.
 	return !isInNetsplit && !f.hasWaited(node, f.cfg.Grace)
 }
 

@@ -34,16 +34,20 @@ const reportPause = 250 * time.Millisecond
 type collector struct {
 	// mu is held from a hold to its event, and from an answer to its release, so that the phase agrees with the groups.
 	mu sync.Mutex
-	// edition is the hold for which the report was asked, and holder the holder at its beginning. Only answerQuestions uses them.
-	edition        uint64
+	// edition is the hold for which the last report was asked. A release names it, and so cannot end a hold that began later and
+	// that the report does not cover. Only answerQuestions uses it.
+	edition uint64
+	// holder is the node whose records this hold needs, or 0 between two holds. It stays the same if the replica gets another holder
+	// meanwhile. Only answerQuestions uses it.
 	holder         message.NodeID
 	logWithholding sync.Once
-	// isWaived: an operator has decided not to wait for the holder.
+	// isWaived is set only while releaseHeld runs: an operator has decided not to wait for the holder.
 	isWaived atomic.Bool
 	// takenLog is the log of the replica at the last takeover, which the holder may report before the metadata does.
 	takenLog atomic.Uint64
 }
 
+// askHolder asks for the report until it has one, the node may go on without it, or the round ends.
 func (f *Failover) askHolder(s snapshot) {
 	if !f.awaitJoin(s.round) {
 		return
@@ -52,6 +56,8 @@ func (f *Failover) askHolder(s snapshot) {
 	f.report.holder = cmp.Or(f.report.holder, f.cfg.Primary.FindTaker(), r.Holder)
 	for {
 		result := f.collectReport(s.round)
+		// The state machine is pure, so the snapshot can tell what the answer will cause. The older jobs in the outboxes have to
+		// leave before that release, and sending them must not happen under report.mu.
 		if _, actions := s.Answer(s.Round, result); actions.Has(phase.ReleaseJobs) {
 			f.releaseDispatched(s.round)
 		}
@@ -61,6 +67,8 @@ func (f *Failover) askHolder(s snapshot) {
 		if result != phase.ReportMissing {
 			return
 		}
+		// If the obstacle is known, such as a missing link, its end wakes this loop. Otherwise a call has failed, and is repeated
+		// after a pause.
 		if f.isWorthAsking() && !cadence.Pause(s.round, reportPause) {
 			return
 		}
@@ -119,12 +127,13 @@ func (f *Failover) awaitsLastWrite() bool {
 func (f *Failover) collectReport(ctx context.Context) phase.Event {
 	segments, edition, isHeld := f.cfg.Groups.ListSegments()
 	f.report.edition = edition
-	if !isHeld {
+	if !isHeld { // nothing was stored when the hold began, so nobody can have taken anything
 		return phase.Reported
 	}
-	if !f.canCollect() || f.awaitsLastWrite() {
+	if !f.canCollect() || f.awaitsLastWrite() { // the members would answer, but their answers could omit jobs
 		return phase.ReportMissing
 	}
+	// The record is read before and after the calls, because the holder can change or be removed while they run.
 	r, _ := f.cfg.Meta.Replica(f.cfg.Self)
 	hadHolder := f.cfg.Meta.IsMember(r.Holder)
 	asked, err := f.deleteTaken(ctx, segments)
@@ -134,11 +143,11 @@ func (f *Failover) collectReport(ctx context.Context) phase.Event {
 	switch {
 	case err != nil || f.cfg.Meta.Stage().HasGivenUpView() || wasRemovedMeanwhile:
 		return phase.ReportMissing
-	case awaited == 0:
+	case awaited == 0: // every node that could have taken jobs has answered
 		return phase.Reported
-	case r.MayGoAlone:
+	case r.MayGoAlone: // the node must serve without its holder, and the phase decides whether its jobs wait
 		return f.collectFromReplica(ctx, awaited)
-	case f.canCollect() && !f.needsHolder(now):
+	case f.canCollect() && !f.needsHolder(now): // the majority knows of no takeover, or an operator accepts the risk
 		return phase.Reported
 	}
 	return phase.ReportMissing

@@ -33,8 +33,10 @@ func (f *Failover) AnnounceClosing(ctx context.Context) {
 
 // StopExchanging ends the exchange of messages and queues with other members, and waits for the answers that are due.
 func (f *Failover) StopExchanging(ctx context.Context) error {
+	// After the announcement, the members dispatch no further job to this node, so finishJobs can end.
 	f.announceStop(ctx)
 	f.finishJobs(ctx)
+	// Nothing new arrives from here on. When the last answers have left, both sides know the outcome of every exchange.
 	f.isStopping.Store(true)
 	f.cfg.Port.StopReceiving()
 	return f.cfg.Port.AwaitRest(ctx)

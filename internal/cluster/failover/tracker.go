@@ -20,18 +20,25 @@ type tracker struct {
 	// acceptsOffers is that of state.Phase. Each message from another node reads it, and a stall need not be noticed for it.
 	acceptsOffers atomic.Bool
 
-	mu    sync.Mutex // guards the fields below; no other lock of the node is taken under it
+	mu sync.Mutex // guards the fields below; no other lock of the node is taken under it
+	// state changes only in adopt, which keeps the other fields in step with it.
 	state phase.State
-	// round ends with state.Round.
+	// round ends when state.Round changes. That interrupts the search for an answer that the state machine would ignore.
 	round    context.Context
 	endRound context.CancelFunc
+	// journals has only reports that were requested after the last change of contact. It is replaced instead of cleared, so a late
+	// answer goes to the old value, which nobody reads.
 	journals *journals
-	// stallCount is the number of stalls that state has seen, the last one at stalledAt.
-	stallCount       uint64
-	stalledAt        time.Time
+	// stallCount is the number of stalls that state has seen, the last one at stalledAt. lock makes it equal to the detector's count,
+	// so no caller sees a phase from before a stall.
+	stallCount uint64
+	stalledAt  time.Time
+	// contactChangedAt is the time from which netsplit_grace counts in askMembers. It is never before stalledAt.
 	contactChangedAt time.Time
-	phaseChangedAt   time.Time
-	// resumptions counts the ends of waits for phase.Phase.ServesClients.
+	// phaseChangedAt serves only the report of waits. No decision depends on it.
+	phaseChangedAt time.Time
+	// resumptions counts the ends of waits for phase.Phase.ServesClients. A caller that reads the same number twice, in phases that
+	// serve, knows that the node has not had to catch up in between.
 	resumptions uint64
 	// isWaking: the node has not served since its last stall.
 	isWaking bool
@@ -146,6 +153,7 @@ func (f *Failover) answerQuestions() {
 				f.rememberRelease(s.round)
 			}
 		}
+		// An answer begins a new round, and so does any event that outdates the question. Until then, there is nothing to ask.
 		<-s.round.Done()
 	}
 }
@@ -174,8 +182,10 @@ func (f *Failover) askStore(s snapshot) {
 	}
 }
 
+// askMembers waits until the members' journals are merged, or until the node knows that it has to serve without them.
 func (f *Failover) askMembers(s snapshot) {
 	var verdict phase.Event
+	// The time limit is an input of the verdict, and does not end the wait by itself: a merge that has begun may take any time.
 	deadline := s.contactChangedAt.Add(f.cfg.Grace)
 	timeout := time.AfterFunc(time.Until(deadline), f.tracker.changes.Wake)
 	defer timeout.Stop()

@@ -2,16 +2,21 @@ package phase
 
 // State is the phase of a node, and what the node has to remember in order to choose the next one.
 type State struct {
+	// Phase and Question change only together, in enter. Question is NoQuestion exactly in Serving, Alone and Aside.
 	Phase    Phase
 	Question Question
 	// Round counts the questions, so that an answer is not used after an event that has outdated it.
 	Round uint32
 
-	start    start
+	// start never returns to uncompared, so a process compares its store once. It falls back to compared whenever the node knows as
+	// little about its sessions as after a start.
+	start start
+	// standing is together in Serving, and is never together in Alone.
 	standing standing
-	// isExposed: the holder may have delivered stored work before this process began, and has not reported yet.
+	// isExposed: the holder may have delivered stored work before this process began, and has not reported yet. Only New sets it.
+	// It implies hasHeldJobs.
 	isExposed bool
-	// hasHeldJobs: the stored jobs wait for the report of the holder.
+	// hasHeldJobs: the stored jobs wait for the report of the holder. It is false in Serving and Alone.
 	hasHeldJobs bool
 }
 
@@ -50,6 +55,7 @@ func (s State) Step(e Event) (State, Actions) {
 	case MajorityLost:
 		return s.catchUp(), ForgetJournals
 	case ContactChanged:
+		// A node in the majority has seen every committed change. Any other may now reach a member with changes that it lacks.
 		if s.isWithMajority() {
 			return s, ForgetJournals
 		}
@@ -59,7 +65,7 @@ func (s State) Step(e Event) (State, Actions) {
 		return s.catchUp(), ForgetJournals
 	case JobsHeld:
 		s.hasHeldJobs = true
-		if s.Phase.ServesClients() {
+		if s.Phase.ServesClients() { // any other phase leads to serve, and asks for the report then
 			return s.serve()
 		}
 	case SteppedAside: // the members handle this like a stop, so the node returns as after a start
@@ -84,11 +90,11 @@ func (s State) Answer(round uint32, e Event) (State, Actions) {
 	case Compared:
 		s.start = compared
 		return s.wait(), 0
-	case PartnerServedAlone:
+	case PartnerServedAlone: // the node's own sessions may be outdated too, so it leaves Ahead
 		s.standing = apart
 		return s.wait(), 0
 	case JournalsMerged:
-		if s.Phase == Ahead {
+		if s.Phase == Ahead { // the merge has not changed its own sessions, so it keeps serving them
 			return s.enter(Ahead, AskQueues), 0
 		}
 		return s.enter(Reconciling, AskQueues), 0
@@ -101,7 +107,7 @@ func (s State) Answer(round uint32, e Event) (State, Actions) {
 	case MajorityAbsent:
 		s.standing = apart
 		return s.serve()
-	case Overdue:
+	case Overdue: // the jobs stay held for one more attempt to get a report, which HolderAbsent can now end
 		s.isExposed = false
 		return s.serve()
 	case Reported:
@@ -111,7 +117,7 @@ func (s State) Answer(round uint32, e Event) (State, Actions) {
 			return s.withhold(), BypassHeldJobs
 		}
 		return s.releaseJobs()
-	case ReportMissing:
+	case ReportMissing: // the round goes on, so the same question can still be answered
 		return s, BypassHeldJobs
 	default:
 		return s, 0
@@ -168,9 +174,11 @@ func (s State) serve() (State, Actions) {
 	if !s.Phase.ServesClients() {
 		actions |= ResumeService
 	}
+	// Without a majority, the metadata cannot show which queues other nodes have read from the replica.
 	if s.isExposed && s.HasServedAlone() {
 		return s.withhold(), actions | BypassHeldJobs
 	}
+	// Here the metadata shows them, or nothing is exposed, or the wait is over. The stored QoS 2 messages may leave.
 	if s.start != started {
 		s.start = started
 		actions |= ReleaseMessages

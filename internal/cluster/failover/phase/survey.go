@@ -58,20 +58,20 @@ func (s State) Judge(v Survey) Event {
 		return MajorityAbsent
 	case s.Phase == Ahead && v.HasOtherServedAlone:
 		return PartnerServedAlone
-	case v.Journal == Unanswered:
+	case v.Journal == Unanswered: // the answer or the end of the link will come, so no timer has to guess
 		return NoEvent
 	}
 	mayGiveUp := v.HasTimedOut && !s.isSecond(v)
 	switch v.Contact {
-	case Current:
+	case Current: // a member that cannot commit its journal must not stop the majority for ever
 		if v.Journal == Merged || v.Journal == Stuck && mayGiveUp {
 			return JournalsMerged
 		}
-	case Electing:
+	case Electing: // the election may fail again and again, for example if the links work in one direction
 		if mayGiveUp {
 			return judgeAlone(v)
 		}
-	case Isolated:
+	case Isolated: // no leader can be elected, so waiting would gain nothing
 		return judgeAlone(v)
 	case Searching, Confirming:
 	}
