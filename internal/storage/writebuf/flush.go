@@ -36,6 +36,7 @@ func (b *Buffer) flush(write func(*pebble.Batch) error, setsBase bool) error {
 	pb := NewBatch(b.db, estimateFlushBytes(flushed, kept))
 	defer func() { _ = pb.Close() }()
 	b.appendRecords(pb, flushed)
+	// The new redo records follow this deletion in the batch, so it does not affect them.
 	if b.hasRedo {
 		_ = pb.DeleteRange([]byte{b.prefix}, []byte{b.prefix + 1}, nil)
 	}
@@ -50,6 +51,7 @@ func (b *Buffer) flush(write func(*pebble.Batch) error, setsBase bool) error {
 			return err
 		}
 	}
+	// Pebble now has the flushed records. Until this moment, readers had to find them in the buffer.
 	b.index.keepOnly(kept)
 	b.deleted = nil
 	b.writtenBytes, b.freedBytes = 0, 0
@@ -82,6 +84,7 @@ func (b *Buffer) splitByAge() (others, young []*record) {
 
 // appendRecords adds the deleted ranges and committed records to a batch, in the order in which Pebble inserts them fastest.
 func (b *Buffer) appendRecords(pb *pebble.Batch, records []*record) {
+	// The ranges come first, because a record in such a range was written after its deletion.
 	for _, r := range b.deleted {
 		_ = pb.DeleteRange(r.lower, r.upper, nil)
 	}

@@ -13,7 +13,9 @@ import (
 // index finds the buffered records. Most of them are only looked up by key and deleted, so they are sorted only when
 // somebody scans. The writer alone changes byKey and the records, and so may read them without the lock.
 type index struct {
-	mu    sync.Mutex
+	// mu guards byKey, sorted, unsorted, deleted, and the committed version and slot of each record.
+	mu sync.Mutex
+	// byKey has every record. A key that it lacks has not been written since the last flush, or has come and gone.
 	byKey map[string]*record
 	// Each record is either in sorted or in unsorted.
 	sorted   *btree.Map[string, sortedRecord]
@@ -21,19 +23,20 @@ type index struct {
 	// deleted are the committed ranges that hide the keys in Pebble, but not those in byKey.
 	deleted keyRanges
 
-	// These belong to the writer.
+	// unused has zeroed records that add can take. Like scans, it belongs to the writer.
 	unused []*record
-	scans  int
+	// scans counts the calls of listLatest.
+	scans int
 }
 
 // record has the writes to one key that Pebble does not know yet.
 type record struct {
 	key string
-	// latest is the version that the writer sees, and committed is the one for all others.
+	// latest is the version that the writer sees, and committed is the one for all others. They differ only while isChanged is set.
 	latest, committed version
 	// slot is the place in index.unsorted, or isSorted.
 	slot int
-	// isNew says that Pebble does not have the key, so a deletion need not be written.
+	// isNew says that Pebble does not have the key, so a flush need not write its deletion. If in doubt, it is false.
 	isNew bool
 	// isChanged says that the record has been written since the last commit.
 	isChanged bool
@@ -127,7 +130,7 @@ func (x *index) commit(changed []*record, ranges keyRanges) {
 	defer x.mu.Unlock()
 	x.deleted = ranges
 	for _, r := range changed {
-		if r.isNew && r.latest.state == deleted {
+		if r.isNew && r.latest.state == deleted { // there is nothing in Pebble for the deletion to hide
 			x.remove(r)
 			continue
 		}
@@ -171,6 +174,7 @@ const scansPerSort = 16
 func (x *index) listLatest(lower, upper []byte, backwards bool) (list []entry) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	// A rare scan is cheaper without the tree, because most unsorted records are deleted before the next one.
 	if x.scans++; x.scans%scansPerSort == 0 {
 		x.sort()
 	}

@@ -185,6 +185,7 @@ func (l layer) merge(it *pebble.Iterator, backwards bool, fn func(key, value []b
 	}
 	ok := first()
 	for e := range l.entries {
+		// Pebble's records before the entry are not in the buffer.
 		for ; ok && comesBefore(it.Key(), e.key, backwards); ok = next() {
 			if more, err := l.visit(it, fn); !more || err != nil {
 				return err
@@ -198,7 +199,7 @@ func (l layer) merge(it *pebble.Iterator, backwards bool, fn func(key, value []b
 				return err
 			}
 		}
-		if ok && string(it.Key()) == e.key {
+		if ok && string(it.Key()) == e.key { // the entry has replaced or deleted this record
 			ok = next()
 		}
 	}

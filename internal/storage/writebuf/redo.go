@@ -56,6 +56,7 @@ func (b *Buffer) appendRedo(pb *pebble.Batch, records []*record) {
 			count++
 		}
 	}
+	// The header is written last, when the count is known. A replay assigns its own sequence numbers.
 	batchrepr.SetSeqNum(redo, 0)
 	batchrepr.SetCount(redo, count)
 }

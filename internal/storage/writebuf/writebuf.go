@@ -1,6 +1,13 @@
 // Package writebuf keeps the recent writes of a Pebble database in memory, so that a record that is deleted soon never
 // reaches Pebble's index. The writes are durable nevertheless: each commit is stored as the value of one redo record.
 // A flush writes the buffered records that still exist under their own keys, except for young ones, and deletes the redo records.
+//
+// The package keeps one invariant. After each commit, these two views of the database are equal:
+//
+//   - Pebble's records, overlaid with the buffer. Readers use this one.
+//   - Pebble's records, overlaid with the redo records in their order. Load and Recover use this one after a crash.
+//
+// A redo record cannot express the deletion of a range, so a commit with one is always a flush.
 package writebuf
 
 import (
@@ -27,22 +34,26 @@ type Buffer struct {
 	prefix byte
 	index  index
 	arena  arena
-	// deleted are the ranges that hide the keys in Pebble, including those that are not committed yet.
+	// deleted are the ranges that hide the keys in Pebble, including those that are not committed yet. They never hide a record of
+	// the index, which is always the later write. Readers share the array, so it is only replaced, and never changed.
 	deleted keyRanges
 
 	// changed has the records that were written since the last commit, and changedBytes is the size of those writes.
+	// A record is in it once, exactly while its isChanged is set.
 	changed      []*record
 	changedBytes int
 	// writtenBytes counts the committed writes since the last flush, and freedBytes the values in Pebble that are deleted.
 	writtenBytes, freedBytes int
 
-	// finder is the iterator of Find, or nil, and findLimit is memory for its searches.
+	// finder is the iterator of Find, or nil, and findLimit is memory for its searches. An iterator shows Pebble as it was when the
+	// iterator was opened. That stays correct, because only a flush changes records under their own keys, and it closes both iterators.
 	finder    *pebble.Iterator
 	findLimit []byte
 	// counter is the iterator of Count, or nil.
 	counter *pebble.Iterator
 
-	// hasRedo: the database has redo records. lastRedo is the number of the last one that was written.
+	// hasRedo: the database has redo records. lastRedo is the number of the last one that was written. It never falls, so the
+	// order of the keys is that of the commits.
 	hasRedo  bool
 	lastRedo uint64
 }
@@ -137,6 +148,7 @@ func (b *Buffer) DeleteSized(key []byte, size int) {
 
 // DeleteRange deletes the records from lower up to, but not including, upper. The next commit is a flush.
 func (b *Buffer) DeleteRange(lower, upper []byte) {
+	// The range will hide only the keys in Pebble, so the buffered ones are deleted one by one.
 	for _, e := range b.index.listLatest(lower, upper, false) {
 		if e.state == present {
 			b.Delete([]byte(e.key))
@@ -170,11 +182,13 @@ func (b *Buffer) Discard() {
 // must be applied to the database. After an error of write, the buffer must not be used for further writes.
 func (b *Buffer) Commit(write func(*pebble.Batch) error) error {
 	isFull := b.writtenBytes+b.freedBytes+b.changedBytes > maxBytes || len(b.index.byKey) > maxRecords
+	// A flush includes the changes, so they need no redo record of their own.
 	if isFull || len(b.deleted) > 0 || b.changedBytes > maxRedoBytes {
 		return b.flush(write, true)
 	}
 	pb := NewBatch(b.db, 0) // its one write sets the size
 	defer func() { _ = pb.Close() }()
+	// The redo record comes before publish, which forgets the former versions that needsRedo compares.
 	if slices.ContainsFunc(b.changed, (*record).needsRedo) {
 		b.appendRedo(pb, b.changed)
 	}
