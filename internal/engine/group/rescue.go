@@ -17,14 +17,11 @@ import (
 // RescueJob takes a job from a segment in the replica of a node, unless this node has taken it before. The job is recorded like a
 // dispatched one, because that node may have it too.
 func (m *Manager) RescueJob(tx *txn.Tx, node message.NodeID, segment message.SessionID, job *msgstore.Stored) {
-	t := cmp.Or(m.taken[segment], &takenJobs{node: node})
-	if t.seqs.Has(ticket.Time(job.Seq)) {
+	if t := m.taken[segment]; t != nil && t.seqs.Has(ticket.Time(job.Seq)) {
 		return
 	}
 	p, span := m.findPartition(keyOf(job)), ticket.Span{After: ticket.Time(job.Seq - 1), Until: ticket.Time(job.Seq)}
-	m.taken[segment] = t
-	t.seqs.Add(span)
-	t.save(tx, segment)
+	t := m.recordTaken(tx, node, segment, span)
 	for _, s := range p.segments {
 		if s.taken == t { // the replica is still adopted
 			s.gone.Add(span)
@@ -74,12 +71,7 @@ func listDeleted(store disklist.Store, segment message.SessionID, on msgstore.Qu
 // RescueDeletions records the result of ReadDeleted as taken. If the tail has dispatched a job, the node still has it in its segment.
 func (m *Manager) RescueDeletions(tx *txn.Tx, node message.NodeID, deleted Segments) {
 	for segment, seqs := range deleted {
-		t := cmp.Or(m.taken[segment], &takenJobs{node: node})
-		m.taken[segment] = t
-		for _, span := range seqs {
-			t.seqs.Add(span)
-		}
-		t.save(tx, segment)
+		m.recordTaken(tx, node, segment, seqs...)
 	}
 }
 

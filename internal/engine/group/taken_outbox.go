@@ -52,12 +52,7 @@ func (s Segments) DeleteFrom(tx *txn.Tx, outboxes *outbox.Manager) {
 // TakeUndelivered is OnUndelivered for a job in an outbox of another node's replica.
 func (m *Manager) TakeUndelivered(tx *txn.Tx, node message.NodeID, from outbox.Target, job *msgstore.Stored) {
 	t := job.Entry.Ticket
-	name := nameOutboxRun(from, t.Run)
-	if m.taken[name] == nil {
-		m.taken[name] = &takenJobs{node: node}
-	}
-	m.taken[name].seqs.Add(ticket.Span{After: t.Previous, Until: t.Time})
-	m.taken[name].save(tx, name)
+	m.recordTaken(tx, node, nameOutboxRun(from, t.Run), ticket.Span{After: t.Previous, Until: t.Time})
 	m.OnUndelivered(tx, from, job, true)
 }
 

@@ -34,6 +34,20 @@ func parseTaken(name message.SessionID) (_ message.SessionID, ok bool) {
 	return name, ok
 }
 
+// recordTaken stores that this node has taken jobs from a list of another node, and returns the record of that list. Without spans, it
+// only prepares the record.
+func (m *Manager) recordTaken(tx *txn.Tx, node message.NodeID, list message.SessionID, spans ...ticket.Span) *takenJobs {
+	t := cmp.Or(m.taken[list], &takenJobs{node: node})
+	m.taken[list] = t
+	for _, span := range spans {
+		t.seqs.Add(span)
+	}
+	if len(spans) > 0 {
+		t.save(tx, list)
+	}
+	return t
+}
+
 // addTaken adds a stored record to that of a segment.
 func (m *Manager) addTaken(segment message.SessionID, r *fields.Reader) *takenJobs {
 	t := cmp.Or(m.taken[segment], &takenJobs{node: message.NodeID(r.Number())})
@@ -75,8 +89,7 @@ func (m *Manager) AdoptReplica(node message.NodeID, store disklist.Store, mayBeS
 		for name, on := range segments {
 			k, _ := ParseSegment(name)
 			s := m.findPartition(k).addSegment(store, name, on)
-			s.taken = cmp.Or(m.taken[name], &takenJobs{node: node})
-			m.taken[name] = s.taken
+			s.taken = m.recordTaken(tx, node, name)
 			s.gone = slices.Clone(s.taken.seqs)
 			s.mayBeSplitBrain = mayBeSplitBrain
 			s.p.resetIndex()
