@@ -403,9 +403,9 @@ type (
 	fakeRoutes   struct{ f *fake }
 )
 
-func (r fakeRetained) Each(_ context.Context, mountpoint, topic string, fn func(*message.Packed) bool) error {
+func (r fakeRetained) Each(_ context.Context, mountpoint, topic string, fn func(*message.Packed, int64) bool) error {
 	for _, m := range r.f.retained {
-		if m.Mountpoint+"\x00"+m.Topic >= mountpoint+"\x00"+topic && !fn(new(message.Pack(m, nil))) {
+		if m.Mountpoint+"\x00"+m.Topic >= mountpoint+"\x00"+topic && !fn(new(message.Pack(m, nil)), 1) {
 			break
 		}
 	}

@@ -100,7 +100,7 @@ func (rs retainService) applyToMatching(ctx context.Context, mountpoint, first s
 			}
 		})
 	}
-	err := rs.s.cfg.Retained.Each(ctx, mountpoint, first, func(m *message.Packed) bool {
+	err := rs.s.cfg.Retained.Each(ctx, mountpoint, first, func(m *message.Packed, _ int64) bool {
 		is, done := chosen(m)
 		if done || !is {
 			return !done

@@ -316,13 +316,13 @@ func (b *broker) Disconnect(_ context.Context, r *pb.DisconnectSessionRequest) (
 // retained are three made-up messages, of which one has expired.
 type retained struct{}
 
-func (retained) Each(_ context.Context, _, from string, fn func(*message.Packed) bool) error {
+func (retained) Each(_ context.Context, _, from string, fn func(*message.Packed, int64) bool) error {
 	for _, m := range []*message.Message{
 		{Topic: "gone", Payload: []byte("x"), Expires: 1},
 		{Topic: "sensors/17", Payload: []byte("21.5"), QoS: 1, Publisher: "sensor-17"},
 		{Topic: "sensors/\x1b[31m", Payload: []byte{0xff, '\n'}},
 	} {
-		if m.Topic >= from && !fn(new(message.Pack(m, nil))) {
+		if m.Topic >= from && !fn(new(message.Pack(m, nil)), 1) {
 			break
 		}
 	}

@@ -295,7 +295,10 @@ type QueueRow struct {
 	ExpiresAt *int64 `protobuf:"varint,11,opt,name=expires_at,json=expiresAt,proto3,oneof" json:"expires_at,omitempty"`
 	// The position as a decimal string, for programs that round numbers above 2^53, as JavaScript does.
 	// It is present whenever position is. Older brokers do not send it.
-	PositionStr   *string `protobuf:"bytes,12,opt,name=position_str,json=positionStr,proto3,oneof" json:"position_str,omitempty"`
+	PositionStr *string `protobuf:"bytes,12,opt,name=position_str,json=positionStr,proto3,oneof" json:"position_str,omitempty"`
+	// When the message entered the queue, in Unix milliseconds. The field is absent for a message
+	// that is only in memory, such as one with QoS 0 or for a clean session.
+	QueuedAt      *int64 `protobuf:"varint,100,opt,name=queued_at,json=queuedAt,proto3,oneof" json:"queued_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -412,6 +415,13 @@ func (x *QueueRow) GetPositionStr() string {
 		return *x.PositionStr
 	}
 	return ""
+}
+
+func (x *QueueRow) GetQueuedAt() int64 {
+	if x != nil && x.QueuedAt != nil {
+		return *x.QueuedAt
+	}
+	return 0
 }
 
 // PurgeQueueRequest identifies a session.
@@ -953,7 +963,7 @@ const file_mqadmin_v1_queue_proto_rawDesc = "" +
 	"\x05shown\x18\x01 \x01(\x04R\x05shown\x12\x14\n" +
 	"\x05total\x18\x02 \x01(\x04R\x05total\x12&\n" +
 	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\x12\x16\n" +
-	"\x06before\x18\x04 \x01(\x04R\x06before\"\x88\a\n" +
+	"\x06before\x18\x04 \x01(\x04R\x06before\"\xe5\a\n" +
 	"\bQueueRow\x12I\n" +
 	"\tclient_id\x18\x01 \x01(\tB'\xda\xc1\x18#client id of the session (required)H\x00R\bclientId\x88\x01\x01\x12E\n" +
 	"\n" +
@@ -971,7 +981,8 @@ const file_mqadmin_v1_queue_proto_rawDesc = "" +
 	"\n" +
 	"expires_at\x18\v \x01(\x03B\x1c\xda\xc1\x18\x18when the message expiresH\n" +
 	"R\texpiresAt\x88\x01\x01\x12&\n" +
-	"\fposition_str\x18\f \x01(\tH\vR\vpositionStr\x88\x01\x01B\f\n" +
+	"\fposition_str\x18\f \x01(\tH\vR\vpositionStr\x88\x01\x01\x12M\n" +
+	"\tqueued_at\x18d \x01(\x03B+\xda\xc1\x18'when a stored message entered the queueH\fR\bqueuedAt\x88\x01\x01B\f\n" +
 	"\n" +
 	"_client_idB\r\n" +
 	"\v_mountpointB\v\n" +
@@ -986,7 +997,9 @@ const file_mqadmin_v1_queue_proto_rawDesc = "" +
 	"_publisherB\t\n" +
 	"\a_retainB\r\n" +
 	"\v_expires_atB\x0f\n" +
-	"\r_position_str\"\x8e\x01\n" +
+	"\r_position_strB\f\n" +
+	"\n" +
+	"_queued_at\"\x8e\x01\n" +
 	"\x11PurgeQueueRequest\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x1e\n" +
 	"\n" +

@@ -277,7 +277,9 @@ type RetainedRow struct {
 	Publisher *string `protobuf:"bytes,6,opt,name=publisher,proto3,oneof" json:"publisher,omitempty"`
 	// Expiry time in Unix milliseconds. The field is absent if the message never
 	// expires.
-	ExpiresAt     *int64 `protobuf:"varint,7,opt,name=expires_at,json=expiresAt,proto3,oneof" json:"expires_at,omitempty"`
+	ExpiresAt *int64 `protobuf:"varint,7,opt,name=expires_at,json=expiresAt,proto3,oneof" json:"expires_at,omitempty"`
+	// When the cluster stored the message, in Unix milliseconds.
+	StoredAt      *int64 `protobuf:"varint,100,opt,name=stored_at,json=storedAt,proto3,oneof" json:"stored_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -357,6 +359,13 @@ func (x *RetainedRow) GetPublisher() string {
 func (x *RetainedRow) GetExpiresAt() int64 {
 	if x != nil && x.ExpiresAt != nil {
 		return *x.ExpiresAt
+	}
+	return 0
+}
+
+func (x *RetainedRow) GetStoredAt() int64 {
+	if x != nil && x.StoredAt != nil {
+		return *x.StoredAt
 	}
 	return 0
 }
@@ -871,7 +880,7 @@ const file_mqadmin_v1_retain_proto_rawDesc = "" +
 	"\x05total\x18\x02 \x01(\x04R\x05total\x12\x18\n" +
 	"\aexpired\x18\x03 \x01(\x04R\aexpired\x12&\n" +
 	"\x0fnext_page_token\x18\x05 \x01(\tR\rnextPageToken\x12\x16\n" +
-	"\x06before\x18\x06 \x01(\x04R\x06before\"\xa7\x04\n" +
+	"\x06before\x18\x06 \x01(\x04R\x06before\"\xf8\x04\n" +
 	"\vRetainedRow\x12*\n" +
 	"\apayload\x18\x01 \x01(\fB\v\xda\xc1\x18\apayloadH\x00R\apayload\x88\x01\x01\x12L\n" +
 	"\x05topic\x18\x02 \x01(\tB1\xda\xc1\x18-topic; as a filter, it accepts MQTT wildcardsH\x01R\x05topic\x88\x01\x01\x12E\n" +
@@ -882,7 +891,8 @@ const file_mqadmin_v1_retain_proto_rawDesc = "" +
 	"\fpayload_size\x18\x05 \x01(\x03B \xda\xc1\x18\x1csize of the payload in bytesH\x04R\vpayloadSize\x88\x01\x01\x12A\n" +
 	"\tpublisher\x18\x06 \x01(\tB\x1e\xda\xc1\x18\x1aclient id of the publisherH\x05R\tpublisher\x88\x01\x01\x12@\n" +
 	"\n" +
-	"expires_at\x18\a \x01(\x03B\x1c\xda\xc1\x18\x18when the message expiresH\x06R\texpiresAt\x88\x01\x01B\n" +
+	"expires_at\x18\a \x01(\x03B\x1c\xda\xc1\x18\x18when the message expiresH\x06R\texpiresAt\x88\x01\x01\x12A\n" +
+	"\tstored_at\x18d \x01(\x03B\x1f\xda\xc1\x18\x1bwhen the message was storedH\aR\bstoredAt\x88\x01\x01B\n" +
 	"\n" +
 	"\b_payloadB\b\n" +
 	"\x06_topicB\r\n" +
@@ -891,7 +901,9 @@ const file_mqadmin_v1_retain_proto_rawDesc = "" +
 	"\r_payload_sizeB\f\n" +
 	"\n" +
 	"_publisherB\r\n" +
-	"\v_expires_at\"r\n" +
+	"\v_expires_atB\f\n" +
+	"\n" +
+	"_stored_at\"r\n" +
 	"\x15DeleteRetainedRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1e\n" +
 	"\n" +

@@ -65,8 +65,8 @@ type Queues interface {
 // Retained gives access to the retained messages of the cluster.
 type Retained interface {
 	// Each calls fn with the retained messages, including expired ones, until fn returns false. They are
-	// ordered by mountpoint and topic, starting at the given ones.
-	Each(ctx context.Context, mountpoint, topic string, fn func(*message.Packed) bool) error
+	// ordered by mountpoint and topic, starting at the given ones. storedAt is in Unix milliseconds of the steady clock.
+	Each(ctx context.Context, mountpoint, topic string, fn func(m *message.Packed, storedAt int64) bool) error
 }
 
 // Routes gives access to the routes of the cluster. It is implemented by search.Finder.

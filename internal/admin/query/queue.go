@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"strconv"
+	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
@@ -53,6 +54,11 @@ var queueFields = map[string]func(*pb.QueueRow, message.SessionID, *queue.Waitin
 		}
 	},
 	"retain": func(r *pb.QueueRow, _ message.SessionID, w *queue.WaitingMessage) { r.Retain = &w.Retain },
+	"queued_at": func(r *pb.QueueRow, _ message.SessionID, w *queue.WaitingMessage) {
+		if w.QueuedAt != 0 {
+			r.QueuedAt = new(time.UnixMicro(int64(w.QueuedAt)).UnixMilli())
+		}
+	},
 	"expires_at": func(r *pb.QueueRow, _ message.SessionID, w *queue.WaitingMessage) {
 		if w.Message.Expires != 0 {
 			r.ExpiresAt = &w.Message.Expires

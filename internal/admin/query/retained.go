@@ -23,6 +23,7 @@ var retainSchema = &schema{
 type retainedMessage struct {
 	*message.Message
 	payloadSize int
+	storedAt    int64
 }
 
 func unpackRetained(p *message.Packed, fields []string) (m retainedMessage, err error) {
@@ -48,6 +49,7 @@ var retainFields = map[string]func(*pb.RetainedRow, retainedMessage){
 			r.Publisher = text(m.Publisher)
 		}
 	},
+	"stored_at": func(r *pb.RetainedRow, m retainedMessage) { r.StoredAt = &m.storedAt },
 	"expires_at": func(r *pb.RetainedRow, m retainedMessage) {
 		if m.Expires != 0 {
 			r.ExpiresAt = &m.Expires
@@ -89,7 +91,7 @@ func (e *Engine) walkRetained(ctx context.Context, q *query, req *pb.ShowRetaine
 	accept := q.textFilter("topic")
 	now := e.Clock.Millis()
 	var failed error
-	err := e.Retained.Each(ctx, mountpoint, name, func(p *message.Packed) bool {
+	err := e.Retained.Each(ctx, mountpoint, name, func(p *message.Packed, storedAt int64) bool {
 		switch {
 		case only != nil && p.Mountpoint() != *only:
 			return false
@@ -104,11 +106,12 @@ func (e *Engine) walkRetained(ctx context.Context, q *query, req *pb.ShowRetaine
 		if m, failed = unpackRetained(p, q.filled); failed != nil {
 			return false
 		}
+		m.storedAt = storedAt
 		row := &pb.RetainedRow{}
 		for _, f := range q.filled {
 			retainFields[f](row, m)
 		}
-		row.ExpiresAt = e.toWall(row.ExpiresAt)
+		row.ExpiresAt, row.StoredAt = e.toWall(row.ExpiresAt), e.toWall(row.StoredAt)
 		switch failed = q.Garbage.Add(ctx, rowCost); {
 		case failed != nil, !matchesAll(q.base, row):
 		case expired:

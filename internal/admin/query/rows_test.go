@@ -47,7 +47,7 @@ func TestEveryFieldOfARowCanBeFilled(t *testing.T) {
 }
 
 func TestEveryFieldOfAQueuedMessageCanBeFilled(t *testing.T) {
-	w := &queue.WaitingMessage{Message: &message.Message{Expires: 1, Publisher: "p"}}
+	w := &queue.WaitingMessage{Message: &message.Message{Expires: 1, Publisher: "p"}, QueuedAt: 1}
 	fds := (*pb.QueueRow)(nil).ProtoReflect().Descriptor().Fields()
 	for i := range fds.Len() {
 		row := &pb.QueueRow{}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/router"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
@@ -18,8 +19,11 @@ type Retained struct {
 }
 
 // Each implements admin.Retained.
-func (r Retained) Each(ctx context.Context, mountpoint, topic string, fn func(*message.Packed) bool) error {
-	r.Meta.View().RetainedFrom(mountpoint, topic, func(m *message.Packed) bool { return ctx.Err() == nil && fn(m) })
+func (r Retained) Each(ctx context.Context, mountpoint, topic string, fn func(m *message.Packed, storedAt int64) bool) error {
+	lead := r.Meta.StampLead()
+	r.Meta.View().RetainedFrom(mountpoint, topic, func(m *state.Retained) bool {
+		return ctx.Err() == nil && fn(&m.Message, state.MillisOf(m.Stamp.Time)-lead)
+	})
 	return ctx.Err()
 }
 

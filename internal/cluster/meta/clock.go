@@ -49,5 +49,12 @@ func (s *Store) StampAt(t time.Time) uint64 {
 	return state.StampAt(state.MillisOf(stamp) - age)
 }
 
+// StampLead returns the milliseconds by which the time of a new stamp is ahead of the steady clock.
+func (s *Store) StampLead() int64 {
+	s.clock.mu.Lock()
+	defer s.clock.mu.Unlock()
+	return s.clock.lead
+}
+
 // monotonic returns the nanoseconds since the start of the store, never 0.
 func (s *Store) monotonic() int64 { return int64(time.Since(s.started)) + 1 }

@@ -58,7 +58,8 @@ func FindLargestPrefix(v *state.View, measure func(*message.Packed) int) Consume
 // The zero parent stands for all mountpoints. Topics with the same prefix are adjacent, so the search needs no table.
 func findLargestChild(v *state.View, parent Consumer, measure func(*message.Packed) int) (largest Consumer) {
 	var current Consumer
-	v.RetainedFrom(parent.Mountpoint, parent.Name, func(m *message.Packed) bool {
+	v.RetainedFrom(parent.Mountpoint, parent.Name, func(r *state.Retained) bool {
+		m := &r.Message
 		mountpoint, prefix := m.Mountpoint(), m.Topic()
 		rest, isBelow := strings.CutPrefix(prefix, parent.Name)
 		if parent.Name != "" && (!isBelow || mountpoint != parent.Mountpoint) {

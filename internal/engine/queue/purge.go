@@ -11,6 +11,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/group/fate"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
@@ -89,6 +90,8 @@ type WaitingMessage struct {
 	QoS      byte
 	Retain   bool
 	InFlight bool
+	// QueuedAt is the time of the message's ticket. It is 0 for most messages that are only in memory, which need no ticket.
+	QueuedAt ticket.Time
 }
 
 // Messages calls fn with the messages of a session in the order of sending, starting at a
@@ -114,7 +117,10 @@ func (m *Manager) Messages(id message.SessionID, from uint64, how msgstore.Inspe
 			if state, ok := window[s.Seq]; ok {
 				inFlight = state != entryPreassigned
 			}
-			more = fn(WaitingMessage{Message: s.Message, PayloadSize: s.PayloadSize, Position: s.Seq, QoS: s.Entry.QoS, Retain: s.Entry.Retain, InFlight: inFlight})
+			more = fn(WaitingMessage{
+				Message: s.Message, PayloadSize: s.PayloadSize, Position: s.Seq, QoS: s.Entry.QoS, Retain: s.Entry.Retain, InFlight: inFlight,
+				QueuedAt: s.Entry.Ticket.Time,
+			})
 			return more
 		})
 		if err != nil {
@@ -160,6 +166,7 @@ func (q *Queue) listUnstored() (list []WaitingMessage) {
 		e.owned = false // the list refers to the message
 		list = append(list, WaitingMessage{
 			Message: e.msg, PayloadSize: len(e.msg.Payload), Position: q.positions[id], QoS: e.qos, Retain: e.retain, InFlight: e.pid != 0,
+			QueuedAt: e.ticket.Time,
 		})
 	}
 	slices.SortFunc(list, func(a, b WaitingMessage) int { return cmp.Compare(a.Position, b.Position) })

@@ -195,8 +195,8 @@ func (v *View) Retained(mountpoint, topic string) (*message.Packed, bool) {
 
 // RetainedFrom calls fn for each retained message from that mountpoint and topic on, in order,
 // until it returns false.
-func (v *View) RetainedFrom(mountpoint, topic string, fn func(*message.Packed) bool) {
-	v.retained.Ascend(retainedAt(mountpoint, topic), func(r *Retained) bool { return fn(&r.Message) })
+func (v *View) RetainedFrom(mountpoint, topic string, fn func(*Retained) bool) {
+	v.retained.Ascend(retainedAt(mountpoint, topic), fn)
 }
 
 // RetainedSince calls fn for each retained message that was set after a time of Stamp, until it
