@@ -16,6 +16,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin"
+	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 )
 
 // clientPage describes one client.
@@ -24,10 +25,10 @@ type clientPage struct {
 	// Session has the fields of the session; Connections one row for each connection.
 	Session     *pb.SessionRow
 	Connections []*pb.SessionRow
-	// Subscriptions and Messages are the first ones.
-	Subscriptions   sessionPage
-	Messages        []*pb.QueueRow
-	HasMoreMessages bool
+	// Subscriptions and Messages are one page of each list.
+	Subscriptions                   sessionPage
+	Messages                        []*pb.QueueRow
+	SubscriptionPages, MessagePages pageLinks
 	// QueueError is why there are no messages.
 	QueueError string
 	// Losses are of a day, by reason; Events the latest.
@@ -37,6 +38,21 @@ type clientPage struct {
 	Failures []*pb.NodeFailure
 	// Done confirms the last action on the client.
 	Done string
+}
+
+// pageLinks has the addresses of the first and the next page of a list. Each may be empty.
+type pageLinks struct{ First, Next string }
+
+// linkList returns the other pages of one of the client's lists. The name of the list is also its section and its parameter.
+func (p clientPage) linkList(r *request, list, nextToken string) (links pageLinks) {
+	address := clientURL(p.Mountpoint, p.ID)
+	if r.URL.Query().Get(list) != "" {
+		links.First = address + "#" + list
+	}
+	if nextToken != "" {
+		links.Next = addParameter(address, list, nextToken) + "#" + list
+	}
+	return links
 }
 
 // IsKnown reports whether there is a session.
@@ -100,13 +116,13 @@ func (p clientPage) Expiry() string {
 func (s *Console) client(r *request) error {
 	p := clientPage{Done: done[r.URL.Query().Get("done")]}
 	p.Mountpoint, p.ID = clientOf(r.URL.Query())
-	ask := func(limit uint32, fields ...string) (sessionPage, error) {
-		return r.showSessions(&pb.ShowSessionsRequest{Fields: fields, Limit: limit, PageOnly: true, Filters: []*pb.Filter{
+	ask := func(limit uint32, token string, fields ...string) (sessionPage, error) {
+		return r.showSessions(&pb.ShowSessionsRequest{Fields: fields, Limit: limit, PageToken: token, PageOnly: true, Filters: []*pb.Filter{
 			{Field: "client_id", Operator: pb.Filter_OPERATOR_EQUAL, Value: p.ID},
 			{Field: "mountpoint", Operator: pb.Filter_OPERATOR_EQUAL, Value: p.Mountpoint},
 		}})
 	}
-	found, err := ask(pageRows, "node", "is_online", "statename", "clean_session", "deliver_mode", "is_plugin", "queue_started_at", "offline_messages", "online_messages", "dropped_messages",
+	found, err := ask(pageRows, "", "node", "is_online", "statename", "clean_session", "deliver_mode", "is_plugin", "queue_started_at", "offline_messages", "online_messages", "dropped_messages",
 		"offline_since", "offline_reason", "missing_nodes", "user", "peer_host", "peer_port", "protocol", "waiting_acks", "waiting_acks_bytes", "session_started_at",
 		"keep_alive", "session_expiry")
 	if err != nil {
@@ -124,29 +140,39 @@ func (s *Console) client(r *request) error {
 				p.Connections = append(p.Connections, row)
 			}
 		}
-		if p.Subscriptions, err = ask(2*pageRows, "topic", "qos", "rap", "no_local"); err != nil {
+		if p.Subscriptions, err = ask(2*pageRows, r.URL.Query().Get("subscriptions"), "topic", "qos", "rap", "no_local"); err != nil {
 			return err
 		}
+		p.SubscriptionPages = p.linkList(r, "subscriptions", p.Subscriptions.Summary.GetNextPageToken())
 		if err := p.showQueue(r); status.Code(err) != codes.NotFound { // it may have ended just now
 			p.QueueError = sentence(messageOf(err))
 		}
 	}
 	// A page is worth showing without these: an older member does not have them.
 	p.Losses, _ = r.lossesOf(p.Mountpoint, p.ID)
-	p.Events, _, _ = r.latestEvents(&pb.WatchEventsRequest{Limit: new(uint32(clientEvents)), ClientId: p.ID, Mountpoint: &p.Mountpoint})
+	p.Events, _, _ = r.latestEvents(&pb.WatchEventsRequest{ClientId: p.ID, Mountpoint: &p.Mountpoint}, clientEvents, "")
 	s.render(r, code, "client", name(p.ID), p)
 	return nil
 }
 
 func (p *clientPage) showQueue(r *request) error {
+	fields := []string{"state", "qos", "topic", "payload", "payload_size"}
+	err := p.readQueue(r, append(fields, "queued_at"))
+	if e := apierror.FromStatus(status.Convert(err)); e != nil && e.Reason == pb.ErrorReason_ERROR_REASON_UNKNOWN_FIELD { // the session is on a node of an older release
+		return p.readQueue(r, fields)
+	}
+	return err
+}
+
+func (p *clientPage) readQueue(r *request, fields []string) error {
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	stream, err := pb.NewQueueServiceClient(r.conn).ShowQueue(admin.WithPreview(ctx, shownPayload), &pb.ShowQueueRequest{
-		ClientId: p.ID, Mountpoint: p.Mountpoint, Limit: pageRows, Fields: []string{"state", "qos", "topic", "payload", "payload_size"},
+		ClientId: p.ID, Mountpoint: p.Mountpoint, Limit: pageRows, Fields: fields, PageToken: r.URL.Query().Get("messages"),
 	})
 	return receiveAll(stream, err, func(resp *pb.ShowQueueResponse) {
 		p.Messages = append(p.Messages, resp.GetRows()...)
-		p.HasMoreMessages = resp.GetSummary().GetNextPageToken() != ""
+		p.MessagePages = p.linkList(r, "messages", resp.GetSummary().GetNextPageToken())
 	})
 }
 

@@ -84,6 +84,8 @@ func New(c Config) *Console {
 		"GET clients": s.clients, "POST clients/disconnect": s.disconnectSelected,
 		"GET client": s.client, "POST client/disconnect": s.disconnect, "POST client/purge": s.purge,
 		"GET topics": s.topics, "GET messages": s.messages, "POST messages/publish": s.publish, "POST messages/subscribe": s.subscribe,
+		"GET trace": s.trace, "POST trace/client": s.traceClient, "POST trace/stop": s.stopTraces,
+		"GET sink": s.sink, "POST sink/add": s.addSink, "POST sink/set": s.setSink, "POST sink/test": s.testSink, "POST sink/delete": s.deleteSink,
 		"GET groups": s.groups, "GET group": s.group, "POST group/pause": s.pauseGroup, "POST group/purge": s.purgeGroup,
 		"POST group/replay": s.replayDeadLetters, "POST group/discard": s.deleteDeadLetters, "POST group/move": s.moveJobs, "POST group/release": s.releaseJobs,
 		"GET declaration": s.declaration, "POST group/add": s.addGroup, "POST group/set": s.setGroup, "POST group/delete": s.deleteGroup,

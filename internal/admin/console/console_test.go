@@ -84,6 +84,8 @@ func newConsole(a services, keys ring, secret byte) *Console {
 	pb.RegisterBridgeServiceServer(c, a)
 	pb.RegisterActivityServiceServer(c, a)
 	pb.RegisterMessageServiceServer(c, a)
+	pb.RegisterTraceServiceServer(c, a)
+	pb.RegisterSinkServiceServer(c, a)
 	return New(Config{
 		Keys: keys, Secret: func() [32]byte { return [32]byte{secret} }, MaxAge: time.Hour, Logger: slog.New(slog.DiscardHandler),
 		Connect: func(admin.Identity, string) grpc.ClientConnInterface { return c }, Recorder: newRecorder(&memoryFile{}),
@@ -270,25 +272,28 @@ func everyPage() []string {
 		"", "?range=24h", "clients?q=x", "client?id=x", "topics", "topics?topic=x", "topics?show=busiest", "topics?show=retained", "messages", "nodes", "bridges",
 		"losses", "losses?by=client", "losses?by=topic", "events", "users", "user?name=x", "permissions?topic=x", "keys", "bans", "settings", "setting?key=x",
 		"groups", "group?name=x", "declaration", "declaration?name=x", "audit", "login", "nothing",
+		"trace", "sink", "sink?type=http", "sink?name=postgres", "sink?name=http",
 	}
 }
 
 // Names from strangers stay text on all pages, and no page violates its own policy.
 func TestStrangeNames(t *testing.T) {
-	values := regexp.MustCompile(`="[^"]*"`)
+	values := regexp.MustCompile(`="[^"]*"|>[^<]*</textarea`)
+	examples := regexp.MustCompile(`placeholder="[^"]*"`)
 	inline := regexp.MustCompile(`(?i)<[^>]*\s(style|on[a-z]+)=|<script>|<style`)
 	for _, id := range []string{`<script>alert(1)</script>`, `"><img src=x onerror=alert(1)>`, `' onclick='x`, `{{.}}`, strings.Repeat("é<", 500), "a\u202eb\x00\n", "</title></textarea>"} {
 		c := newConsole(&api{id: id}, keyRing(), 1)
 		v := enter(t, c, "boss")
 		quoted := url.QueryEscape(id)
-		for _, path := range append(everyPage(), "user?name="+quoted, "clients?node="+quoted, "permissions?topic=x&user="+quoted, "settings?q="+quoted) {
+		for _, path := range append(everyPage(), "user?name="+quoted, "clients?node="+quoted, "permissions?topic=x&user="+quoted, "settings?q="+quoted,
+			"events?q="+quoted, "messages?filter="+quoted, "trace?id="+quoted, "sink?type="+quoted, "sink?name="+quoted) {
 			resp := v.send(http.MethodGet, Path+path, nil)
 			b, err := io.ReadAll(resp.Body)
 			if err != nil {
 				t.Fatal(err)
 			}
 			shown := values.ReplaceAllString(string(b), "=v") // forms send names as they are
-			if m := inline.FindString(shown); m != "" || strings.Contains(string(b), "://") {
+			if m := inline.FindString(shown); m != "" || strings.Contains(examples.ReplaceAllString(string(b), ""), "://") {
 				t.Errorf("%q on %q: %.200s", id, path, m)
 			}
 			if csp := resp.Header.Get("Content-Security-Policy"); !strings.Contains(csp, "default-src 'none'") || strings.Contains(csp, "unsafe") {
@@ -339,7 +344,7 @@ func TestProblems(t *testing.T) {
 	_, text := enter(t, newConsole(&api{id: "c1"}, keyRing(), 1), "boss").page("")
 	last := -1
 	for _, want := range []string{
-		"n2 has been down for 1 h 0 min", "mqadmin cluster leave node=n2 --accept-risk=quorum-loss", "The disk of n1 is nearly full: 20 B free of 1000 B", "bad.pem cannot be read: c1, on n1",
+		"n2 has been down for 1 h 0 min", "manual/recovery#when-a-majority-is-lost-for-good", "The disk of n1 is nearly full: 20 B free of 1000 B", "bad.pem cannot be read: c1, on n1",
 		"n1 dropped 20 messages in the last ten minutes", "The queue of c1 is full: 5 messages wait", "A certificate expires in 7 days: c1 in cert.pem, on n1",
 	} {
 		i := strings.Index(text, want)

@@ -34,7 +34,7 @@ func copyProblems(view *pb.ShowClusterResponse) (out []problem) {
 	for _, m := range view.GetMembers() {
 		p := problem{
 			kind: finding.CopyBehind, Manual: remedy.CopyMissing,
-			severity: upcoming, Text: m.GetNode() + " has no current second copy of its messages: ", Link: Path + "nodes", Label: "Nodes",
+			severity: upcoming, Text: m.GetNode() + " has no current second copy of its messages: ", Link: Path + "nodes", Label: "Show the nodes",
 		}
 		switch state := m.GetCopyState(); {
 		case !m.GetRunning() || m.GetDiverged() || isHolderUnlinked(view, m): // clusterProblems reports the cause

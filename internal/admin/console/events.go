@@ -3,9 +3,9 @@ package console
 import (
 	"context"
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin"
@@ -15,9 +15,17 @@ import (
 type eventPage struct {
 	// Kind is a key of eventKinds, ClientID the id of a client; each may be empty for all.
 	Kind, ClientID string
-	Events         []*pb.Event
-	Missing        []string
+	// Search has words that each event must contain.
+	Search  string
+	Events  []*pb.Event
+	Missing []string
 }
+
+// IsFull reports whether there may be earlier events.
+func (p eventPage) IsFull() bool { return len(p.Events) == shownEvents }
+
+// searchTimeout is how long the nodes may take to send all their events.
+const searchTimeout = 15 * time.Second
 
 // shownEvents is how many events the page has, and the page of a client.
 const (
@@ -36,6 +44,7 @@ var eventKinds = []struct {
 }{
 	{"", "All", nil},
 	{"refused", "Refused clients", []pb.EventType{pb.EventType_EVENT_TYPE_CLIENT_REFUSED, pb.EventType_EVENT_TYPE_CLIENT_SLOWED}},
+	{"denied", "Denied topics", []pb.EventType{pb.EventType_EVENT_TYPE_PUBLISH_DENIED, pb.EventType_EVENT_TYPE_SUBSCRIBE_DENIED}},
 	{"clients", "Connections", []pb.EventType{
 		pb.EventType_EVENT_TYPE_CLIENT_CONNECTED, pb.EventType_EVENT_TYPE_CLIENT_DISCONNECTED, pb.EventType_EVENT_TYPE_SESSION_TAKEN_OVER,
 	}},
@@ -49,42 +58,42 @@ var eventKinds = []struct {
 func (p eventPage) Tabs() []tab {
 	var out []tab
 	for _, k := range eventKinds {
-		v := url.Values{}
-		for name, value := range map[string]string{"kind": k.key, "client": p.ClientID} {
-			if value != "" {
-				v.Set(name, value)
-			}
-		}
-		out = append(out, tab{k.label, Path + "events?" + v.Encode(), k.key == p.Kind})
+		out = append(out, tab{k.label, pageURL("events", "kind", k.key, "client", p.ClientID, "q", p.Search), k.key == p.Kind})
 	}
 	return out
 }
 
 // events shows the latest events, the newest first.
 func (s *Console) events(r *request) error {
-	p := eventPage{Kind: r.URL.Query().Get("kind"), ClientID: r.URL.Query().Get("client")}
-	req := &pb.WatchEventsRequest{Limit: new(uint32(shownEvents)), ClientId: p.ClientID}
+	q := r.URL.Query()
+	p := eventPage{Kind: q.Get("kind"), ClientID: q.Get("client"), Search: strings.TrimSpace(q.Get("q"))}
+	req := &pb.WatchEventsRequest{ClientId: p.ClientID}
 	for _, k := range eventKinds {
 		if k.key == p.Kind {
 			req.Types = k.types
 		}
 	}
 	var err error
-	if p.Events, p.Missing, err = r.latestEvents(req); err != nil {
+	if p.Events, p.Missing, err = r.latestEvents(req, shownEvents, p.Search); err != nil {
 		return err
 	}
 	s.render(r, http.StatusOK, "events", "Events", p)
 	return nil
 }
 
-// latestEvents returns events, the newest first, and the members without an answer.
-func (r *request) latestEvents(req *pb.WatchEventsRequest) (events []*pb.Event, missing []string, err error) {
-	ctx, cancel := context.WithTimeout(r.Context(), memberTimeout)
+// latestEvents returns up to limit events that match a search, the newest first, and the members without an answer.
+func (r *request) latestEvents(req *pb.WatchEventsRequest, limit int, search string) (events []*pb.Event, missing []string, err error) {
+	terms, timeout := strings.Fields(strings.ToLower(search)), searchTimeout
+	if len(terms) == 0 {
+		req.Limit, timeout = new(uint32(limit)), memberTimeout
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), timeout)
 	defer cancel()
 	stream, err := pb.NewEventServiceClient(r.conn).WatchEvents(admin.WithPreview(ctx, eventTextSize), req)
 	err = receiveAll(stream, err, func(resp *pb.WatchEventsResponse) {
-		if resp.GetEvent() != nil {
-			events = append(events, resp.GetEvent())
+		if e := resp.GetEvent(); e != nil && hasTerms(e, terms) {
+			events = append(events, e)
+			events = events[max(len(events)-limit, 0):]
 		}
 		if resp.GetMissingNode() != "" {
 			missing = append(missing, resp.GetMissingNode())
@@ -94,10 +103,21 @@ func (r *request) latestEvents(req *pb.WatchEventsRequest) (events []*pb.Event, 
 	return events, missing, err
 }
 
+// hasTerms reports whether the row of an event has each of the terms, which are in lower case.
+func hasTerms(e *pb.Event, terms []string) bool {
+	row := strings.ToLower(strings.Join([]string{
+		eventText(e.GetType()), e.GetClientId(), e.GetUser(), e.GetTopic(), e.GetReason(), e.GetAddress(), e.GetMember(), e.GetNode(),
+	}, " "))
+	return !slices.ContainsFunc(terms, func(term string) bool { return !strings.Contains(row, term) })
+}
+
+// eventWords turns the name of an event type into the words of the console.
+var eventWords = strings.NewReplacer("member_lost", "node unreachable", "member_reached", "node reachable", "member", "node", "_", " ")
+
 // eventText is the kind of an event for people.
 func eventText(t pb.EventType) string {
 	text := strings.TrimPrefix(strings.TrimPrefix(t.String(), "EVENT_TYPE_"), "CLIENT_")
-	return strings.NewReplacer("member_lost", "node unreachable", "member_reached", "node reachable", "member", "node", "_", " ").Replace(strings.ToLower(text))
+	return eventWords.Replace(strings.ToLower(text))
 }
 
 // eventState is the colour of an event.
@@ -107,6 +127,8 @@ func eventState(t pb.EventType) string {
 		pb.EventType_EVENT_TYPE_CONNECTION_FAILED:
 		return "bad"
 	case pb.EventType_EVENT_TYPE_CLIENT_SLOWED, pb.EventType_EVENT_TYPE_LISTENER_STOPPED, pb.EventType_EVENT_TYPE_MEMBER_LEFT, pb.EventType_EVENT_TYPE_BAN_ADDED:
+		return "warn"
+	case pb.EventType_EVENT_TYPE_PUBLISH_DENIED, pb.EventType_EVENT_TYPE_SUBSCRIBE_DENIED:
 		return "warn"
 	case pb.EventType_EVENT_TYPE_CLIENT_DISCONNECTED, pb.EventType_EVENT_TYPE_BAN_ENDED:
 		return ""

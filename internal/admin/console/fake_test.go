@@ -32,6 +32,8 @@ type services interface {
 	pb.BridgeServiceServer
 	pb.ActivityServiceServer
 	pb.MessageServiceServer
+	pb.TraceServiceServer
+	pb.SinkServiceServer
 }
 
 // api answers the calls of the pages.
@@ -58,6 +60,8 @@ type api struct {
 	pb.UnimplementedBridgeServiceServer
 	pb.UnimplementedActivityServiceServer
 	pb.UnimplementedMessageServiceServer
+	pb.UnimplementedTraceServiceServer
+	pb.UnimplementedSinkServiceServer
 
 	id       string // of a client
 	err      error
@@ -148,7 +152,8 @@ func (a *api) ShowAudit(_ *pb.ShowAuditRequest, s grpc.ServerStreamingServer[pb.
 }
 
 func (a *api) ShowQueue(_ *pb.ShowQueueRequest, s grpc.ServerStreamingServer[pb.ShowQueueResponse]) error {
-	return s.Send(&pb.ShowQueueResponse{Rows: []*pb.QueueRow{{Topic: &a.id, State: new("waiting"), Payload: []byte(a.id)}}, Summary: &pb.ShowQueueSummary{NextPageToken: "x"}})
+	row := &pb.QueueRow{Topic: &a.id, State: new("waiting"), Payload: []byte(a.id), QueuedAt: new(time.Now().Add(-3 * time.Minute).UnixMilli())}
+	return s.Send(&pb.ShowQueueResponse{Rows: []*pb.QueueRow{row}, Summary: &pb.ShowQueueSummary{NextPageToken: "x"}})
 }
 
 func (a *api) PurgeQueue(_ context.Context, r *pb.PurgeQueueRequest) (*pb.PurgeQueueResponse, error) {
@@ -161,7 +166,7 @@ func (a *api) ShowLosses(_ context.Context, r *pb.ShowLossesRequest) (*pb.ShowLo
 }
 
 func (a *api) WatchEvents(_ *pb.WatchEventsRequest, s grpc.ServerStreamingServer[pb.WatchEventsResponse]) error {
-	return s.Send(&pb.WatchEventsResponse{Event: &pb.Event{Time: timestamppb.Now(), Type: pb.EventType_EVENT_TYPE_CLIENT_REFUSED, ClientId: a.id, User: a.id, Reason: a.id}})
+	return s.Send(&pb.WatchEventsResponse{Event: &pb.Event{Time: timestamppb.Now(), Type: pb.EventType_EVENT_TYPE_CLIENT_REFUSED, ClientId: a.id, User: a.id, Reason: a.id, Topic: a.id}})
 }
 
 func (a *api) ShowBans(context.Context, *pb.ShowBansRequest) (*pb.ShowBansResponse, error) {

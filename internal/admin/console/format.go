@@ -25,15 +25,18 @@ var functions = template.FuncMap{
 	"asset": assetURL, "count": count, "size": size, "rate": rate, "name": name, "ago": ago, "moment": moment, "span": span,
 	"hidden": hiddenField, "clientURL": clientURL, "preview": preview, "plural": countOf, "delay": delay, "share": share, "at": at,
 	"tab": tabOf, "options": optionsOf, "who": targetOf, "inner": innerFilter, "group": groupOf, "protocol": protocol.Name, "role": roleName,
-	"hasTopics": hasTopics, "method": shortMethod, "shell": shellWord, "words": words, "eventText": eventText, "eventState": eventState,
+	"hasTopics": hasTopics, "method": shortMethod, "traceURL": traceURL, "words": words, "eventText": eventText, "eventState": eventState,
 	"clientQuery": clientQuery, "userURL": userURL, "access": describeAccess, "seconds": formatSeconds, "sentence": sentence, "join": strings.Join,
 	"groupURL": groupURL, "sinkError": findSinkError, "groupClass": classifyGroup, "groupState": groupstats.Summarize, "age": groupstats.FormatSeconds,
 	"backlogBytes": measureBacklog, "manual": linkManual, "groupRemedy": findGroupRemedy,
-	"failure": describeFailure,
-	"title":   func(s string) string { return strings.ToUpper(s[:1]) + s[1:] },
-	"lines":   func(s string) string { return escapeHidden(s, layoutControls) },
-	"int64":   func(n uint64) int64 { return int64(n) },
+	"failure": describeFailure, "title": capitalize, "advise": advise, "sinkURL": sinkURL, "sinkType": labelSinkType, "previewTraced": previewTraced,
+	"clock": func(t time.Time) string { return t.UTC().Format("15:04:05.000") },
+	"since": func(t time.Time) string { return span(time.Since(t)) },
+	"lines": func(s string) string { return escapeHidden(s, layoutControls) },
+	"int64": func(n uint64) int64 { return int64(n) },
 }
+
+func capitalize(s string) string { return strings.ToUpper(s[:1]) + s[1:] }
 
 // shellWord returns a text as one word of a command line that users copy.
 func shellWord(s string) string { return shellword.Quote(escapeHidden(s, "")) }
@@ -189,6 +192,9 @@ const longestID = 1000
 // clientURL is the address of a client's page.
 func clientURL(mountpoint, id string) string { return Path + "client?" + clientQuery(mountpoint, id) }
 
+// traceURL is the address of the page that traces a client.
+func traceURL(mountpoint, id string) string { return Path + "trace?" + clientQuery(mountpoint, id) }
+
 // clientQuery returns the parameters that identify a client.
 func clientQuery(mountpoint, id string) string {
 	v := url.Values{}
@@ -226,9 +232,12 @@ type payload struct {
 
 // preview returns text as text and other bytes in hexadecimal digits. b is the beginning of a payload of
 // that size.
-func preview(b []byte, size int64) payload {
+func preview(b []byte, size int64) payload { return previewUpTo(shownPayload, b, size) }
+
+// previewUpTo is preview with another limit, in bytes of text.
+func previewUpTo(limit int, b []byte, size int64) payload {
 	size = max(size, int64(len(b)))
-	head := b[:min(len(b), shownPayload)]
+	head := b[:min(len(b), limit)]
 	for range utf8.UTFMax - 1 { // a character may be cut in two
 		if int64(len(head)) < size && !utf8.Valid(head) {
 			head = head[:len(head)-1]
@@ -239,7 +248,7 @@ func preview(b []byte, size int64) payload {
 		return payload{Text: escapeHidden(string(head), layoutControls), More: size - int64(len(head))}
 	}
 	const perLine = 16
-	head = b[:min(len(b), shownPayload/4)]
+	head = b[:min(len(b), limit/4)]
 	var out strings.Builder
 	for i := 0; i < len(head); i += 2 {
 		switch {

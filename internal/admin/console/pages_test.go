@@ -10,12 +10,15 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/testing/protocmp"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 )
 
 // post sends a form with a valid token, and returns the status and either the target of the redirect or the page.
@@ -54,7 +57,11 @@ func TestFormsCallTheAPI(t *testing.T) {
 		{"settings/reset", "", "name of the setting is missing", nil},
 		{"messages/publish", "topic=t&payload=p&qos=2&retain=1", "was published", &pb.PublishMessageRequest{Topic: "t", Payload: []byte("p"), Qos: 2, Retain: true}},
 		{"messages/publish", "topic=t&qos=x", "The QoS must be", nil},
-		{"messages/subscribe", "filter=t", "&lt;b&gt;</code>", &pb.WatchMessagesRequest{Topic: "t", Count: listenMessages, Duration: durationpb.New(listenTime)}},
+		{"messages/subscribe", "filter=t", "isLast", &pb.WatchMessagesRequest{Topic: "t"}},
+		{"trace/client", "id=c&mountpoint=m&rate=100", "isLast", &pb.TraceClientRequest{
+			ClientId: "c", Mountpoint: "m", RateMax: 100, RateInterval: durationpb.New(time.Second), TruncPayload: new(uint32(livePayload)),
+		}},
+		{"trace/client", "id=c&rate=0", "must be a positive number", nil},
 	} {
 		a := &api{id: "<b>"}
 		form, err := url.ParseQuery(tc.form)
@@ -187,9 +194,30 @@ func TestSettingsThatDifferBetweenNodes(t *testing.T) {
 	}
 }
 
-func TestCommandsNameTheClientOfThePage(t *testing.T) {
-	_, page := enter(t, newConsole(&api{id: "c1"}, keyRing(), 1), "guest").page(strings.TrimPrefix(clientURL("tenant", "c1"), Path))
-	if strings.Count(page, "client_id==c1 mountpoint==tenant") != 2 {
-		t.Errorf("expected two commands with the mountpoint:\n%s", page)
+func TestListsOfAClientHaveFurtherPages(t *testing.T) {
+	a := &api{id: "c1"}
+	_, page := enter(t, newConsole(a, keyRing(), 1), "guest").page("client?id=c1&mountpoint=m&subscriptions=7")
+	for _, link := range []string{"m&amp;subscriptions=c1#subscriptions", "m#subscriptions", "m&amp;messages=x#messages"} {
+		if !strings.Contains(page, `href="/console/client?id=c1&amp;mountpoint=`+link+`"`) || a.sessions[1].GetPageToken() != "7" {
+			t.Errorf("no link to %s after %v:\n%s", link, a.sessions[1], page)
+		}
+	}
+}
+
+// olderQueues is an API whose sessions are on a node that does not know the age of a message.
+type olderQueues struct{ *api }
+
+func (o olderQueues) ShowQueue(r *pb.ShowQueueRequest, s grpc.ServerStreamingServer[pb.ShowQueueResponse]) error {
+	if slices.Contains(r.GetFields(), "queued_at") {
+		return apierror.New(pb.ErrorReason_ERROR_REASON_UNKNOWN_FIELD, "no such field").ToStatus(codes.InvalidArgument, "no such field")
+	}
+	return o.api.ShowQueue(r, s)
+}
+
+func TestAgeOfQueuedMessages(t *testing.T) {
+	for want, a := range map[string]services{">3 min</time>": &api{id: "c1"}, "<td>waiting</td>": olderQueues{&api{id: "c1"}}} {
+		if _, page := enter(t, newConsole(a, keyRing(), 1), "guest").page("client?id=c1"); !strings.Contains(page, want) {
+			t.Errorf("the page lacks %s:\n%s", want, page)
+		}
 	}
 }

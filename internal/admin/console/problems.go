@@ -11,6 +11,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/finding"
+	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
 	"github.com/mqadmin/mqadmin/internal/admin/remedy"
 )
 
@@ -42,9 +43,11 @@ type problem struct {
 	// amount orders problems of the same severity, the largest first.
 	amount int64
 	Text   string
-	// Help explains the remedy. Command is for a shell, Link is a page with the text Label; each
-	// may be empty.
+	// Help explains the remedy. Only doctor shows Command, and only the console shows Link, a page with the text Label.
+	// Each may be empty.
 	Help, Command, Link, Label string
+	// Group is nil unless the problem is about one.
+	Group groupspec.Named
 	// Manual is a section from package remedy.
 	Manual string
 }
@@ -194,7 +197,7 @@ func (s state) problems(node string) []problem {
 			kind: finding.DiskNearlyFull, Manual: remedy.DiskFull,
 			severity: rank, Text: fmt.Sprintf("The disk of %s is nearly full: %s free of %s", node, size(s.DiskFree), size(s.DiskSize)),
 			Help: "Free up space, or enlarge the disk. Publishes are refused when the free space falls below message_store.min_free_space.",
-			Link: Path + "nodes", Label: "Nodes",
+			Link: Path + "nodes", Label: "Show the nodes",
 		})
 	}
 	if n := countRecent(s.history, droppedMetric, recentPeriod); n > 0 {
@@ -204,7 +207,7 @@ func (s state) problems(node string) []problem {
 			Help: "Some clients read too slowly or have been offline for too long. Make them read their messages, or raise max_online_messages " +
 				"and max_offline_messages; connected clients have the new limit from their next connection. " +
 				"With auto, durable sessions drop QoS 1 and 2 only when the disks have no room. To list the clients, run:",
-			Command: "mqadmin losses show by=client since=10m", Link: Path + "losses?by=client", Label: "Affected clients",
+			Command: "mqadmin losses show by=client since=10m", Link: Path + "losses?by=client", Label: "Show the affected clients",
 		})
 	}
 	if n := countRecent(s.history, refusedMetric, recentPeriod); n >= manyRefusals {
@@ -216,7 +219,7 @@ func (s state) problems(node string) []problem {
 			kind: finding.ConnectionsRefused, Manual: remedy.Refusals,
 			severity: minor, amount: n, Text: node + " refused " + countOf(n, "connection") + " in the last ten minutes",
 			Help:    advice + " To see the reason for each refusal, run:",
-			Command: "mqadmin events type=client_refused --since 10m", Link: Path + "events?kind=refused", Label: "Refused clients",
+			Command: "mqadmin events type=client_refused --since 10m", Link: Path + "events?kind=refused", Label: "Show the reasons",
 		})
 	}
 	return out
@@ -237,7 +240,7 @@ func bridgeProblems(node string, bridges []*pb.Bridge) (out []problem) {
 		}
 		p := problem{
 			kind: kind, Manual: remedy.Bridge,
-			severity: faulty, amount: int64(b.GetWaiting()), Link: pageURL("bridges"), Label: "Bridges",
+			severity: faulty, amount: int64(b.GetWaiting()), Link: pageURL("bridges"), Label: "Show the bridges",
 			Text: fmt.Sprintf("The bridge %s on %s %s %s", name(b.GetName()), node, condition, name(b.GetEndpoint())),
 			Help: "Check the remote broker and the network.",
 		}
@@ -275,7 +278,7 @@ func certificateProblems(nodes []answer[state]) []problem {
 func (c certificate) problem() (problem, bool) {
 	p := problem{
 		kind: finding.CertificateExpiring, Manual: remedy.Certificates,
-		severity: upcoming, Help: "Replace the file; the broker reloads it automatically.", Link: Path + "nodes#certificates", Label: "Certificates",
+		severity: upcoming, Help: "Replace the file; the broker reloads it automatically.", Link: Path + "nodes#certificates", Label: "Show the certificates",
 	}
 	switch {
 	case c.listFault != nil:

@@ -23,7 +23,7 @@ func findFaultyLists(resp *pb.ShowCertificatesResponse) (rows []certificate) {
 		}
 		p := &problem{
 			kind: kind, severity: faulty, Text: fault + ": " + name(l.GetFile()), Help: help,
-			Manual: remedy.Revocation, Link: Path + "nodes#certificates", Label: "Certificates",
+			Manual: remedy.Revocation, Link: Path + "nodes#certificates", Label: "Show the certificates",
 		}
 		rows = append(rows, certificate{Certificate: &pb.Certificate{File: l.GetFile()}, Bad: fault, listFault: p})
 	}

@@ -59,7 +59,7 @@ func (r *request) findEarlierLosses() []problem {
 		kind: finding.EarlierLosses, Manual: remedy.Losses, severity: noted, amount: int64(resp.GetTotal()),
 		Text: "Messages were lost in the last 30 days: " + strings.Join(reasons, ", "),
 		Help: "To see which clients were affected, run:", Command: "mqadmin losses show by=client since=30d",
-		Link: Path + "losses?since=30d", Label: "Losses",
+		Link: Path + "losses?by=client&since=30d", Label: "Show the affected clients",
 	}}
 }
 
@@ -87,7 +87,7 @@ func describeGroupFinding(g *pb.Group, f *pb.GroupFinding) problem {
 	p := problem{
 		kind: finding.OfGroup(f.GetKind()), Manual: findGroupRemedy(f), severity: upcoming, amount: groupstats.CountBacklog(g),
 		Text: "Group " + name(groupspec.KeyOf(g).String()) + ": " + strings.TrimSuffix(f.GetText(), "."),
-		Help: f.GetHelp(), Command: f.GetCommand(), Link: groupURL(g), Label: "Show the group",
+		Help: f.GetHelp(), Command: f.GetCommand(), Link: groupURL(g), Label: "Show the group", Group: g,
 	}
 	switch f.GetKind() {
 	case groupstats.KindFull:

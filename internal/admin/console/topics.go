@@ -137,7 +137,8 @@ func (p *topicPage) showRetained(r *request, token string) error {
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	stream, err := pb.NewRetainServiceClient(r.conn).ShowRetained(admin.WithPreview(ctx, shownPayload), &pb.ShowRetainedRequest{
-		Fields: []string{"topic", "mountpoint", "payload", "qos", "payload_size", "publisher", "expires_at"}, Limit: pageRows, PageToken: token, TopicFilter: p.Topic,
+		Fields: []string{"topic", "mountpoint", "payload", "qos", "payload_size", "publisher", "stored_at", "expires_at"},
+		Limit:  pageRows, PageToken: token, TopicFilter: p.Topic,
 	})
 	return receiveAll(stream, err, func(resp *pb.ShowRetainedResponse) {
 		p.Retained = append(p.Retained, resp.GetRows()...)

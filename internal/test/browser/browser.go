@@ -154,6 +154,11 @@ func (b *Browser) PNG(path string, s Screen) []byte {
 	b.t.Helper()
 	b.Use(s)
 	b.Open(path, "main")
+	return b.capture(path, s)
+}
+
+func (b *Browser) capture(path string, s Screen) []byte {
+	b.t.Helper()
 	if over := Value[int](b, `document.documentElement.scrollWidth - document.documentElement.clientWidth`); over > 0 {
 		b.t.Errorf("%s is %d pixels wider than a %s screen", path, over, s.Name)
 	}
@@ -166,18 +171,32 @@ func (b *Browser) PNG(path string, s Screen) []byte {
 // pages also in the dark.
 func (b *Browser) Picture(name, path string) {
 	b.t.Helper()
-	dir := filepath.Join(repositoryRoot(), "dist", "console")
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		b.t.Fatal(err)
-	}
 	screens := []Screen{Wide, {"phone", 360, "light"}}
 	if name == "overview" || name == "client" {
 		screens = append(screens, Screen{"wide-dark", 1280, "dark"}, Screen{"phone-dark", 360, "dark"})
 	}
 	for _, s := range screens {
-		if err := os.WriteFile(filepath.Join(dir, name+"-"+s.Name+".png"), b.PNG(path, s), 0o644); err != nil {
-			b.t.Fatal(err)
-		}
+		b.writePicture(name, s, b.PNG(path, s))
 	}
 	b.Use(Wide)
+}
+
+// PictureCurrent is Picture for the open page, in light and dark. It does not reload the page, which would end a stream.
+func (b *Browser) PictureCurrent(name string) {
+	b.t.Helper()
+	for _, s := range []Screen{{"phone", 390, "light"}, {"phone-dark", 390, "dark"}, {"wide-dark", 1280, "dark"}, Wide} {
+		b.Use(s)
+		b.writePicture(name, s, b.capture(name, s))
+	}
+}
+
+func (b *Browser) writePicture(name string, s Screen, png []byte) {
+	b.t.Helper()
+	dir := filepath.Join(repositoryRoot(), "dist", "console")
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		b.t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(dir, name+"-"+s.Name+".png"), png, 0o644); err != nil {
+		b.t.Fatal(err)
+	}
 }

@@ -1,0 +1,100 @@
+package console
+
+import (
+	"context"
+	"net/http"
+	"strconv"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+)
+
+// tracePage is the form that starts a trace. It opens with the client of the address.
+type tracePage struct {
+	ClientID, Mountpoint string
+	Done                 string
+}
+
+// packetLine is a packet of a client, or a notice about the trace.
+type packetLine struct{ *pb.TraceClientResponse }
+
+// Sender says who has sent the packet. It is empty for a notice.
+func (l packetLine) Sender() string {
+	switch l.GetDirection() {
+	case pb.TraceDirection_TRACE_DIRECTION_RECEIVED:
+		return "client"
+	case pb.TraceDirection_TRACE_DIRECTION_SENT:
+		return "broker"
+	default:
+		return ""
+	}
+}
+
+// previewTraced is preview for a payload of a trace, whose whole size is unknown.
+func previewTraced(b []byte, isCut bool) payload {
+	size := int64(len(b))
+	if isCut {
+		size++
+	}
+	p := previewUpTo(livePayload, b, size)
+	if isCut {
+		p.Text, p.More = p.Text+" …", 0
+	}
+	return p
+}
+
+func (s *Console) trace(r *request) error {
+	q := r.URL.Query()
+	var p tracePage
+	p.Mountpoint, p.ClientID = clientOf(q)
+	s.render(r, http.StatusOK, "trace", "Trace", p)
+	return nil
+}
+
+// readTraceRate returns the number of lines in a second at which a trace ends.
+func (r *request) readTraceRate() (uint32, error) {
+	rate, err := strconv.ParseUint(r.PostForm.Get("rate"), 10, 32)
+	if err != nil || rate == 0 {
+		return 0, status.Error(codes.InvalidArgument, "the limit must be a positive number")
+	}
+	return uint32(rate), nil
+}
+
+// traceClient streams the packets of a client.
+func (s *Console) traceClient(r *request) error {
+	rate, err := r.readTraceRate()
+	if err != nil {
+		return err
+	}
+	return liveTable[pb.TraceClientResponse, packetLine]{
+		page: "trace",
+		open: func(ctx context.Context) (grpc.ServerStreamingClient[pb.TraceClientResponse], error) {
+			return pb.NewTraceServiceClient(r.conn).TraceClient(ctx, &pb.TraceClientRequest{
+				ClientId: r.PostForm.Get("id"), Mountpoint: r.PostForm.Get("mountpoint"),
+				RateMax: rate, RateInterval: durationpb.New(time.Second), TruncPayload: new(uint32(livePayload)),
+			})
+		},
+		convert: func(resp *pb.TraceClientResponse) batch[packetLine] {
+			return batch[packetLine]{Rows: []packetLine{{resp}}}
+		},
+	}.serve(s, r)
+}
+
+// stopTraces ends the running trace, whoever has started it.
+func (s *Console) stopTraces(r *request) error {
+	resp, err := pb.NewTraceServiceClient(r.conn).StopTraces(r.Context(), &pb.StopTracesRequest{})
+	if err != nil {
+		return err
+	}
+	p := tracePage{Done: "The trace was stopped."}
+	if resp.GetStopped() == 0 {
+		p.Done = "No trace was running."
+	}
+	s.render(r, http.StatusOK, "trace", "Trace", p)
+	return nil
+}
