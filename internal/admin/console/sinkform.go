@@ -38,7 +38,7 @@ type sinkInput struct {
 func listSinkTypes() []string { return new(sinkspec.Text).Fields()[0].Words }
 
 func labelSinkType(kind string) string {
-	return cmp.Or(map[string]string{sinkspec.Postgres: "PostgreSQL", sinkspec.HTTP: "HTTP"}[kind], name(kind))
+	return cmp.Or(map[string]string{sinkspec.Postgres: "PostgreSQL", sinkspec.HTTP: "HTTP", sinkspec.Kafka: "Kafka"}[kind], name(kind))
 }
 
 // splitUsage separates a description such as "http: format of the requests" from the types that have the setting.
@@ -54,7 +54,9 @@ func splitUsage(usage string) (types []string, text string) {
 // Inputs returns the settings that apply to the type of the sink.
 func (f sinkForm) Inputs() (inputs []sinkInput) {
 	labels := map[string]string{"url": "URL", "sql": "SQL", "ca_file": "CA file"}
-	urls := map[string]string{sinkspec.Postgres: "postgres://user:password@host/database", sinkspec.HTTP: "https://host/path"}
+	urls := map[string]string{
+		sinkspec.Postgres: "postgres://user:password@host/database", sinkspec.HTTP: "https://host/path", sinkspec.Kafka: "kafkas://user:password@host:9093",
+	}
 	former := f.former.Fields()
 	for i, field := range f.entered.Fields() {
 		types, usage := splitUsage(field.Usage)
