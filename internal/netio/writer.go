@@ -68,6 +68,9 @@ const (
 // Init sets the source and the connection, before all other calls.
 func (w *Writer) Init(s Source, nc net.Conn) { w.source, w.socket = s, socket{nc: nc, raw: Raw(nc)} }
 
+// NetConn returns the connection that Init has set.
+func (w *Writer) NetConn() net.Conn { return w.nc }
+
 // Finished returns a channel that is closed after End. Then AppendData is not called any more.
 func (w *Writer) Finished() <-chan struct{} { return w.finished.Done() }
 

@@ -15,11 +15,12 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/observe/tap"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// routeMessage matches m once and sends it to all destinations. After an error no destination has it.
-func (r *Router) routeMessage(m *message.Message, o *session.PublishOptions, p *pending) error {
+// routeMessage matches m once and sends it to all destinations. After an error no destination has it. traced is usually nil.
+func (r *Router) routeMessage(m *message.Message, o *session.PublishOptions, p *pending, traced *tap.Record) error {
 	p.isAccepted = o.IsRepeat
 	if o.IsRepeat {
 		p.addMatched(1)
@@ -57,6 +58,12 @@ func (r *Router) routeMessage(m *message.Message, o *session.PublishOptions, p *
 		}
 	}
 	p.isAccepted = true
+	if a.isEmpty() {
+		r.cfg.Unmatched.Add(m)
+	}
+	if traced != nil {
+		r.traceDestinations(traced, a.scratch)
+	}
 	if o.Inbound == nil {
 		a.sendUnstored(&recent.delivery)
 	}

@@ -164,8 +164,7 @@ func (r *Router) awaitsSubscribers(m *message.Message) bool {
 	}
 	recent := r.matches.Get().(*recentMatches)
 	defer r.matches.Put(recent)
-	to := r.findDestinations(recent, m, forAll)
-	return len(to.hits)+len(to.durable)+len(to.nodes)+len(to.groups) == 0
+	return r.findDestinations(recent, m, forAll).isEmpty()
 }
 
 // finish needs no error for a routed message, because a batch that has failed is written again.

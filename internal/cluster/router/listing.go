@@ -15,6 +15,8 @@ import (
 type ListedRoute struct {
 	Mountpoint, Filter, Group string
 	Nodes                     []message.NodeID // in no particular order; valid during the callback
+	// Collects: the group is declared, so it gets messages even without Nodes.
+	Collects bool
 }
 
 // EachRoute calls fn with the routes of the cluster, from that mountpoint and filter on, until fn
@@ -27,7 +29,7 @@ func (r *Router) EachRoute(routesFrom func(mountpoint, filter string, fn func(st
 	r.tables.mu.RUnlock()
 	defer groups.Release()
 	hasGroup, more := groups.Seek(&roster{key: group.Key{Mountpoint: mountpoint, Filter: filter}}), true
-	list := func(l *ListedRoute) { more = more && (len(l.Nodes) == 0 || fn(l)) }
+	list := func(l *ListedRoute) { more = more && (l.isEmpty() || fn(l)) }
 	listGroups := func(last *ListedRoute) { // up to the filter of last, or all
 		for more && hasGroup {
 			l := listGroup(groups.Item())
@@ -61,6 +63,8 @@ func (r *Router) EachRoute(routesFrom func(mountpoint, filter string, fn func(st
 	listGroups(nil)
 }
 
+func (l *ListedRoute) isEmpty() bool { return len(l.Nodes) == 0 && !l.Collects }
+
 func (l *ListedRoute) addNode(n message.NodeID) {
 	if !slices.Contains(l.Nodes, n) {
 		l.Nodes = append(l.Nodes, n)
@@ -70,6 +74,9 @@ func (l *ListedRoute) addNode(n message.NodeID) {
 // listGroup returns the route of a shared group; without nodes if the group has no members any more.
 func listGroup(g *roster) ListedRoute {
 	l := ListedRoute{Mountpoint: g.key.Mountpoint, Filter: g.key.Filter, Group: g.key.Name}
+	if d := g.Declaration(); d != nil {
+		l.Collects = !d.IsRetired()
+	}
 	for _, m := range g.Members() {
 		l.addNode(m.Node)
 	}

@@ -208,6 +208,9 @@ type scratch struct {
 	separate bool
 }
 
+// isEmpty reports whether the message has no destination.
+func (s *scratch) isEmpty() bool { return len(s.hits)+len(s.durable)+len(s.nodes)+len(s.groups) == 0 }
+
 // isOwned reports whether only the destination of m refers to m after the reader's turn, to which w belongs.
 func (s *scratch) isOwned(m *message.Message, w wake.Waker) bool {
 	return w.IsBatched() && len(s.hits)+len(s.nodes)+len(s.groups) == 1 && len(s.durable) == 0 && !m.Retain

@@ -42,6 +42,9 @@ func (r *Router) receivePublish(from string, f *peer.Publish, mayRepeat bool, do
 	if mayRepeat {
 		hits = slices.DeleteFunc(slices.Clone(hits), func(h hit) bool { return r.hasBegunSince(h.id, f.Applied) })
 	}
+	if r.cfg.Tap.IsOn() {
+		r.traceArrival(from, f, hits)
+	}
 	p := r.newPending()
 	p.reply, p.from = done, from
 	recent.delivery.Waker, recent.delivery.Owned = f.Waker, s.isOwned(f.Message, f.Waker)

@@ -49,7 +49,8 @@ type retainedValue struct {
 // storeRetained proposes m as the retained message of its topic. With QoS 1 and 2 the PUBLISH is
 // acknowledged only when no member answers a SUBSCRIBE with the former message any more. QoS 0 does
 // not wait. If m exceeds a limit, the former message is deleted, because it is outdated all the same.
-func (r *Router) storeRetained(m *message.Message, o meta.Options, p *pending) {
+// The result names that limit, and does not fail the PUBLISH.
+func (r *Router) storeRetained(m *message.Message, o meta.Options, p *pending) (exceeded error) {
 	reserved, isUpdate, err := r.retain.reserveRoom(m)
 	if err != nil {
 		r.counters.retainTooLarge.Inc()
@@ -57,7 +58,7 @@ func (r *Router) storeRetained(m *message.Message, o meta.Options, p *pending) {
 		r.retain.limitLog.Warn("a message was routed but not retained, and its topic now has no retained message",
 			"topic", m.Topic, "client", m.Publisher, "reason", err)
 		if !isUpdate {
-			return
+			return err
 		}
 		deletion := *m
 		deletion.Payload = nil
@@ -69,6 +70,7 @@ func (r *Router) storeRetained(m *message.Message, o meta.Options, p *pending) {
 		wait = p.finishDestination
 	}
 	r.retain.enqueueValue(m, reserved, o, wait)
+	return err
 }
 
 // enqueueValue makes m the next message to propose for its topic. wait, if not nil, gets the

@@ -34,6 +34,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/logging"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+	"github.com/mqadmin/mqadmin/internal/observe/tap"
+	"github.com/mqadmin/mqadmin/internal/observe/unmatched"
 )
 
 // Links sends frames to other nodes. Implemented by peer.Port.
@@ -78,9 +80,12 @@ type Config struct {
 	// for all (overlapping_subscriptions).
 	SeparateOverlapping bool
 	// Losses counts the messages that no queue stores; nil counts none.
-	Losses  *loss.Ledger
-	Metrics *metrics.Registry
-	Logger  *slog.Logger
+	Losses *loss.Ledger
+	// Unmatched counts the messages without a destination, and Tap gets the fate of traced messages. Both may be nil.
+	Unmatched *unmatched.Tally
+	Tap       *tap.Tap
+	Metrics   *metrics.Registry
+	Logger    *slog.Logger
 	// Clock measures expiry; nil stands for the wall clock.
 	Clock *steady.Clock
 }
@@ -212,6 +217,7 @@ func (r *Router) registerMetrics(m *metrics.Registry) {
 		yields:  disorder.NewCounters(m),
 		delayed: newDelayedCounters(m),
 	}
+	m.CounterFunc("router_unmatched", "Messages that matched no subscription and no group. Topics that begin with $ are not counted.", r.cfg.Unmatched.Total)
 	m.Gauge("router_subscriptions", "Subscriptions in the routing tables of this node.", func() int64 { return r.tables.countEntries() })
 	m.Gauge("router_memory", "Approximate size of the routing tables, in bytes.", func() int64 { return r.tables.countEntries() * bytesPerEntry })
 	m.Gauge("retain_messages", "Retained messages.", r.tables.countRetained)
@@ -229,6 +235,10 @@ func (r *Router) IsReady() bool { return r.ready.Load() }
 // Publish routes m. done is called exactly once, possibly before Publish returns, when every
 // destination has stored m or has dropped it because of a configured limit.
 func (r *Router) Publish(m *message.Message, o session.PublishOptions, done func(session.PublishResult)) {
+	var traced *tap.Record
+	if r.cfg.Tap.IsOn() {
+		traced, done = r.beginTrace(m, &o, done)
+	}
 	if !o.AllowNetsplit && !r.quorum.Load() && !o.IsRepeat { // after a refusal the client would publish an accepted message again
 		r.recordRefused(m, o)
 		done(session.PublishResult{Err: session.ErrNotReady})
@@ -249,11 +259,12 @@ func (r *Router) Publish(m *message.Message, o session.PublishOptions, done func
 	var err error
 	if m.Retain && o.Due == 0 {
 		if err = r.checkRoom(queued, &o); err == nil { // a refused message must not be retained
-			r.storeRetained(retained, meta.Options{WithoutQuorum: o.AllowNetsplit, Writer: meta.Writer{ClientID: m.Publisher, Stamp: o.Stamp}}, p)
+			exceeded := r.storeRetained(retained, meta.Options{WithoutQuorum: o.AllowNetsplit, Writer: meta.Writer{ClientID: m.Publisher, Stamp: o.Stamp}}, p)
+			traceRetention(traced, retained, exceeded)
 		}
 	}
 	if err == nil {
-		err = r.routeMessage(queued, &o, p)
+		err = r.routeMessage(queued, &o, p, traced)
 	}
 	if full, ok := errors.AsType[*session.FullError](err); ok && o.Full != nil {
 		*o.Full, p.done = full, func(session.PublishResult) {}

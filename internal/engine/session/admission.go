@@ -60,7 +60,7 @@ func (c *conn) awaitAdmission() (release func(), err error) {
 	return sync.OnceFunc(c.m.admission.release), nil
 }
 
-func (c *conn) isGone() bool { return c.closed.Load() || netio.PeerClosed(c.nc) }
+func (c *conn) isGone() bool { return c.closed.Load() || netio.PeerClosed(c.NetConn()) }
 
 // acquire waits for a turn. It asks isGone only after a wait: a client may send its messages right behind CONNECT and close.
 func (a *admission) acquire(isGone func() bool) error {

@@ -86,6 +86,8 @@ type PublishOptions struct {
 	MustRetain bool
 	// IsFinal: nobody would repeat the message, so a full destination must not refuse it for all others.
 	IsFinal bool
+	// IsWill is only for traces.
+	IsWill bool
 	// MayOverdraw lets the publisher exceed the limit of a group by the jobs that it holds.
 	MayOverdraw bool
 	// Full receives the error if a destination is full, before Publish returns. done is then not called, and the caller tries
@@ -250,6 +252,15 @@ type Connection struct {
 	Listener     string        // its type and name, such as tcp.default
 	HandoverWait *HandoverWait // see Registration
 	KeepAlive    time.Duration // 0 if it is turned off
+	Traffic      Traffic
+}
+
+// Traffic is what the broker has received and sent on one connection.
+type Traffic struct {
+	MessagesReceived, MessagesSent uint64
+	BytesReceived, BytesSent       uint64
+	// LastPacket is the time of the last packet from the client. It is zero until CONNECT has been handled.
+	LastPacket time.Time
 }
 
 // HandoverWait is how long a connecting client waited for other nodes to hand its session over.

@@ -28,7 +28,6 @@ import (
 type conn struct {
 	// The socket.
 	m        *Manager
-	nc       net.Conn
 	listener *ListenerInfo
 	in       netio.Reader
 	dec      packet.Decoder
@@ -55,8 +54,10 @@ type conn struct {
 	retainedTasks *retainedTasks   // nil until the client subscribes
 	deferred      *deferredPackets // packets that wait for the cluster; usually nil
 	wg            sync.WaitGroup
-	received      atomic.Uint64 // number of messages, for Manager.Measure
+	received      atomic.Uint64 // number of messages
 	sent          atomic.Uint64
+	bytesReceived atomic.Uint64
+	bytesSent     atomic.Uint64
 	busy          atomic.Bool // the reader is handling packets, so the keep-alive does not run
 	closed        atomic.Bool
 	intake        atomic.Uint32          // whether PUBLISH packets are accepted; see finish.go
@@ -118,7 +119,7 @@ func (e *closeReason) isFailure() bool {
 func (e *closeReason) isNormal() bool { return !e.notify && e.code == packet.NormalDisconnection }
 
 func newConn(m *Manager, nc net.Conn, l *ListenerInfo, onClosed func()) *conn {
-	c := &conn{m: m, nc: nc, listener: l, onClosed: onClosed}
+	c := &conn{m: m, listener: l, onClosed: onClosed}
 	c.problemInfo = true
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.Init(c, nc)

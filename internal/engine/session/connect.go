@@ -142,7 +142,7 @@ func (c *conn) newRegisterHook(p *packet.Connect) *hook.Register {
 		},
 		Password: p.Password, HasPassword: p.HasPassword, CleanStart: p.CleanStart, KeepAlive: p.KeepAlive,
 		SessionExpiry: p.SessionExpiry, HasSessionExpiry: p.HasSessionExpiry, User: p.User,
-		Gone: func() bool { return netio.PeerClosed(c.nc) }, Connect: p,
+		Gone: func() bool { return netio.PeerClosed(c.NetConn()) }, Connect: p,
 	}
 	if c.listener.Identity != "" {
 		r.Client.Username, r.Client.HasUsername = c.listener.Identity, true

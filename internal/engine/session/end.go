@@ -58,7 +58,7 @@ func (c *conn) terminate(e closeReason) {
 	}
 	c.closed.Store(true)
 	o.mu.Unlock()
-	c.nc.SetWriteDeadline(time.Now().Add(closeTimeout))
+	c.NetConn().SetWriteDeadline(time.Now().Add(closeTimeout))
 	c.Wake()
 	c.cancel() // after closed is set, since goroutines that see the end of ctx check it
 	c.in.Stop()
@@ -78,10 +78,10 @@ func (c *conn) finish() {
 	c.finished.Close()
 	<-c.Finished()
 	if c.mustLinger() {
-		c.nc.SetReadDeadline(time.Now().Add(closeTimeout))
-		netio.Linger(c.nc, math.MaxInt64)
+		c.NetConn().SetReadDeadline(time.Now().Add(closeTimeout))
+		netio.Linger(c.NetConn(), math.MaxInt64)
 	}
-	c.nc.Close()
+	c.NetConn().Close()
 	if c.isIntercepted() {
 		c.reportEndToProgram(e)
 	}

@@ -22,7 +22,7 @@ func (m *Manager) evict(cause string, matches func(*conn) bool) {
 	}
 	time.AfterFunc(evictTimeout, func() {
 		for _, c := range conns {
-			c.nc.Close()
+			c.NetConn().Close()
 		}
 	})
 }

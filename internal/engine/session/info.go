@@ -39,8 +39,16 @@ func (m *Manager) describeSession(q queue.Info) Info {
 	for _, c := range m.connsOf(q.ID) {
 		i.Connections = append(i.Connections, Connection{
 			User: c.client.Username, Peer: c.listener.Peer, Protocol: c.protocolLevel(), StartedAt: time.Unix(0, c.startedAt),
-			Listener: c.listener.Type + "." + c.listener.Name, HandoverWait: c.handoverWait, KeepAlive: c.keepAlive,
+			Listener: c.listener.Type + "." + c.listener.Name, HandoverWait: c.handoverWait, KeepAlive: c.keepAlive, Traffic: c.describeTraffic(),
 		})
 	}
 	return i
+}
+
+func (c *conn) describeTraffic() Traffic {
+	t := Traffic{MessagesReceived: c.received.Load(), MessagesSent: c.sent.Load(), BytesReceived: c.bytesReceived.Load(), BytesSent: c.bytesSent.Load()}
+	if last := c.in.LastPacket(); last != 0 {
+		t.LastPacket = time.Now().Add(-time.Since(last.Time())) // the date of last is wrong if the clock was set
+	}
+	return t
 }

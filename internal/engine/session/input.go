@@ -5,6 +5,7 @@ import "time"
 // OnData implements netio.Handler. A panic ends the connection.
 func (c *conn) OnData(b []byte, n int) (size int, open bool) {
 	c.m.count.bytesReceived.Add(n)
+	c.bytesReceived.Add(uint64(n))
 	c.busy.Store(true)
 	c.m.runGuarded(c, func() { size, open = c.handlePackets(b) })
 	if size > 0 {

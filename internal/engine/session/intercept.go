@@ -4,6 +4,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/observe/tap"
 )
 
 // This file has the steps that only a connection with a hook.Interceptor takes. Such a connection has a Transport.
@@ -34,6 +35,9 @@ func (c *conn) answerRepeated(p *packet.Publish, slot *ackSlot) bool {
 		return false
 	}
 	c.expectsInbound = nil
+	if state != queue.InboundResumed {
+		c.m.tracePublish(&c.client, p, tap.Repeated, "")
+	}
 	switch state {
 	case queue.InboundRouted:
 		slot.complete(packet.Success, "")

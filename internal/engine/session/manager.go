@@ -25,6 +25,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/event"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+	"github.com/mqadmin/mqadmin/internal/observe/tap"
 )
 
 // Settings can be changed while the broker runs. Each connection copies them at CONNECT. The names
@@ -156,7 +157,9 @@ type Config struct {
 	// OnPanic receives a panic of a connection. That connection is closed.
 	OnPanic func(value any, stack []byte)
 	// Losses counts messages that are refused or cannot be sent; may be nil.
-	Losses  *loss.Ledger
+	Losses *loss.Ledger
+	// Tap gets the fate of traced messages that are not routed. It may be nil.
+	Tap     *tap.Tap
 	Metrics *metrics.Registry
 	Logger  *slog.Logger
 	// Clock measures expiry; nil stands for the wall clock.
@@ -399,7 +402,7 @@ func (m *Manager) PublishWill(id message.SessionID, w queue.Will, done func(erro
 		m.setExpiry(&msg, w.Expiry)
 		m.postponeExpiry(&msg, due)
 	}
-	o := PublishOptions{AllowNetsplit: w.AllowNetsplit, SharePolicy: w.SharePolicy, Stamp: w.Stamp, Due: due, IsRepeat: isRepeated, IsFinal: true}
+	o := PublishOptions{AllowNetsplit: w.AllowNetsplit, SharePolicy: w.SharePolicy, Stamp: w.Stamp, Due: due, IsRepeat: isRepeated, IsFinal: true, IsWill: true}
 	if w.Author != nil {
 		o.Sender.Username = w.Author.User.Name
 	}

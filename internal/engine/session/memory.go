@@ -9,6 +9,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
+	"github.com/mqadmin/mqadmin/internal/observe/tap"
 )
 
 // This file applies the memory budget of the node to connections.
@@ -34,7 +35,7 @@ const (
 )
 
 // checkMemory returns ErrNoMemory if a client's message has to be refused.
-func (m *Manager) checkMemory(msg *message.Message) error {
+func (m *Manager) checkMemory(msg *message.Message, sender message.Sender) error {
 	if m.cfg.Budget.Pressure() != budget.Exhausted {
 		return nil
 	}
@@ -43,6 +44,7 @@ func (m *Manager) checkMemory(msg *message.Message) error {
 		return nil
 	}
 	m.count.refusedForMemory.Inc()
+	m.cfg.Tap.Begin(msg, sender).End(tap.Refused, ErrNoMemory.Error())
 	m.cfg.Losses.Add(loss.Loss{Reason: loss.PublishFailed, Client: message.SessionID{Mountpoint: msg.Mountpoint, ClientID: msg.Publisher}, Topic: msg.Topic})
 	return ErrNoMemory
 }

@@ -126,6 +126,7 @@ func (c *conn) AppendData(b []byte, mayWait bool) (data []byte, next netio.Next)
 // OnWritten implements netio.Source.
 func (c *conn) OnWritten(n int, err error) {
 	c.m.count.bytesSent.Add(n)
+	c.bytesSent.Add(uint64(n))
 	if err != nil {
 		c.terminate(closeReason{code: packet.UnspecifiedError, cause: connectionLost})
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/observe/tap"
 )
 
 // This file slows a publisher down while a destination is full. Its PUBLISH is delayed before it is accepted, and its later ones are
@@ -58,6 +59,7 @@ func (c *conn) publishOrDelay(m *message.Message, o PublishOptions, slot *ackSlo
 		return
 	}
 	c.m.count.overflowDelayed.Inc()
+	c.traceMessage(m, tap.Waiting, slot.full.Destination+" is full")
 	o.Waker = wake.Waker{}
 	d := c.startDeferring()
 	d.hasOthers, d.hasDelayed = true, true
@@ -97,6 +99,7 @@ func (c *conn) publishDelayed(d *deferredPackets) {
 	}
 	if c.closed.Load() || c.m.shuttingDown.Load() {
 		c.intake.Store(intakeIgnoring)
+		c.traceMessage(delayed.msg, tap.Refused, delayed.full.Error())
 		delayed.slot.routedFn(PublishResult{Err: delayed.full})
 		return
 	}

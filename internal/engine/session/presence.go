@@ -33,7 +33,7 @@ func (c *conn) isAnnounced() bool {
 
 func (c *conn) describePresence() Presence {
 	return Presence{
-		Client: c.client, Local: c.nc.LocalAddr(), Stamp: c.stamp, ConnectedAt: time.Unix(0, c.startedAt), KeepAlive: c.keepAlive, Expiry: c.expiry,
+		Client: c.client, Local: c.NetConn().LocalAddr(), Stamp: c.stamp, ConnectedAt: time.Unix(0, c.startedAt), KeepAlive: c.keepAlive, Expiry: c.expiry,
 	}
 }
 

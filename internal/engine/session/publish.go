@@ -12,6 +12,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+	"github.com/mqadmin/mqadmin/internal/observe/tap"
 )
 
 // bridgeStatePrefix is the prefix of topics on which bridges publish whether they are connected.
@@ -41,12 +42,14 @@ func (c *conn) onPublish(p *packet.Publish) bool {
 		return false
 	}
 	if c.ignorePublish(p) {
+		c.m.tracePublish(&c.client, p, tap.Refused, "the connection is being closed, so the client has to send the message again")
 		return true
 	}
 	c.countReceived(p.Topic)
 	var slot *ackSlot
 	if p.QoS > 0 {
 		if c.exceedsReceiveMaximum(p) {
+			c.m.tracePublish(&c.client, p, tap.Refused, "the client has more unacknowledged messages than receive_max_broker allows")
 			return c.fail(packet.ReceiveMaximumExceeded, "")
 		}
 		kind := packet.TypePuback
@@ -77,11 +80,14 @@ func (c *conn) onPublish(p *packet.Publish) bool {
 func (c *conn) authorizeMessage(p *packet.Publish, slot *ackSlot) (throttle time.Duration, ok bool) {
 	topic, due, err := c.m.readDelay(p.Topic)
 	if err != nil {
+		c.m.tracePublish(&c.client, p, tap.Denied, err.Error())
 		return 0, c.refuseDelay(p.Topic, slot, err)
 	}
 	if isReserved(topic) { // the client still needs its acknowledgement
 		slot.complete(c.refusalReason(packet.NotAuthorized), "")
-		c.reportDeniedPublish(p.Topic, explainReserved(topic))
+		cause := explainReserved(topic)
+		c.reportDeniedPublish(p.Topic, cause)
+		c.m.tracePublish(&c.client, p, tap.Denied, cause)
 		return 0, true
 	}
 	if p.QoS == 2 && c.isIntercepted() && c.answerRepeated(p, slot) {
@@ -92,10 +98,12 @@ func (c *conn) authorizeMessage(p *packet.Publish, slot *ackSlot) (throttle time
 	var refusal hook.Result
 	if !c.listener.Chain.AuthOnPublishBatched(c.ctx, h, c.round.Yield, &refusal) {
 		if refusal.Verdict == hook.Consume {
+			c.m.tracePublish(&c.client, p, tap.Consumed, "")
 			c.consumePublish(h, slot)
 			return h.Throttle, true
 		}
 		c.reportDeniedPublish(h.Topic, refusal.Cause)
+		c.m.tracePublish(&c.client, p, tap.Denied, refusal.Cause)
 		return h.Throttle, c.refusePublish(slot, refusal)
 	}
 	c.routeMessage(h, slot, due)
@@ -191,7 +199,7 @@ func (c *conn) routeMessage(h *hook.Publish, slot *ackSlot, due ticket.Time) {
 		} else if receipt != nil {
 			done = addReceipt(done, receipt)
 		}
-		if err := c.m.checkMemory(m); err != nil {
+		if err := c.m.checkMemory(m, o.Sender); err != nil {
 			done(PublishResult{Err: err})
 		} else if slot != nil {
 			c.publishOrDelay(m, o, slot)
@@ -241,10 +249,12 @@ func (c *conn) routeQoS2(m *message.Message, o PublishOptions, slot *ackSlot) {
 		receipt.OnRouted(false)
 	}
 	if state == queue.InboundRouting { // onFormerRouted completes the slot, perhaps already has
+		c.traceMessage(m, tap.Repeated, "")
 		return
 	}
 	m.ID, slot.id = id, id
 	if state == queue.InboundRouted {
+		c.traceMessage(m, tap.Repeated, "")
 		slot.complete(packet.Success, "")
 		return
 	}
@@ -254,7 +264,7 @@ func (c *conn) routeQoS2(m *message.Message, o PublishOptions, slot *ackSlot) {
 		c.m.cfg.Router.Publish(m, o, slot.routedFn)
 		return
 	}
-	if err := c.m.checkMemory(m); err != nil { // only now, because a repetition of an accepted message must succeed
+	if err := c.m.checkMemory(m, o.Sender); err != nil { // only now, because a repetition of an accepted message must succeed
 		slot.routedFn(PublishResult{Err: err})
 		return
 	}

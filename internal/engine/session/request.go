@@ -12,6 +12,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
+	"github.com/mqadmin/mqadmin/internal/observe/tap"
 )
 
 // Request is a login and one message from a client without a connection, such as a publish over HTTP.
@@ -41,10 +42,12 @@ func (m *Manager) PublishRequest(ctx context.Context, r Request) error {
 		return ErrLoginRefused
 	}
 	settings = settings.withModifiers(r.Register.Modifiers)
-	if err := checkRequestMessage(r.Publish, settings); err != nil {
-		return err
+	err := checkRequestMessage(r.Publish, settings)
+	if err == nil {
+		err = m.countRequest(client, settings)
 	}
-	if err := m.countRequest(client, settings); err != nil {
+	if err != nil {
+		m.tracePublish(client, r.Publish, tap.Refused, err.Error())
 		return err
 	}
 	m.awaitPublishPause(ctx, settings)
@@ -55,6 +58,7 @@ func (m *Manager) PublishRequest(ctx context.Context, r Request) error {
 	name, due, err := m.readDelay(p.Topic)
 	if err != nil {
 		m.reportDeniedPublish(newRequestIncident(publishDenied, client, err.Error()), p.Topic)
+		m.tracePublish(client, p, tap.Denied, err.Error())
 		return err
 	}
 	h := &hook.Publish{Client: *client, Mountpoint: client.ID.Mountpoint, Topic: name, Payload: p.Payload, QoS: p.QoS, Retain: p.Retain, Properties: p.Properties}
@@ -66,11 +70,13 @@ func (m *Manager) PublishRequest(ctx context.Context, r Request) error {
 		defer cadence.Pause(ctx, h.Throttle)
 	}
 	if res.Verdict == hook.Consume {
+		m.tracePublish(client, p, tap.Consumed, "")
 		reportUntracked(m.cfg.Chain, h, true)
 		return nil
 	}
 	if res.Verdict != hook.OK {
 		m.reportDeniedPublish(newRequestIncident(publishDenied, client, res.Cause), h.Topic)
+		m.tracePublish(client, p, tap.Denied, res.Cause)
 		return ErrPublishRefused
 	}
 	if err := m.routeRequest(ctx, h, due, settings); err != nil {
@@ -127,7 +133,7 @@ func (m *Manager) routeRequest(ctx context.Context, h *hook.Publish, due ticket.
 		m.setExpiry(msg, h.Expiry)
 		m.postponeExpiry(msg, due)
 	}
-	if err := m.checkMemory(msg); err != nil {
+	if err := m.checkMemory(msg, describeSender(&h.Client)); err != nil {
 		return err
 	}
 	done := make(chan error, 1)

@@ -46,6 +46,7 @@ func (m *Manager) reauthorizeWill(id message.SessionID, w *queue.Will, topic str
 	}
 	if cause != "" {
 		m.reportDeniedPublish(incident{event: publishDenied, id: id, user: a.User.Name, reason: "will: " + cause}, topic)
+		m.traceDeniedWill(client, *w.Message, topic, cause)
 	}
 	return cause == "", nil
 }
