@@ -77,6 +77,7 @@ type Config struct {
 	Diagnosis    Diagnosis
 	Scripts      Scripts
 	Losses       Losses
+	Unmatched    Unmatched
 	Events       Events
 	Bans         Bans
 	Backups      Backups
@@ -364,6 +365,9 @@ func (s *Server) Register(r grpc.ServiceRegistrar) {
 	}
 	if s.cfg.Losses != nil {
 		pb.RegisterLossServiceServer(r, lossService{s: s})
+	}
+	if s.cfg.Unmatched != nil {
+		pb.RegisterUnmatchedServiceServer(r, unmatchedService{s: s})
 	}
 	if s.cfg.Scripts != nil {
 		pb.RegisterScriptServiceServer(r, scriptService{s: s})

@@ -2,9 +2,12 @@ package admin
 
 import (
 	"context"
+	"math"
 	"strings"
 
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
@@ -13,9 +16,9 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// Traces show packets of clients of this node; *trace.Tracer is one.
+// Traces show the packets of a client or the messages of a topic on this node; *trace.Tracer is one.
 type Traces interface {
-	// Run calls emit with each event of the client until ctx ends, the limit is exceeded, or StopAll is
+	// Run calls emit with each event until ctx ends, the limit is exceeded, or StopAll is
 	// called. Only the first event has Existing.
 	Run(ctx context.Context, o trace.Options, emit func(trace.Event) error) error
 	// StopAll returns how many traces it ended.
@@ -30,23 +33,37 @@ type traceService struct {
 }
 
 func (v traceService) TraceClient(req *pb.TraceClientRequest, stream grpc.ServerStreamingServer[pb.TraceClientResponse]) error {
-	r := trace.Options{
-		ID:      message.SessionID{Mountpoint: req.GetMountpoint(), ClientID: req.GetClientId()},
-		RateMax: int(req.GetRateMax()), RateInterval: req.GetRateInterval().AsDuration(), Payload: trace.DefaultPayload,
-	}
-	if r.ID.ClientID == "" {
+	if req.GetClientId() == "" {
 		return missing("client-id", "the client id is missing")
 	}
-	if r.RateInterval < 0 {
-		return apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "the rate interval must be positive", "argument", "rate-interval")
+	o, err := readTraceLimits(req, req.TruncPayload)
+	if err != nil {
+		return err
 	}
-	if req.TruncPayload != nil {
-		r.Payload = int(req.GetTruncPayload())
-	}
+	o.ID = message.SessionID{Mountpoint: req.GetMountpoint(), ClientID: req.GetClientId()}
+	t := clientTrace{s: v.s, options: o, request: proto.CloneOf(req)}
+	t.request.LocalOnly = true
 	if req.GetLocalOnly() || v.s.cfg.Peers == nil {
-		return v.s.trace(stream.Context(), r, stream.Send)
+		return t.runHere(stream.Context(), stream.Send)
 	}
-	return v.s.traceCluster(stream.Context(), r, req, stream.Send)
+	return traceCluster(stream.Context(), v.s, t, stream.Send)
+}
+
+// traceRequest has the rate limit of either kind of trace.
+type traceRequest interface {
+	GetRateMax() uint32
+	GetRateInterval() *durationpb.Duration
+}
+
+func readTraceLimits(req traceRequest, payload *uint32) (trace.Options, error) {
+	o := trace.Options{RateMax: int(req.GetRateMax()), RateInterval: req.GetRateInterval().AsDuration(), Payload: trace.DefaultPayload}
+	if o.RateInterval < 0 {
+		return o, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "the rate interval must be positive", "argument", "rate-interval")
+	}
+	if payload != nil {
+		o.Payload = int(min(*payload, math.MaxInt32))
+	}
+	return o, nil
 }
 
 func (v traceService) StopTraces(_ context.Context, req *pb.StopTracesRequest) (*pb.StopTracesResponse, error) {
@@ -63,12 +80,18 @@ var traceDirections = map[trace.Direction]pb.TraceDirection{
 	trace.Sent:     pb.TraceDirection_TRACE_DIRECTION_SENT,
 }
 
-// trace passes the packets of a client of this node, in both directions, to send.
-func (s *Server) trace(ctx context.Context, o trace.Options, send func(*pb.TraceClientResponse) error) error {
-	return s.cfg.Traces.Run(ctx, o, func(e trace.Event) error {
+// clientTrace is the traceSubject for the packets of a client.
+type clientTrace struct {
+	s       *Server
+	options trace.Options
+	request *pb.TraceClientRequest // for the other members
+}
+
+func (t clientTrace) runHere(ctx context.Context, send func(*pb.TraceClientResponse) error) error {
+	return t.s.cfg.Traces.Run(ctx, t.options, func(e trace.Event) error {
 		out := &pb.TraceClientResponse{
 			Time: timestamppb.New(e.At), Direction: traceDirections[e.Direction], Connection: e.Connection,
-			Packet: e.Packet, Text: strings.ToValidUTF8(e.Text, "\uFFFD"), Details: e.Details, PayloadCut: e.Cut, Node: s.cfg.Name,
+			Packet: e.Packet, Text: strings.ToValidUTF8(e.Text, "\uFFFD"), Details: e.Details, PayloadCut: e.Cut, Node: t.s.cfg.Name,
 		}
 		if e.Existing != nil {
 			out.Existing = new(uint32(*e.Existing))
@@ -78,4 +101,20 @@ func (s *Server) trace(ctx context.Context, o trace.Options, send func(*pb.Trace
 		}
 		return send(out)
 	})
+}
+
+func (t clientTrace) openOn(ctx context.Context, conn grpc.ClientConnInterface) (grpc.ServerStreamingClient[pb.TraceClientResponse], error) {
+	return pb.NewTraceServiceClient(conn).TraceClient(ctx, t.request)
+}
+
+func (clientTrace) setNode(line *pb.TraceClientResponse, node string) { line.Node = node }
+
+func (clientTrace) hasFound(first *pb.TraceClientResponse) bool { return first.GetExisting() > 0 }
+
+func (clientTrace) newNotice(node, text string, failure error) *pb.TraceClientResponse {
+	line := &pb.TraceClientResponse{Time: timestamppb.Now(), Node: node, Text: text}
+	if failure == nil { // it replaces the first line of the node
+		line.Existing = new(uint32(0))
+	}
+	return line
 }

@@ -31,7 +31,7 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 		QueueImports: b.router, Finalizer: b.members.Finalizer,
 		Retained: adapter.Retained{Meta: b.meta, Router: b.router, NextID: func() message.ID { return b.nextIDs(1) }},
 		Activity: adapter.Activity{Name: b.name, Metrics: b.metrics, Sessions: b.sessions, Queues: b.queues, CPUTime: cpuTime},
-		Losses:   b.losses, Events: b.events, Bans: b.bans, History: b.history, Metrics: b.metrics, Traces: b.tracer,
+		Losses:   b.losses, Events: b.events, Bans: b.bans, History: b.history, Metrics: b.metrics, Traces: b.tracer, Unmatched: b.unmatched,
 		Groups: b.groups, Delayed: b.groups.Delayed(), GroupMonitor: b.groupMonitor, Declarations: b.declarations(),
 		Sinks: b.sinks, Workers: b.workers, ListTakenOver: b.standIns.ListTakenOver,
 		Clock: b.clock, Settings: settings, Backups: b.backups, Budget: b.budget, ListFullLimits: b.listFullLimits,

@@ -56,6 +56,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/logging"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+	"github.com/mqadmin/mqadmin/internal/observe/tap"
+	"github.com/mqadmin/mqadmin/internal/observe/unmatched"
 	"github.com/mqadmin/mqadmin/internal/plugin"
 	"github.com/mqadmin/mqadmin/internal/plugin/sink"
 	"github.com/mqadmin/mqadmin/internal/plugin/worker"
@@ -83,18 +85,20 @@ type Options struct {
 
 // Broker is one running node.
 type Broker struct {
-	cfg     *config.Config // of the start
-	live    *config.Live   // in force
-	log     *logging.Logger
-	reread  func() (*config.Config, error)
-	waiting func(text string) // Options.Waiting
-	sys     *System
-	disk    *watchedDisk
-	limits  openFiles
-	metrics *metrics.Registry
-	losses  *loss.Ledger
-	budget  *budget.Budget
-	history *metrics.History
+	cfg       *config.Config // of the start
+	live      *config.Live   // in force
+	log       *logging.Logger
+	reread    func() (*config.Config, error)
+	waiting   func(text string) // Options.Waiting
+	sys       *System
+	disk      *watchedDisk
+	limits    openFiles
+	metrics   *metrics.Registry
+	losses    *loss.Ledger
+	unmatched *unmatched.Tally
+	tap       tap.Tap
+	budget    *budget.Budget
+	history   *metrics.History
 	// firstMemoryLimit is the memory that the process could use when it started.
 	firstMemoryLimit int64
 	// groupMonitor has the rates and metrics of shared groups.
@@ -367,12 +371,13 @@ func (b *Broker) openQueues() (err error) {
 func (b *Broker) openEngine() (err error) {
 	cfg := b.cfg
 	b.routing.Store(b.routerSettings(cfg))
+	b.unmatched = unmatched.New()
 	b.router = router.New(router.Config{
 		Self: b.id.node, Txns: b.txns, Cluster: lateCluster{b}, Queues: b.queues, Links: dataLinks{b.port, b.meta},
 		Metadata: b.meta, Subscriptions: b.meta, Routes: b.meta, Retained: b.meta, NewID: func() message.ID { return b.nextIDs(1) },
 		HasReceived: func(m message.ID, id message.SessionID, g group.Key) bool { return b.remnants.HasReceived(m, id, g) },
 		Settings:    b.routing.Load, SeparateOverlapping: cfg.Enum("overlapping_subscriptions") == "separate",
-		Clock: b.clock, Losses: b.losses, Metrics: b.metrics, Logger: b.log.With("part", "router"),
+		Clock: b.clock, Losses: b.losses, Unmatched: b.unmatched, Tap: &b.tap, Metrics: b.metrics, Logger: b.log.With("part", "router"),
 	})
 	b.onClose(b.router.Close)
 	if err := b.openDelivery(); err != nil {
@@ -388,7 +393,7 @@ func (b *Broker) openEngine() (err error) {
 		OnPanic: func(value any, stack []byte) { b.log.Crash("session", value, stack) }, Notifier: b.notifier, Chain: b.chain, ConnackProperties: b.greetBridge,
 		Budget: b.budget, NeedsWorkers: b.groups.NeedsWorkers, Announcer: b.presence, Clock: b.clock,
 		DiscardWill: func(id message.SessionID, w *queue.Will) { b.cluster.Wills.Discard(id, w) },
-		Banned:      b.banned.findReason, Events: b.events, Losses: b.losses, Metrics: b.metrics, Logger: b.log.With("part", "session"),
+		Banned:      b.banned.findReason, Events: b.events, Losses: b.losses, Tap: &b.tap, Metrics: b.metrics, Logger: b.log.With("part", "session"),
 		ExplainUnavailable: b.explainUnavailable, IsForSink: b.router.IsForSink, Quotas: b.quotas,
 		FinishTimeout: b.finishTimeout(), AnnounceClosing: func(ctx context.Context) { b.cluster.Failover.AnnounceClosing(ctx) },
 		SupportsWideFilters: b.supportsWideFilters, IsNarrowed: b.isNarrowed, OnFilterRefused: b.refusedFilters.add,
@@ -402,7 +407,8 @@ func (b *Broker) openEngine() (err error) {
 	b.sinks = b.newSinks()
 	b.workers = &worker.Host{Dial: b.dialInternal, CheckReady: b.checkReadyForWorkers, OnTimeout: b.groups.CountTimeout}
 	b.groupMonitor = b.newGroupMonitor()
-	b.tracer = trace.New(b.sessions)
+	b.tracer = trace.New(b.sessions, &b.tap)
+	b.losses.Observe(b.tap.OnLoss)
 	b.openListeners()
 	b.cluster = cluster.New(cluster.Config{
 		Self: b.id.node, Name: b.name, Address: b.address, Version: version.String(), Offset: b.sys.Offset,

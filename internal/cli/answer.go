@@ -68,7 +68,7 @@ func checkAllowedOverHTTP(cmd *cobra.Command) (err error) {
 // meaning in other commands, such as the duration of a ban.
 func isEndless(cmd *cobra.Command) bool {
 	switch pathOf(cmd) {
-	case "trace client":
+	case "trace client", "trace topic":
 		return true
 	case "events":
 		return cmd.Flag("follow").Value.String() == "true"

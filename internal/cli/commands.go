@@ -37,6 +37,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cli/tlscmd"
 	"github.com/mqadmin/mqadmin/internal/cli/topcmd"
 	"github.com/mqadmin/mqadmin/internal/cli/tracecmd"
+	"github.com/mqadmin/mqadmin/internal/cli/unmatchedcmd"
 	"github.com/mqadmin/mqadmin/internal/cli/usercmd"
 	"github.com/mqadmin/mqadmin/internal/cli/webhookscmd"
 )
@@ -63,8 +64,8 @@ func addCommands(f *command.Factory, root *cobra.Command) {
 	add("Clients and messages", sessioncmd.New(f), legacycmd.NewSubscriptions(f), queuecmd.New(f), retaincmd.New(f), legacycmd.NewRoutes(f),
 		groupcmd.New(f), groupcmd.NewDeadLetter(f), groupcmd.NewDelayed(f), sinkcmd.New(f), messagecmd.NewPub(f), messagecmd.NewSub(f))
 	add("Access", append(usercmd.New(f), bancmd.New(f), apikeycmd.New(f), tlscmd.New(f), cookiecmd.New(f), auditcmd.New(f), apikeycmd.NewWhoami(f))...)
-	add("Diagnosis", doctorcmd.New(f), consolecmd.New(f), topcmd.New(f), eventscmd.New(f), lossescmd.New(f), metricscmd.New(f), tracecmd.New(f), logcmd.New(f),
-		benchcmd.New(f))
+	add("Diagnosis", doctorcmd.New(f), consolecmd.New(f), topcmd.New(f), eventscmd.New(f), lossescmd.New(f), unmatchedcmd.New(f), metricscmd.New(f),
+		tracecmd.New(f), logcmd.New(f), benchcmd.New(f))
 	add("Settings", settingcmd.New(f), listenercmd.New(f), plugincmd.New(f), bridgecmd.New(f), scriptcmd.New(f), webhookscmd.New(f))
 	add(manifestSection, usercmd.NewManifestVerbs(f)...)
 	add(programSection, profilecmd.New(f), newVersion(f))

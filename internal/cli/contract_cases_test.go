@@ -51,6 +51,7 @@ func contractCases() []contractCase {
 		{line: "retain show"},
 		{line: "sub topic=plant/# --count 1", kind: streams},
 		{line: "trace client client-id=c4 --for 30s", kind: streams, stop: "trace stop_all"},
+		{line: "trace topic topic=plant/# --for 30s", kind: streams, stop: "trace stop_all"},
 		{line: "trace stop_all", before: []string{"trace c4"}},
 
 		{line: "queue delete client-id=c1 position={position}", before: []string{"pub topic=plant/oven message=22", "locate c1"}, shows: "queue show client-id=c1"},
@@ -63,6 +64,7 @@ func contractCases() []contractCase {
 		{line: "cluster finalize --socket={socket5}", shows: "cluster show --jq .finalize_pending --socket={socket5}"},
 		{line: "restore {dir}/saved --socket={socket5}", shows: "retain show --socket={socket5}"},
 		{line: "losses show", scope: wholeCluster},
+		{line: "unmatched show", scope: wholeCluster, before: []string{"pub topic=Plant/oven message=22"}},
 		{line: "top --once --interval=100ms"},
 
 		{line: "group add name=billing topic=jobs", shows: "export"},

@@ -38,9 +38,11 @@ type ShowRoutesRequest struct {
 	// To get the next page, set this field to the next_page_token of the previous
 	// response. The fields, filters and sort order must be the same as in the
 	// previous request.
-	PageToken     string `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	PageToken string `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// If true, each declared group that has no members also has a row, without a node.
+	IncludeIdleGroups bool `protobuf:"varint,80,opt,name=include_idle_groups,json=includeIdleGroups,proto3" json:"include_idle_groups,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *ShowRoutesRequest) Reset() {
@@ -106,6 +108,13 @@ func (x *ShowRoutesRequest) GetPageToken() string {
 		return x.PageToken
 	}
 	return ""
+}
+
+func (x *ShowRoutesRequest) GetIncludeIdleGroups() bool {
+	if x != nil {
+		return x.IncludeIdleGroups
+	}
+	return false
 }
 
 // ShowRoutesResponse contains the next rows. The last message of the stream also contains the
@@ -246,7 +255,8 @@ type RouteRow struct {
 	// The topic filter. For a shared subscription, the prefix $share/GROUP/ is
 	// left out.
 	Topic *string `protobuf:"bytes,1,opt,name=topic,proto3,oneof" json:"topic,omitempty"`
-	// Node that has subscribers.
+	// Node that has subscribers. The field is absent for a declared group without members; see
+	// include_idle_groups.
 	Node *string `protobuf:"bytes,2,opt,name=node,proto3,oneof" json:"node,omitempty"`
 	// Mountpoint. An empty value means the default mountpoint.
 	Mountpoint *string `protobuf:"bytes,3,opt,name=mountpoint,proto3,oneof" json:"mountpoint,omitempty"`
@@ -319,14 +329,15 @@ var File_mqadmin_v1_route_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_route_proto_rawDesc = "" +
 	"\n" +
 	"\x16mqadmin/v1/route.proto\x12\n" +
-	"mqadmin.v1\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\"\xbc\x01\n" +
+	"mqadmin.v1\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\"\xf2\x01\n" +
 	"\x11ShowRoutesRequest\x12\x16\n" +
 	"\x06fields\x18\x01 \x03(\tR\x06fields\x12,\n" +
 	"\afilters\x18\x02 \x03(\v2\x12.mqadmin.v1.FilterR\afilters\x12\x14\n" +
 	"\x05limit\x18\x03 \x01(\rR\x05limit\x12,\n" +
 	"\border_by\x18\x04 \x03(\v2\x11.mqadmin.v1.OrderR\aorderBy\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x05 \x01(\tR\tpageToken\"w\n" +
+	"page_token\x18\x05 \x01(\tR\tpageToken\x124\n" +
+	"\x13include_idle_groups\x18P \x01(\bB\x04\xe8\xc1\x18\x05R\x11includeIdleGroups\"w\n" +
 	"\x12ShowRoutesResponse\x12(\n" +
 	"\x04rows\x18\x01 \x03(\v2\x14.mqadmin.v1.RouteRowR\x04rows\x127\n" +
 	"\asummary\x18\x02 \x01(\v2\x1d.mqadmin.v1.ShowRoutesSummaryR\asummary\"\x7f\n" +

@@ -478,6 +478,17 @@ type SessionRow struct {
 	// Session expiry interval in seconds, as in MQTT: how long the session is kept after its client
 	// disconnects. The value 4294967295 means that the session never expires.
 	SessionExpiry *uint32 `protobuf:"varint,41,opt,name=session_expiry,json=sessionExpiry,proto3,oneof" json:"session_expiry,omitempty"`
+	// Number of PUBLISH packets that the client has sent on this connection, including denied ones.
+	// Nodes that run an older version do not report this field and the next four.
+	MessagesReceived *int64 `protobuf:"varint,80,opt,name=messages_received,json=messagesReceived,proto3,oneof" json:"messages_received,omitempty"`
+	// Number of messages that the broker has sent to the client on this connection.
+	MessagesSent *int64 `protobuf:"varint,81,opt,name=messages_sent,json=messagesSent,proto3,oneof" json:"messages_sent,omitempty"`
+	// Total size of the MQTT packets that the client has sent on this connection.
+	BytesReceived *int64 `protobuf:"varint,82,opt,name=bytes_received,json=bytesReceived,proto3,oneof" json:"bytes_received,omitempty"`
+	// Total size of the MQTT packets that the broker has sent on this connection.
+	BytesSent *int64 `protobuf:"varint,83,opt,name=bytes_sent,json=bytesSent,proto3,oneof" json:"bytes_sent,omitempty"`
+	// When the last packet of any type arrived from the client, in Unix milliseconds.
+	LastPacketAt  *int64 `protobuf:"varint,84,opt,name=last_packet_at,json=lastPacketAt,proto3,oneof" json:"last_packet_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -795,6 +806,41 @@ func (x *SessionRow) GetKeepAlive() uint32 {
 func (x *SessionRow) GetSessionExpiry() uint32 {
 	if x != nil && x.SessionExpiry != nil {
 		return *x.SessionExpiry
+	}
+	return 0
+}
+
+func (x *SessionRow) GetMessagesReceived() int64 {
+	if x != nil && x.MessagesReceived != nil {
+		return *x.MessagesReceived
+	}
+	return 0
+}
+
+func (x *SessionRow) GetMessagesSent() int64 {
+	if x != nil && x.MessagesSent != nil {
+		return *x.MessagesSent
+	}
+	return 0
+}
+
+func (x *SessionRow) GetBytesReceived() int64 {
+	if x != nil && x.BytesReceived != nil {
+		return *x.BytesReceived
+	}
+	return 0
+}
+
+func (x *SessionRow) GetBytesSent() int64 {
+	if x != nil && x.BytesSent != nil {
+		return *x.BytesSent
+	}
+	return 0
+}
+
+func (x *SessionRow) GetLastPacketAt() int64 {
+	if x != nil && x.LastPacketAt != nil {
+		return *x.LastPacketAt
 	}
 	return 0
 }
@@ -1998,7 +2044,7 @@ const file_mqadmin_v1_session_proto_rawDesc = "" +
 	"\askipped\x18\x03 \x01(\x04R\askipped\x123\n" +
 	"\bfailures\x18\x04 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\x12&\n" +
 	"\x0fnext_page_token\x18\x05 \x01(\tR\rnextPageToken\x12\x16\n" +
-	"\x06before\x18\x06 \x01(\x04R\x06before\"\xc2\x1d\n" +
+	"\x06before\x18\x06 \x01(\x04R\x06before\"\xda!\n" +
 	"\n" +
 	"SessionRow\x126\n" +
 	"\x04node\x18\x01 \x01(\tB\x1d\xda\xc1\x18\x19node that holds the queueH\x00R\x04node\x88\x01\x01\x12E\n" +
@@ -2050,7 +2096,13 @@ const file_mqadmin_v1_session_proto_rawDesc = "" +
 	"\x12waiting_acks_bytes\x18' \x01(\x03B*\xda\xc1\x18&bytes of messages not acknowledged yetH&R\x10waitingAcksBytes\x88\x01\x01\x12]\n" +
 	"\n" +
 	"keep_alive\x18( \x01(\rB9\xda\xc1\x185keep-alive interval in seconds, 0 if it is turned offH'R\tkeepAlive\x88\x01\x01\x12x\n" +
-	"\x0esession_expiry\x18) \x01(\rBL\xda\xc1\x18Hseconds that the session is kept offline, 4294967295 if it never expiresH(R\rsessionExpiry\x88\x01\x01B\a\n" +
+	"\x0esession_expiry\x18) \x01(\rBL\xda\xc1\x18Hseconds that the session is kept offline, 4294967295 if it never expiresH(R\rsessionExpiry\x88\x01\x01\x12a\n" +
+	"\x11messages_received\x18P \x01(\x03B/\xda\xc1\x18+messages from the client on this connectionH)R\x10messagesReceived\x88\x01\x01\x12W\n" +
+	"\rmessages_sent\x18Q \x01(\x03B-\xda\xc1\x18)messages to the client on this connectionH*R\fmessagesSent\x88\x01\x01\x12X\n" +
+	"\x0ebytes_received\x18R \x01(\x03B,\xda\xc1\x18(bytes from the client on this connectionH+R\rbytesReceived\x88\x01\x01\x12N\n" +
+	"\n" +
+	"bytes_sent\x18S \x01(\x03B*\xda\xc1\x18&bytes to the client on this connectionH,R\tbytesSent\x88\x01\x01\x12S\n" +
+	"\x0elast_packet_at\x18T \x01(\x03B(\xda\xc1\x18$when the client sent its last packetH-R\flastPacketAt\x88\x01\x01B\a\n" +
 	"\x05_nodeB\r\n" +
 	"\v_mountpointB\f\n" +
 	"\n" +
@@ -2101,7 +2153,12 @@ const file_mqadmin_v1_session_proto_rawDesc = "" +
 	"\x0e_handover_nodeB\x15\n" +
 	"\x13_waiting_acks_bytesB\r\n" +
 	"\v_keep_aliveB\x11\n" +
-	"\x0f_session_expiry\"\xaf\x01\n" +
+	"\x0f_session_expiryB\x14\n" +
+	"\x12_messages_receivedB\x10\n" +
+	"\x0e_messages_sentB\x11\n" +
+	"\x0f_bytes_receivedB\r\n" +
+	"\v_bytes_sentB\x11\n" +
+	"\x0f_last_packet_at\"\xaf\x01\n" +
 	"\x18DisconnectSessionRequest\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x1e\n" +
 	"\n" +

@@ -76,6 +76,274 @@ func (TraceDirection) EnumDescriptor() ([]byte, []int) {
 	return file_mqadmin_v1_trace_proto_rawDescGZIP(), []int{0}
 }
 
+// MessageFate is what a node has done with a message.
+type MessageFate int32
+
+const (
+	// Not set.
+	MessageFate_MESSAGE_FATE_UNSPECIFIED MessageFate = 0
+	// The message was given to its receivers.
+	MessageFate_MESSAGE_FATE_ROUTED MessageFate = 1
+	// The message was accepted, but no subscription or group matched its topic.
+	MessageFate_MESSAGE_FATE_UNMATCHED MessageFate = 2
+	// The sender may not publish to the topic.
+	MessageFate_MESSAGE_FATE_DENIED MessageFate = 3
+	// The node could not accept the message, for example because a group was full.
+	MessageFate_MESSAGE_FATE_REFUSED MessageFate = 4
+	// The sender has to wait because a receiver is full. Another line follows with the outcome.
+	MessageFate_MESSAGE_FATE_WAITING MessageFate = 5
+	// The message was stored to be published later. Another line follows when it is due.
+	MessageFate_MESSAGE_FATE_DELAYED MessageFate = 6
+	// The sender repeated a message that was already accepted, so it was not routed again.
+	MessageFate_MESSAGE_FATE_REPEATED MessageFate = 7
+	// A hook of the program that embeds the broker took the message, so it was not routed.
+	MessageFate_MESSAGE_FATE_CONSUMED MessageFate = 8
+	// The message came from another node, and was given to the clean sessions of this node.
+	MessageFate_MESSAGE_FATE_ARRIVED MessageFate = 9
+	// The node dropped the message for one receiver. ShowLosses counts it too.
+	MessageFate_MESSAGE_FATE_LOST MessageFate = 10
+)
+
+// Enum value maps for MessageFate.
+var (
+	MessageFate_name = map[int32]string{
+		0:  "MESSAGE_FATE_UNSPECIFIED",
+		1:  "MESSAGE_FATE_ROUTED",
+		2:  "MESSAGE_FATE_UNMATCHED",
+		3:  "MESSAGE_FATE_DENIED",
+		4:  "MESSAGE_FATE_REFUSED",
+		5:  "MESSAGE_FATE_WAITING",
+		6:  "MESSAGE_FATE_DELAYED",
+		7:  "MESSAGE_FATE_REPEATED",
+		8:  "MESSAGE_FATE_CONSUMED",
+		9:  "MESSAGE_FATE_ARRIVED",
+		10: "MESSAGE_FATE_LOST",
+	}
+	MessageFate_value = map[string]int32{
+		"MESSAGE_FATE_UNSPECIFIED": 0,
+		"MESSAGE_FATE_ROUTED":      1,
+		"MESSAGE_FATE_UNMATCHED":   2,
+		"MESSAGE_FATE_DENIED":      3,
+		"MESSAGE_FATE_REFUSED":     4,
+		"MESSAGE_FATE_WAITING":     5,
+		"MESSAGE_FATE_DELAYED":     6,
+		"MESSAGE_FATE_REPEATED":    7,
+		"MESSAGE_FATE_CONSUMED":    8,
+		"MESSAGE_FATE_ARRIVED":     9,
+		"MESSAGE_FATE_LOST":        10,
+	}
+)
+
+func (x MessageFate) Enum() *MessageFate {
+	p := new(MessageFate)
+	*p = x
+	return p
+}
+
+func (x MessageFate) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (MessageFate) Descriptor() protoreflect.EnumDescriptor {
+	return file_mqadmin_v1_trace_proto_enumTypes[1].Descriptor()
+}
+
+func (MessageFate) Type() protoreflect.EnumType {
+	return &file_mqadmin_v1_trace_proto_enumTypes[1]
+}
+
+func (x MessageFate) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use MessageFate.Descriptor instead.
+func (MessageFate) EnumDescriptor() ([]byte, []int) {
+	return file_mqadmin_v1_trace_proto_rawDescGZIP(), []int{1}
+}
+
+// RetainOutcome is what has happened to the retained message of a topic.
+type RetainOutcome int32
+
+const (
+	// The message had no retain flag, or was not accepted.
+	RetainOutcome_RETAIN_OUTCOME_UNSPECIFIED RetainOutcome = 0
+	// The message became the retained message of its topic.
+	RetainOutcome_RETAIN_OUTCOME_STORED RetainOutcome = 1
+	// The payload was empty, so the retained message was deleted.
+	RetainOutcome_RETAIN_OUTCOME_DELETED RetainOutcome = 2
+	// The message could not be retained. The field `reason` says why.
+	RetainOutcome_RETAIN_OUTCOME_FAILED RetainOutcome = 3
+)
+
+// Enum value maps for RetainOutcome.
+var (
+	RetainOutcome_name = map[int32]string{
+		0: "RETAIN_OUTCOME_UNSPECIFIED",
+		1: "RETAIN_OUTCOME_STORED",
+		2: "RETAIN_OUTCOME_DELETED",
+		3: "RETAIN_OUTCOME_FAILED",
+	}
+	RetainOutcome_value = map[string]int32{
+		"RETAIN_OUTCOME_UNSPECIFIED": 0,
+		"RETAIN_OUTCOME_STORED":      1,
+		"RETAIN_OUTCOME_DELETED":     2,
+		"RETAIN_OUTCOME_FAILED":      3,
+	}
+)
+
+func (x RetainOutcome) Enum() *RetainOutcome {
+	p := new(RetainOutcome)
+	*p = x
+	return p
+}
+
+func (x RetainOutcome) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (RetainOutcome) Descriptor() protoreflect.EnumDescriptor {
+	return file_mqadmin_v1_trace_proto_enumTypes[2].Descriptor()
+}
+
+func (RetainOutcome) Type() protoreflect.EnumType {
+	return &file_mqadmin_v1_trace_proto_enumTypes[2]
+}
+
+func (x RetainOutcome) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use RetainOutcome.Descriptor instead.
+func (RetainOutcome) EnumDescriptor() ([]byte, []int) {
+	return file_mqadmin_v1_trace_proto_rawDescGZIP(), []int{2}
+}
+
+// ReceiverKind is the type of a receiver.
+type ReceiverKind int32
+
+const (
+	// Not set.
+	ReceiverKind_RECEIVER_KIND_UNSPECIFIED ReceiverKind = 0
+	// The session of a client.
+	ReceiverKind_RECEIVER_KIND_SESSION ReceiverKind = 1
+	// A shared group.
+	ReceiverKind_RECEIVER_KIND_GROUP ReceiverKind = 2
+	// A sink.
+	ReceiverKind_RECEIVER_KIND_SINK ReceiverKind = 3
+	// A bridge.
+	ReceiverKind_RECEIVER_KIND_BRIDGE ReceiverKind = 4
+	// The clean sessions of another node. That node names them in a line of its own.
+	ReceiverKind_RECEIVER_KIND_NODE ReceiverKind = 5
+)
+
+// Enum value maps for ReceiverKind.
+var (
+	ReceiverKind_name = map[int32]string{
+		0: "RECEIVER_KIND_UNSPECIFIED",
+		1: "RECEIVER_KIND_SESSION",
+		2: "RECEIVER_KIND_GROUP",
+		3: "RECEIVER_KIND_SINK",
+		4: "RECEIVER_KIND_BRIDGE",
+		5: "RECEIVER_KIND_NODE",
+	}
+	ReceiverKind_value = map[string]int32{
+		"RECEIVER_KIND_UNSPECIFIED": 0,
+		"RECEIVER_KIND_SESSION":     1,
+		"RECEIVER_KIND_GROUP":       2,
+		"RECEIVER_KIND_SINK":        3,
+		"RECEIVER_KIND_BRIDGE":      4,
+		"RECEIVER_KIND_NODE":        5,
+	}
+)
+
+func (x ReceiverKind) Enum() *ReceiverKind {
+	p := new(ReceiverKind)
+	*p = x
+	return p
+}
+
+func (x ReceiverKind) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (ReceiverKind) Descriptor() protoreflect.EnumDescriptor {
+	return file_mqadmin_v1_trace_proto_enumTypes[3].Descriptor()
+}
+
+func (ReceiverKind) Type() protoreflect.EnumType {
+	return &file_mqadmin_v1_trace_proto_enumTypes[3]
+}
+
+func (x ReceiverKind) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use ReceiverKind.Descriptor instead.
+func (ReceiverKind) EnumDescriptor() ([]byte, []int) {
+	return file_mqadmin_v1_trace_proto_rawDescGZIP(), []int{3}
+}
+
+// ReceiverState says whether a receiver can take a message at once.
+type ReceiverState int32
+
+const (
+	// The state is not known.
+	ReceiverState_RECEIVER_STATE_UNSPECIFIED ReceiverState = 0
+	// The client, a member of the group, or the node is connected.
+	ReceiverState_RECEIVER_STATE_ONLINE ReceiverState = 1
+	// The client, all members of the group, or the node are disconnected.
+	ReceiverState_RECEIVER_STATE_OFFLINE ReceiverState = 2
+	// The group has no members.
+	ReceiverState_RECEIVER_STATE_NO_MEMBERS ReceiverState = 3
+	// An operator has paused the group or the sink.
+	ReceiverState_RECEIVER_STATE_PAUSED ReceiverState = 4
+)
+
+// Enum value maps for ReceiverState.
+var (
+	ReceiverState_name = map[int32]string{
+		0: "RECEIVER_STATE_UNSPECIFIED",
+		1: "RECEIVER_STATE_ONLINE",
+		2: "RECEIVER_STATE_OFFLINE",
+		3: "RECEIVER_STATE_NO_MEMBERS",
+		4: "RECEIVER_STATE_PAUSED",
+	}
+	ReceiverState_value = map[string]int32{
+		"RECEIVER_STATE_UNSPECIFIED": 0,
+		"RECEIVER_STATE_ONLINE":      1,
+		"RECEIVER_STATE_OFFLINE":     2,
+		"RECEIVER_STATE_NO_MEMBERS":  3,
+		"RECEIVER_STATE_PAUSED":      4,
+	}
+)
+
+func (x ReceiverState) Enum() *ReceiverState {
+	p := new(ReceiverState)
+	*p = x
+	return p
+}
+
+func (x ReceiverState) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (ReceiverState) Descriptor() protoreflect.EnumDescriptor {
+	return file_mqadmin_v1_trace_proto_enumTypes[4].Descriptor()
+}
+
+func (ReceiverState) Type() protoreflect.EnumType {
+	return &file_mqadmin_v1_trace_proto_enumTypes[4]
+}
+
+func (x ReceiverState) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use ReceiverState.Descriptor instead.
+func (ReceiverState) EnumDescriptor() ([]byte, []int) {
+	return file_mqadmin_v1_trace_proto_rawDescGZIP(), []int{4}
+}
+
 // TraceClientRequest identifies the client to trace. The client does not have
 // to be connected.
 type TraceClientRequest struct {
@@ -300,6 +568,503 @@ func (x *TraceClientResponse) GetExisting() uint32 {
 	return 0
 }
 
+// TraceTopicRequest selects the messages to trace.
+type TraceTopicRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Topic or topic filter, without $share/GROUP/.
+	Topic string `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	// Mountpoint. An empty value means the default mountpoint.
+	Mountpoint string `protobuf:"bytes,2,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
+	// Maximum number of messages on one node within one rate_interval. The trace ends if a node
+	// exceeds this limit. The value 0 selects the default of 10 messages.
+	RateMax uint32 `protobuf:"varint,3,opt,name=rate_max,json=rateMax,proto3" json:"rate_max,omitempty"`
+	// Interval of the rate limit. The default is 100 ms.
+	RateInterval *durationpb.Duration `protobuf:"bytes,4,opt,name=rate_interval,json=rateInterval,proto3" json:"rate_interval,omitempty"`
+	// Number of bytes to show of each payload. The default is 200. The value 0
+	// hides payloads.
+	TruncPayload *uint32 `protobuf:"varint,5,opt,name=trunc_payload,json=truncPayload,proto3,oneof" json:"trunc_payload,omitempty"`
+	// If true, the node returns only its own data and does not ask the other
+	// nodes. Nodes set this field when they call each other.
+	LocalOnly     bool `protobuf:"varint,6,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TraceTopicRequest) Reset() {
+	*x = TraceTopicRequest{}
+	mi := &file_mqadmin_v1_trace_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TraceTopicRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TraceTopicRequest) ProtoMessage() {}
+
+func (x *TraceTopicRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_trace_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TraceTopicRequest.ProtoReflect.Descriptor instead.
+func (*TraceTopicRequest) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_trace_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *TraceTopicRequest) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *TraceTopicRequest) GetMountpoint() string {
+	if x != nil {
+		return x.Mountpoint
+	}
+	return ""
+}
+
+func (x *TraceTopicRequest) GetRateMax() uint32 {
+	if x != nil {
+		return x.RateMax
+	}
+	return 0
+}
+
+func (x *TraceTopicRequest) GetRateInterval() *durationpb.Duration {
+	if x != nil {
+		return x.RateInterval
+	}
+	return nil
+}
+
+func (x *TraceTopicRequest) GetTruncPayload() uint32 {
+	if x != nil && x.TruncPayload != nil {
+		return *x.TruncPayload
+	}
+	return 0
+}
+
+func (x *TraceTopicRequest) GetLocalOnly() bool {
+	if x != nil {
+		return x.LocalOnly
+	}
+	return false
+}
+
+// TraceTopicResponse is one trace line: a message or a notice.
+type TraceTopicResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// When the node saw the message.
+	Time *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=time,proto3" json:"time,omitempty"`
+	// The node that saw the message, or that the notice is about.
+	Node string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
+	// The text of the notice, or a one-line summary of the message and its sender.
+	Text string `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
+	// The fate of the message in words, with one line for each receiver.
+	Details []string `protobuf:"bytes,4,rep,name=details,proto3" json:"details,omitempty"`
+	// The message. The field is absent in a notice.
+	Message *TracedMessage `protobuf:"bytes,5,opt,name=message,proto3" json:"message,omitempty"`
+	// True in the notice that all reachable nodes have begun to trace.
+	Started bool `protobuf:"varint,6,opt,name=started,proto3" json:"started,omitempty"`
+	// True in a notice that the node does not take part in the trace at the moment.
+	Missing bool `protobuf:"varint,7,opt,name=missing,proto3" json:"missing,omitempty"`
+	// True if the node is missing because its version is too old for this call.
+	Outdated      bool `protobuf:"varint,8,opt,name=outdated,proto3" json:"outdated,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TraceTopicResponse) Reset() {
+	*x = TraceTopicResponse{}
+	mi := &file_mqadmin_v1_trace_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TraceTopicResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TraceTopicResponse) ProtoMessage() {}
+
+func (x *TraceTopicResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_trace_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TraceTopicResponse.ProtoReflect.Descriptor instead.
+func (*TraceTopicResponse) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_trace_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *TraceTopicResponse) GetTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Time
+	}
+	return nil
+}
+
+func (x *TraceTopicResponse) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *TraceTopicResponse) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *TraceTopicResponse) GetDetails() []string {
+	if x != nil {
+		return x.Details
+	}
+	return nil
+}
+
+func (x *TraceTopicResponse) GetMessage() *TracedMessage {
+	if x != nil {
+		return x.Message
+	}
+	return nil
+}
+
+func (x *TraceTopicResponse) GetStarted() bool {
+	if x != nil {
+		return x.Started
+	}
+	return false
+}
+
+func (x *TraceTopicResponse) GetMissing() bool {
+	if x != nil {
+		return x.Missing
+	}
+	return false
+}
+
+func (x *TraceTopicResponse) GetOutdated() bool {
+	if x != nil {
+		return x.Outdated
+	}
+	return false
+}
+
+// TracedMessage is a message, its sender and its fate.
+type TracedMessage struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Client id of the sender. It is empty for a message of the broker, and if it is not known.
+	ClientId string `protobuf:"bytes,1,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
+	// User name of the sender, if it is known.
+	User string `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
+	// IP address of the sender, if it is known.
+	Address string `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
+	// The topic.
+	Topic string `protobuf:"bytes,4,opt,name=topic,proto3" json:"topic,omitempty"`
+	// The QoS with which the message was published. A loss may lack this field.
+	Qos *uint32 `protobuf:"varint,5,opt,name=qos,proto3,oneof" json:"qos,omitempty"`
+	// True if the message had the retain flag.
+	Retain bool `protobuf:"varint,6,opt,name=retain,proto3" json:"retain,omitempty"`
+	// True if the message is the will of the sender.
+	Will bool `protobuf:"varint,7,opt,name=will,proto3" json:"will,omitempty"`
+	// The payload, truncated to the number of bytes in the request's field `trunc_payload`. A loss
+	// may lack this field.
+	Payload []byte `protobuf:"bytes,8,opt,name=payload,proto3,oneof" json:"payload,omitempty"`
+	// True if the payload was truncated.
+	PayloadCut bool `protobuf:"varint,9,opt,name=payload_cut,json=payloadCut,proto3" json:"payload_cut,omitempty"`
+	// What the node has done with the message.
+	Fate MessageFate `protobuf:"varint,10,opt,name=fate,proto3,enum=mqadmin.v1.MessageFate" json:"fate,omitempty"`
+	// Why the message was denied, refused or not retained, or has to wait. For a loss, this is a
+	// reason of ShowLosses, such as queue_full.
+	Reason string `protobuf:"bytes,11,opt,name=reason,proto3" json:"reason,omitempty"`
+	// The deny rule that forbids the topic. It is empty if the message was denied for another reason,
+	// such as a missing rule.
+	Rule string `protobuf:"bytes,12,opt,name=rule,proto3" json:"rule,omitempty"`
+	// What has happened to the retained message of the topic.
+	Retained RetainOutcome `protobuf:"varint,13,opt,name=retained,proto3,enum=mqadmin.v1.RetainOutcome" json:"retained,omitempty"`
+	// The first 100 receivers. For a loss, this is the client that did not get the message.
+	Receivers []*MessageReceiver `protobuf:"bytes,14,rep,name=receivers,proto3" json:"receivers,omitempty"`
+	// Number of receivers that are not listed.
+	MoreReceivers uint32 `protobuf:"varint,15,opt,name=more_receivers,json=moreReceivers,proto3" json:"more_receivers,omitempty"`
+	// For an unmatched message, a subscription that almost matches. A trace examines only the first
+	// 5,000 routes of the mountpoint, while ShowUnmatched examines all.
+	Similar *SimilarSubscription `protobuf:"bytes,16,opt,name=similar,proto3" json:"similar,omitempty"`
+	// When a delayed message is due.
+	Due *timestamppb.Timestamp `protobuf:"bytes,17,opt,name=due,proto3" json:"due,omitempty"`
+	// The node from which the message has arrived.
+	FromNode      string `protobuf:"bytes,18,opt,name=from_node,json=fromNode,proto3" json:"from_node,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TracedMessage) Reset() {
+	*x = TracedMessage{}
+	mi := &file_mqadmin_v1_trace_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TracedMessage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TracedMessage) ProtoMessage() {}
+
+func (x *TracedMessage) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_trace_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TracedMessage.ProtoReflect.Descriptor instead.
+func (*TracedMessage) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_trace_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *TracedMessage) GetClientId() string {
+	if x != nil {
+		return x.ClientId
+	}
+	return ""
+}
+
+func (x *TracedMessage) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *TracedMessage) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+func (x *TracedMessage) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *TracedMessage) GetQos() uint32 {
+	if x != nil && x.Qos != nil {
+		return *x.Qos
+	}
+	return 0
+}
+
+func (x *TracedMessage) GetRetain() bool {
+	if x != nil {
+		return x.Retain
+	}
+	return false
+}
+
+func (x *TracedMessage) GetWill() bool {
+	if x != nil {
+		return x.Will
+	}
+	return false
+}
+
+func (x *TracedMessage) GetPayload() []byte {
+	if x != nil {
+		return x.Payload
+	}
+	return nil
+}
+
+func (x *TracedMessage) GetPayloadCut() bool {
+	if x != nil {
+		return x.PayloadCut
+	}
+	return false
+}
+
+func (x *TracedMessage) GetFate() MessageFate {
+	if x != nil {
+		return x.Fate
+	}
+	return MessageFate_MESSAGE_FATE_UNSPECIFIED
+}
+
+func (x *TracedMessage) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *TracedMessage) GetRule() string {
+	if x != nil {
+		return x.Rule
+	}
+	return ""
+}
+
+func (x *TracedMessage) GetRetained() RetainOutcome {
+	if x != nil {
+		return x.Retained
+	}
+	return RetainOutcome_RETAIN_OUTCOME_UNSPECIFIED
+}
+
+func (x *TracedMessage) GetReceivers() []*MessageReceiver {
+	if x != nil {
+		return x.Receivers
+	}
+	return nil
+}
+
+func (x *TracedMessage) GetMoreReceivers() uint32 {
+	if x != nil {
+		return x.MoreReceivers
+	}
+	return 0
+}
+
+func (x *TracedMessage) GetSimilar() *SimilarSubscription {
+	if x != nil {
+		return x.Similar
+	}
+	return nil
+}
+
+func (x *TracedMessage) GetDue() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Due
+	}
+	return nil
+}
+
+func (x *TracedMessage) GetFromNode() string {
+	if x != nil {
+		return x.FromNode
+	}
+	return ""
+}
+
+// MessageReceiver is one destination of a message.
+type MessageReceiver struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Type of the receiver.
+	Kind ReceiverKind `protobuf:"varint,1,opt,name=kind,proto3,enum=mqadmin.v1.ReceiverKind" json:"kind,omitempty"`
+	// The client id, or the name of the group, sink, bridge or node.
+	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	// The topic filter of a group or sink.
+	Filter string `protobuf:"bytes,3,opt,name=filter,proto3" json:"filter,omitempty"`
+	// The node of a session or bridge.
+	Node string `protobuf:"bytes,4,opt,name=node,proto3" json:"node,omitempty"`
+	// The QoS of the subscription of a session or bridge.
+	Qos *uint32 `protobuf:"varint,5,opt,name=qos,proto3,oneof" json:"qos,omitempty"`
+	// State of the receiver when the message was routed.
+	State         ReceiverState `protobuf:"varint,6,opt,name=state,proto3,enum=mqadmin.v1.ReceiverState" json:"state,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MessageReceiver) Reset() {
+	*x = MessageReceiver{}
+	mi := &file_mqadmin_v1_trace_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MessageReceiver) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MessageReceiver) ProtoMessage() {}
+
+func (x *MessageReceiver) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_trace_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MessageReceiver.ProtoReflect.Descriptor instead.
+func (*MessageReceiver) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_trace_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *MessageReceiver) GetKind() ReceiverKind {
+	if x != nil {
+		return x.Kind
+	}
+	return ReceiverKind_RECEIVER_KIND_UNSPECIFIED
+}
+
+func (x *MessageReceiver) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *MessageReceiver) GetFilter() string {
+	if x != nil {
+		return x.Filter
+	}
+	return ""
+}
+
+func (x *MessageReceiver) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *MessageReceiver) GetQos() uint32 {
+	if x != nil && x.Qos != nil {
+		return *x.Qos
+	}
+	return 0
+}
+
+func (x *MessageReceiver) GetState() ReceiverState {
+	if x != nil {
+		return x.State
+	}
+	return ReceiverState_RECEIVER_STATE_UNSPECIFIED
+}
+
 // StopTracesRequest has no arguments.
 type StopTracesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -311,7 +1076,7 @@ type StopTracesRequest struct {
 
 func (x *StopTracesRequest) Reset() {
 	*x = StopTracesRequest{}
-	mi := &file_mqadmin_v1_trace_proto_msgTypes[2]
+	mi := &file_mqadmin_v1_trace_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -323,7 +1088,7 @@ func (x *StopTracesRequest) String() string {
 func (*StopTracesRequest) ProtoMessage() {}
 
 func (x *StopTracesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_trace_proto_msgTypes[2]
+	mi := &file_mqadmin_v1_trace_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -336,7 +1101,7 @@ func (x *StopTracesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopTracesRequest.ProtoReflect.Descriptor instead.
 func (*StopTracesRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_trace_proto_rawDescGZIP(), []int{2}
+	return file_mqadmin_v1_trace_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *StopTracesRequest) GetDryRun() bool {
@@ -357,7 +1122,7 @@ type StopTracesResponse struct {
 
 func (x *StopTracesResponse) Reset() {
 	*x = StopTracesResponse{}
-	mi := &file_mqadmin_v1_trace_proto_msgTypes[3]
+	mi := &file_mqadmin_v1_trace_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -369,7 +1134,7 @@ func (x *StopTracesResponse) String() string {
 func (*StopTracesResponse) ProtoMessage() {}
 
 func (x *StopTracesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_trace_proto_msgTypes[3]
+	mi := &file_mqadmin_v1_trace_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -382,7 +1147,7 @@ func (x *StopTracesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopTracesResponse.ProtoReflect.Descriptor instead.
 func (*StopTracesResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_trace_proto_rawDescGZIP(), []int{3}
+	return file_mqadmin_v1_trace_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *StopTracesResponse) GetStopped() uint32 {
@@ -397,7 +1162,7 @@ var File_mqadmin_v1_trace_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_trace_proto_rawDesc = "" +
 	"\n" +
 	"\x16mqadmin/v1/trace.proto\x12\n" +
-	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18mqadmin/v1/options.proto\"\x87\x02\n" +
+	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18mqadmin/v1/options.proto\x1a\x1amqadmin/v1/unmatched.proto\"\x87\x02\n" +
 	"\x12TraceClientRequest\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x1e\n" +
 	"\n" +
@@ -426,7 +1191,59 @@ const file_mqadmin_v1_trace_proto_rawDesc = "" +
 	" \x01(\rH\x01R\bexisting\x88\x01\x01B\n" +
 	"\n" +
 	"\b_payloadB\v\n" +
-	"\t_existing\"2\n" +
+	"\t_existing\"\xff\x01\n" +
+	"\x11TraceTopicRequest\x12\x14\n" +
+	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1e\n" +
+	"\n" +
+	"mountpoint\x18\x02 \x01(\tR\n" +
+	"mountpoint\x12\x19\n" +
+	"\brate_max\x18\x03 \x01(\rR\arateMax\x12>\n" +
+	"\rrate_interval\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\frateInterval\x12(\n" +
+	"\rtrunc_payload\x18\x05 \x01(\rH\x00R\ftruncPayload\x88\x01\x01\x12\x1d\n" +
+	"\n" +
+	"local_only\x18\x06 \x01(\bR\tlocalOnlyB\x10\n" +
+	"\x0e_trunc_payload\"\x8b\x02\n" +
+	"\x12TraceTopicResponse\x12.\n" +
+	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x12\n" +
+	"\x04node\x18\x02 \x01(\tR\x04node\x12\x12\n" +
+	"\x04text\x18\x03 \x01(\tR\x04text\x12\x18\n" +
+	"\adetails\x18\x04 \x03(\tR\adetails\x123\n" +
+	"\amessage\x18\x05 \x01(\v2\x19.mqadmin.v1.TracedMessageR\amessage\x12\x18\n" +
+	"\astarted\x18\x06 \x01(\bR\astarted\x12\x18\n" +
+	"\amissing\x18\a \x01(\bR\amissing\x12\x1a\n" +
+	"\boutdated\x18\b \x01(\bR\boutdated\"\xff\x04\n" +
+	"\rTracedMessage\x12\x1b\n" +
+	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x12\n" +
+	"\x04user\x18\x02 \x01(\tR\x04user\x12\x18\n" +
+	"\aaddress\x18\x03 \x01(\tR\aaddress\x12\x14\n" +
+	"\x05topic\x18\x04 \x01(\tR\x05topic\x12\x15\n" +
+	"\x03qos\x18\x05 \x01(\rH\x00R\x03qos\x88\x01\x01\x12\x16\n" +
+	"\x06retain\x18\x06 \x01(\bR\x06retain\x12\x12\n" +
+	"\x04will\x18\a \x01(\bR\x04will\x12\x1d\n" +
+	"\apayload\x18\b \x01(\fH\x01R\apayload\x88\x01\x01\x12\x1f\n" +
+	"\vpayload_cut\x18\t \x01(\bR\n" +
+	"payloadCut\x12+\n" +
+	"\x04fate\x18\n" +
+	" \x01(\x0e2\x17.mqadmin.v1.MessageFateR\x04fate\x12\x16\n" +
+	"\x06reason\x18\v \x01(\tR\x06reason\x12\x12\n" +
+	"\x04rule\x18\f \x01(\tR\x04rule\x125\n" +
+	"\bretained\x18\r \x01(\x0e2\x19.mqadmin.v1.RetainOutcomeR\bretained\x129\n" +
+	"\treceivers\x18\x0e \x03(\v2\x1b.mqadmin.v1.MessageReceiverR\treceivers\x12%\n" +
+	"\x0emore_receivers\x18\x0f \x01(\rR\rmoreReceivers\x129\n" +
+	"\asimilar\x18\x10 \x01(\v2\x1f.mqadmin.v1.SimilarSubscriptionR\asimilar\x12,\n" +
+	"\x03due\x18\x11 \x01(\v2\x1a.google.protobuf.TimestampR\x03due\x12\x1b\n" +
+	"\tfrom_node\x18\x12 \x01(\tR\bfromNodeB\x06\n" +
+	"\x04_qosB\n" +
+	"\n" +
+	"\b_payload\"\xcf\x01\n" +
+	"\x0fMessageReceiver\x12,\n" +
+	"\x04kind\x18\x01 \x01(\x0e2\x18.mqadmin.v1.ReceiverKindR\x04kind\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
+	"\x06filter\x18\x03 \x01(\tR\x06filter\x12\x12\n" +
+	"\x04node\x18\x04 \x01(\tR\x04node\x12\x15\n" +
+	"\x03qos\x18\x05 \x01(\rH\x00R\x03qos\x88\x01\x01\x12/\n" +
+	"\x05state\x18\x06 \x01(\x0e2\x19.mqadmin.v1.ReceiverStateR\x05stateB\x06\n" +
+	"\x04_qos\"2\n" +
 	"\x11StopTracesRequest\x12\x1d\n" +
 	"\adry_run\x18\x01 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\".\n" +
 	"\x12StopTracesResponse\x12\x18\n" +
@@ -434,9 +1251,42 @@ const file_mqadmin_v1_trace_proto_rawDesc = "" +
 	"\x0eTraceDirection\x12\x1f\n" +
 	"\x1bTRACE_DIRECTION_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18TRACE_DIRECTION_RECEIVED\x10\x01\x12\x18\n" +
-	"\x14TRACE_DIRECTION_SENT\x10\x022\xce\x01\n" +
+	"\x14TRACE_DIRECTION_SENT\x10\x02*\xae\x02\n" +
+	"\vMessageFate\x12\x1c\n" +
+	"\x18MESSAGE_FATE_UNSPECIFIED\x10\x00\x12\x17\n" +
+	"\x13MESSAGE_FATE_ROUTED\x10\x01\x12\x1a\n" +
+	"\x16MESSAGE_FATE_UNMATCHED\x10\x02\x12\x17\n" +
+	"\x13MESSAGE_FATE_DENIED\x10\x03\x12\x18\n" +
+	"\x14MESSAGE_FATE_REFUSED\x10\x04\x12\x18\n" +
+	"\x14MESSAGE_FATE_WAITING\x10\x05\x12\x18\n" +
+	"\x14MESSAGE_FATE_DELAYED\x10\x06\x12\x19\n" +
+	"\x15MESSAGE_FATE_REPEATED\x10\a\x12\x19\n" +
+	"\x15MESSAGE_FATE_CONSUMED\x10\b\x12\x18\n" +
+	"\x14MESSAGE_FATE_ARRIVED\x10\t\x12\x15\n" +
+	"\x11MESSAGE_FATE_LOST\x10\n" +
+	"*\x81\x01\n" +
+	"\rRetainOutcome\x12\x1e\n" +
+	"\x1aRETAIN_OUTCOME_UNSPECIFIED\x10\x00\x12\x19\n" +
+	"\x15RETAIN_OUTCOME_STORED\x10\x01\x12\x1a\n" +
+	"\x16RETAIN_OUTCOME_DELETED\x10\x02\x12\x19\n" +
+	"\x15RETAIN_OUTCOME_FAILED\x10\x03*\xab\x01\n" +
+	"\fReceiverKind\x12\x1d\n" +
+	"\x19RECEIVER_KIND_UNSPECIFIED\x10\x00\x12\x19\n" +
+	"\x15RECEIVER_KIND_SESSION\x10\x01\x12\x17\n" +
+	"\x13RECEIVER_KIND_GROUP\x10\x02\x12\x16\n" +
+	"\x12RECEIVER_KIND_SINK\x10\x03\x12\x18\n" +
+	"\x14RECEIVER_KIND_BRIDGE\x10\x04\x12\x16\n" +
+	"\x12RECEIVER_KIND_NODE\x10\x05*\xa0\x01\n" +
+	"\rReceiverState\x12\x1e\n" +
+	"\x1aRECEIVER_STATE_UNSPECIFIED\x10\x00\x12\x19\n" +
+	"\x15RECEIVER_STATE_ONLINE\x10\x01\x12\x1a\n" +
+	"\x16RECEIVER_STATE_OFFLINE\x10\x02\x12\x1d\n" +
+	"\x19RECEIVER_STATE_NO_MEMBERS\x10\x03\x12\x19\n" +
+	"\x15RECEIVER_STATE_PAUSED\x10\x042\xa3\x02\n" +
 	"\fTraceService\x12V\n" +
-	"\vTraceClient\x12\x1e.mqadmin.v1.TraceClientRequest\x1a\x1f.mqadmin.v1.TraceClientResponse\"\x04\xc8\xc1\x18\x020\x01\x12f\n" +
+	"\vTraceClient\x12\x1e.mqadmin.v1.TraceClientRequest\x1a\x1f.mqadmin.v1.TraceClientResponse\"\x04\xc8\xc1\x18\x020\x01\x12S\n" +
+	"\n" +
+	"TraceTopic\x12\x1d.mqadmin.v1.TraceTopicRequest\x1a\x1e.mqadmin.v1.TraceTopicResponse\"\x04\xc8\xc1\x18\x020\x01\x12f\n" +
 	"\n" +
 	"StopTraces\x12\x1d.mqadmin.v1.StopTracesRequest\x1a\x1e.mqadmin.v1.StopTracesResponse\"\x19\xc8\xc1\x18\x02\xd2\xc1\x18\x11POST /traces/stopB5Z3github.com/mqadmin/mqadmin/api/mqadmin/v1;mqadminv1b\x06proto3"
 
@@ -452,30 +1302,51 @@ func file_mqadmin_v1_trace_proto_rawDescGZIP() []byte {
 	return file_mqadmin_v1_trace_proto_rawDescData
 }
 
-var file_mqadmin_v1_trace_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_mqadmin_v1_trace_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_mqadmin_v1_trace_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
+var file_mqadmin_v1_trace_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_mqadmin_v1_trace_proto_goTypes = []any{
 	(TraceDirection)(0),           // 0: mqadmin.v1.TraceDirection
-	(*TraceClientRequest)(nil),    // 1: mqadmin.v1.TraceClientRequest
-	(*TraceClientResponse)(nil),   // 2: mqadmin.v1.TraceClientResponse
-	(*StopTracesRequest)(nil),     // 3: mqadmin.v1.StopTracesRequest
-	(*StopTracesResponse)(nil),    // 4: mqadmin.v1.StopTracesResponse
-	(*durationpb.Duration)(nil),   // 5: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 6: google.protobuf.Timestamp
+	(MessageFate)(0),              // 1: mqadmin.v1.MessageFate
+	(RetainOutcome)(0),            // 2: mqadmin.v1.RetainOutcome
+	(ReceiverKind)(0),             // 3: mqadmin.v1.ReceiverKind
+	(ReceiverState)(0),            // 4: mqadmin.v1.ReceiverState
+	(*TraceClientRequest)(nil),    // 5: mqadmin.v1.TraceClientRequest
+	(*TraceClientResponse)(nil),   // 6: mqadmin.v1.TraceClientResponse
+	(*TraceTopicRequest)(nil),     // 7: mqadmin.v1.TraceTopicRequest
+	(*TraceTopicResponse)(nil),    // 8: mqadmin.v1.TraceTopicResponse
+	(*TracedMessage)(nil),         // 9: mqadmin.v1.TracedMessage
+	(*MessageReceiver)(nil),       // 10: mqadmin.v1.MessageReceiver
+	(*StopTracesRequest)(nil),     // 11: mqadmin.v1.StopTracesRequest
+	(*StopTracesResponse)(nil),    // 12: mqadmin.v1.StopTracesResponse
+	(*durationpb.Duration)(nil),   // 13: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 14: google.protobuf.Timestamp
+	(*SimilarSubscription)(nil),   // 15: mqadmin.v1.SimilarSubscription
 }
 var file_mqadmin_v1_trace_proto_depIdxs = []int32{
-	5, // 0: mqadmin.v1.TraceClientRequest.rate_interval:type_name -> google.protobuf.Duration
-	6, // 1: mqadmin.v1.TraceClientResponse.time:type_name -> google.protobuf.Timestamp
-	0, // 2: mqadmin.v1.TraceClientResponse.direction:type_name -> mqadmin.v1.TraceDirection
-	1, // 3: mqadmin.v1.TraceService.TraceClient:input_type -> mqadmin.v1.TraceClientRequest
-	3, // 4: mqadmin.v1.TraceService.StopTraces:input_type -> mqadmin.v1.StopTracesRequest
-	2, // 5: mqadmin.v1.TraceService.TraceClient:output_type -> mqadmin.v1.TraceClientResponse
-	4, // 6: mqadmin.v1.TraceService.StopTraces:output_type -> mqadmin.v1.StopTracesResponse
-	5, // [5:7] is the sub-list for method output_type
-	3, // [3:5] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	13, // 0: mqadmin.v1.TraceClientRequest.rate_interval:type_name -> google.protobuf.Duration
+	14, // 1: mqadmin.v1.TraceClientResponse.time:type_name -> google.protobuf.Timestamp
+	0,  // 2: mqadmin.v1.TraceClientResponse.direction:type_name -> mqadmin.v1.TraceDirection
+	13, // 3: mqadmin.v1.TraceTopicRequest.rate_interval:type_name -> google.protobuf.Duration
+	14, // 4: mqadmin.v1.TraceTopicResponse.time:type_name -> google.protobuf.Timestamp
+	9,  // 5: mqadmin.v1.TraceTopicResponse.message:type_name -> mqadmin.v1.TracedMessage
+	1,  // 6: mqadmin.v1.TracedMessage.fate:type_name -> mqadmin.v1.MessageFate
+	2,  // 7: mqadmin.v1.TracedMessage.retained:type_name -> mqadmin.v1.RetainOutcome
+	10, // 8: mqadmin.v1.TracedMessage.receivers:type_name -> mqadmin.v1.MessageReceiver
+	15, // 9: mqadmin.v1.TracedMessage.similar:type_name -> mqadmin.v1.SimilarSubscription
+	14, // 10: mqadmin.v1.TracedMessage.due:type_name -> google.protobuf.Timestamp
+	3,  // 11: mqadmin.v1.MessageReceiver.kind:type_name -> mqadmin.v1.ReceiverKind
+	4,  // 12: mqadmin.v1.MessageReceiver.state:type_name -> mqadmin.v1.ReceiverState
+	5,  // 13: mqadmin.v1.TraceService.TraceClient:input_type -> mqadmin.v1.TraceClientRequest
+	7,  // 14: mqadmin.v1.TraceService.TraceTopic:input_type -> mqadmin.v1.TraceTopicRequest
+	11, // 15: mqadmin.v1.TraceService.StopTraces:input_type -> mqadmin.v1.StopTracesRequest
+	6,  // 16: mqadmin.v1.TraceService.TraceClient:output_type -> mqadmin.v1.TraceClientResponse
+	8,  // 17: mqadmin.v1.TraceService.TraceTopic:output_type -> mqadmin.v1.TraceTopicResponse
+	12, // 18: mqadmin.v1.TraceService.StopTraces:output_type -> mqadmin.v1.StopTracesResponse
+	16, // [16:19] is the sub-list for method output_type
+	13, // [13:16] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_trace_proto_init() }
@@ -484,15 +1355,19 @@ func file_mqadmin_v1_trace_proto_init() {
 		return
 	}
 	file_mqadmin_v1_options_proto_init()
+	file_mqadmin_v1_unmatched_proto_init()
 	file_mqadmin_v1_trace_proto_msgTypes[0].OneofWrappers = []any{}
 	file_mqadmin_v1_trace_proto_msgTypes[1].OneofWrappers = []any{}
+	file_mqadmin_v1_trace_proto_msgTypes[2].OneofWrappers = []any{}
+	file_mqadmin_v1_trace_proto_msgTypes[4].OneofWrappers = []any{}
+	file_mqadmin_v1_trace_proto_msgTypes[5].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_mqadmin_v1_trace_proto_rawDesc), len(file_mqadmin_v1_trace_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   4,
+			NumEnums:      5,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -20,6 +20,7 @@ const _ = grpc.SupportPackageIsVersion9
 
 const (
 	TraceService_TraceClient_FullMethodName = "/mqadmin.v1.TraceService/TraceClient"
+	TraceService_TraceTopic_FullMethodName  = "/mqadmin.v1.TraceService/TraceTopic"
 	TraceService_StopTraces_FullMethodName  = "/mqadmin.v1.TraceService/StopTraces"
 )
 
@@ -27,8 +28,8 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// TraceService shows the packets that a client sends and receives. The client can be connected to
-// any node. Only one trace can run at a time.
+// TraceService shows the packets of a client, or what happens to the messages of a topic. A trace
+// covers all nodes. Only one trace can run at a time.
 type TraceServiceClient interface {
 	// TraceClient streams trace lines until the caller ends the call, a node
 	// exceeds the rate limit, or StopTraces is called on any node. If a node is
@@ -41,6 +42,16 @@ type TraceServiceClient interface {
 	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
 	//   - ABORTED, with the error reason TRACE_RUNNING
 	TraceClient(ctx context.Context, in *TraceClientRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[TraceClientResponse], error)
+	// TraceTopic streams a line for each message that is published to a matching topic on any node,
+	// with its sender and its fate. It ends in the same ways as TraceClient. The line with the field
+	// `started` says that all reachable nodes have begun to trace. If a node is unreachable or runs
+	// a version that is too old, the stream reports this, and tracing starts there as soon as it can.
+	//
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - ABORTED, with the error reason TRACE_RUNNING
+	TraceTopic(ctx context.Context, in *TraceTopicRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[TraceTopicResponse], error)
 	// StopTraces ends the trace that is running on the node that handles the call. The same trace
 	// then ends on the other nodes too. It is not an error if no trace is running.
 	//
@@ -75,6 +86,25 @@ func (c *traceServiceClient) TraceClient(ctx context.Context, in *TraceClientReq
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type TraceService_TraceClientClient = grpc.ServerStreamingClient[TraceClientResponse]
 
+func (c *traceServiceClient) TraceTopic(ctx context.Context, in *TraceTopicRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[TraceTopicResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &TraceService_ServiceDesc.Streams[1], TraceService_TraceTopic_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[TraceTopicRequest, TraceTopicResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type TraceService_TraceTopicClient = grpc.ServerStreamingClient[TraceTopicResponse]
+
 func (c *traceServiceClient) StopTraces(ctx context.Context, in *StopTracesRequest, opts ...grpc.CallOption) (*StopTracesResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(StopTracesResponse)
@@ -89,8 +119,8 @@ func (c *traceServiceClient) StopTraces(ctx context.Context, in *StopTracesReque
 // All implementations must embed UnimplementedTraceServiceServer
 // for forward compatibility.
 //
-// TraceService shows the packets that a client sends and receives. The client can be connected to
-// any node. Only one trace can run at a time.
+// TraceService shows the packets of a client, or what happens to the messages of a topic. A trace
+// covers all nodes. Only one trace can run at a time.
 type TraceServiceServer interface {
 	// TraceClient streams trace lines until the caller ends the call, a node
 	// exceeds the rate limit, or StopTraces is called on any node. If a node is
@@ -103,6 +133,16 @@ type TraceServiceServer interface {
 	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
 	//   - ABORTED, with the error reason TRACE_RUNNING
 	TraceClient(*TraceClientRequest, grpc.ServerStreamingServer[TraceClientResponse]) error
+	// TraceTopic streams a line for each message that is published to a matching topic on any node,
+	// with its sender and its fate. It ends in the same ways as TraceClient. The line with the field
+	// `started` says that all reachable nodes have begun to trace. If a node is unreachable or runs
+	// a version that is too old, the stream reports this, and tracing starts there as soon as it can.
+	//
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - ABORTED, with the error reason TRACE_RUNNING
+	TraceTopic(*TraceTopicRequest, grpc.ServerStreamingServer[TraceTopicResponse]) error
 	// StopTraces ends the trace that is running on the node that handles the call. The same trace
 	// then ends on the other nodes too. It is not an error if no trace is running.
 	//
@@ -120,6 +160,9 @@ type UnimplementedTraceServiceServer struct{}
 
 func (UnimplementedTraceServiceServer) TraceClient(*TraceClientRequest, grpc.ServerStreamingServer[TraceClientResponse]) error {
 	return status.Error(codes.Unimplemented, "method TraceClient not implemented")
+}
+func (UnimplementedTraceServiceServer) TraceTopic(*TraceTopicRequest, grpc.ServerStreamingServer[TraceTopicResponse]) error {
+	return status.Error(codes.Unimplemented, "method TraceTopic not implemented")
 }
 func (UnimplementedTraceServiceServer) StopTraces(context.Context, *StopTracesRequest) (*StopTracesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method StopTraces not implemented")
@@ -156,6 +199,17 @@ func _TraceService_TraceClient_Handler(srv interface{}, stream grpc.ServerStream
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type TraceService_TraceClientServer = grpc.ServerStreamingServer[TraceClientResponse]
 
+func _TraceService_TraceTopic_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(TraceTopicRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(TraceServiceServer).TraceTopic(m, &grpc.GenericServerStream[TraceTopicRequest, TraceTopicResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type TraceService_TraceTopicServer = grpc.ServerStreamingServer[TraceTopicResponse]
+
 func _TraceService_StopTraces_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(StopTracesRequest)
 	if err := dec(in); err != nil {
@@ -190,6 +244,11 @@ var TraceService_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "TraceClient",
 			Handler:       _TraceService_TraceClient_Handler,
+			ServerStreams: true,
+		},
+		{
+			StreamName:    "TraceTopic",
+			Handler:       _TraceService_TraceTopic_Handler,
 			ServerStreams: true,
 		},
 	},

@@ -26,7 +26,10 @@ type routeDraft struct {
 
 func (d *routeDraft) fill(r search.Route) *pb.RouteRow {
 	d.topic, d.node, d.mountpoint, d.group = valid(r.Filter), valid(r.Node), valid(r.Mountpoint), valid(r.Group)
-	d.row.Topic, d.row.Node, d.row.Mountpoint, d.row.Group = &d.topic, &d.node, &d.mountpoint, nil
+	d.row.Topic, d.row.Node, d.row.Mountpoint, d.row.Group = &d.topic, nil, &d.mountpoint, nil
+	if r.Node != "" {
+		d.row.Node = &d.node
+	}
 	if r.Group != "" {
 		d.row.Group = &d.group
 	}
@@ -40,7 +43,7 @@ func (e *Engine) ShowRoutes(ctx context.Context, limits Limits, req *pb.ShowRout
 		return err
 	}
 	rows := batches[*pb.RouteRow]{send: func(rows []*pb.RouteRow) error { return send(&pb.ShowRoutesResponse{Rows: rows}) }}
-	page, err := q.page(req, rows.add, func(sel *selection) error { return e.walkRoutes(ctx, q, sel) })
+	page, err := q.page(req, rows.add, func(sel *selection) error { return e.walkRoutes(ctx, q, sel, req.GetIncludeIdleGroups()) })
 	if err != nil {
 		return err
 	}
@@ -50,7 +53,7 @@ func (e *Engine) ShowRoutes(ctx context.Context, limits Limits, req *pb.ShowRout
 }
 
 // walkRoutes adds the matching routes to sel.
-func (e *Engine) walkRoutes(ctx context.Context, q *query, sel *selection) error {
+func (e *Engine) walkRoutes(ctx context.Context, q *query, sel *selection, withIdleGroups bool) error {
 	mountpoint, filter := "", ""
 	if after, ok := q.afterRow().(*pb.RouteRow); ok && !q.sorted {
 		mountpoint, filter = after.GetMountpoint(), after.GetTopic()
@@ -59,7 +62,8 @@ func (e *Engine) walkRoutes(ctx context.Context, q *query, sel *selection) error
 	var draft routeDraft
 	var failed error
 	err := e.Routes.EachRoute(ctx, mountpoint, filter, func(r search.Route) bool {
-		if accept != nil && !accept(r.Filter) {
+		isHidden := r.Node == "" && !withIdleGroups
+		if isHidden || accept != nil && !accept(r.Filter) {
 			return ctx.Err() == nil
 		}
 		if row := draft.fill(r); matchesAll(q.base, row) && !sel.passOver(row) && !sel.count(1) {

@@ -90,6 +90,12 @@ var rowFields = map[string]field{
 	"handover_node":      {ofConnection, connField(fillHandoverNode)},
 	"session_started_at": {ofConnection, connField(func(r *pb.SessionRow, s *source) { r.SessionStartedAt = millis(s.conn.StartedAt) })},
 
+	"messages_received": {ofConnection, connField(func(r *pb.SessionRow, s *source) { r.MessagesReceived = new(int64(s.conn.Traffic.MessagesReceived)) })},
+	"messages_sent":     {ofConnection, connField(func(r *pb.SessionRow, s *source) { r.MessagesSent = new(int64(s.conn.Traffic.MessagesSent)) })},
+	"bytes_received":    {ofConnection, connField(func(r *pb.SessionRow, s *source) { r.BytesReceived = new(int64(s.conn.Traffic.BytesReceived)) })},
+	"bytes_sent":        {ofConnection, connField(func(r *pb.SessionRow, s *source) { r.BytesSent = new(int64(s.conn.Traffic.BytesSent)) })},
+	"last_packet_at":    {ofConnection, connField(func(r *pb.SessionRow, s *source) { r.LastPacketAt = millis(s.conn.Traffic.LastPacket) })},
+
 	"topic":    {ofSubscription, subField(func(r *pb.SessionRow, s *message.Subscription) { r.Topic = text(s.Filter) })},
 	"qos":      {ofSubscription, subField(func(r *pb.SessionRow, s *message.Subscription) { r.Qos = new(uint32(s.QoS)) })},
 	"rap":      {ofSubscription, subField(func(r *pb.SessionRow, s *message.Subscription) { r.Rap = &s.RetainAsPublished })},

@@ -24,7 +24,7 @@ import (
 )
 
 // notREST are the calls without a path: two need not end, and the others transfer files.
-var notREST = []string{"TraceClient", "WatchEvents", "ProfileNode", "ReportNode", "CreateBackup", "RestoreBackup", "TakeJobs", "ImportQueue"}
+var notREST = []string{"TraceClient", "TraceTopic", "WatchEvents", "ProfileNode", "ReportNode", "CreateBackup", "RestoreBackup", "TakeJobs", "ImportQueue"}
 
 // Every call is in the REST API and in its document, and reads with GET only.
 func TestEveryCallHasARoute(t *testing.T) {

@@ -8,7 +8,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// Route is a node with subscribers of a filter; those of a shared group if Group is not empty.
+// Route is a node with subscribers of a filter; those of a shared group if Group is not empty. Node is empty for a declared
+// group without members.
 type Route struct{ Mountpoint, Group, Filter, Node string }
 
 // EachRoute calls fn with the routes of the cluster, from that mountpoint and filter on, until fn returns
@@ -29,6 +30,9 @@ func (f *Finder) EachRoute(ctx context.Context, mountpoint, filter string, fn fu
 				name = id.String()
 			}
 			nodes = append(nodes, name)
+		}
+		if len(nodes) == 0 {
+			nodes = append(nodes, "")
 		}
 		slices.Sort(nodes)
 		for _, name := range nodes {

@@ -1,5 +1,5 @@
-// Package trace shows an operator the packets of one client. When no trace is running, the cost for a
-// connection is one atomic read per packet.
+// Package trace shows an operator the packets of one client, or the fate of the messages of a topic. When no trace is running,
+// the cost is one atomic read per packet and one per message.
 package trace
 
 import (
@@ -12,11 +12,14 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/observe/tap"
 )
 
-// Options select the client and the details.
+// Options select the client or the topics, and the details.
 type Options struct {
 	ID message.SessionID
+	// Filter, unless it is empty, selects the messages of ID.Mountpoint instead of a client.
+	Filter string
 	// More than RateMax packets within RateInterval end the trace: it must not
 	// load a broker that has enough to do. 0 is 10 within 100 ms.
 	RateMax      int
@@ -59,6 +62,8 @@ type Event struct {
 	// Existing is how many connections the client had when the trace began; only the
 	// first event has it.
 	Existing *int
+	// Message is the fate of a message in the trace of a topic. Such an event has no other field but At.
+	Message *tap.Record
 }
 
 // Errors of Run.
@@ -77,13 +82,14 @@ type Sessions interface {
 // Tracer runs one trace at a time.
 type Tracer struct {
 	sessions Sessions
+	tap      *tap.Tap
 
 	mu      sync.Mutex // guards the fields below
 	running *run
 }
 
 // New returns a Tracer that traces nothing yet.
-func New(s Sessions) *Tracer { return &Tracer{sessions: s} }
+func New(s Sessions, messages *tap.Tap) *Tracer { return &Tracer{sessions: s, tap: messages} }
 
 // pending is the number of events that may wait for a slow reader.
 const pending = 256
@@ -95,6 +101,12 @@ type run struct {
 	dropped atomic.Int64
 	end     context.CancelCauseFunc
 
+	rate, losses  window
+	omittedLosses atomic.Int64
+}
+
+// window counts events for the rate limit.
+type window struct {
 	mu    sync.Mutex // guards the fields below
 	since time.Time
 	count int
@@ -117,19 +129,27 @@ func (t *Tracer) Run(ctx context.Context, o Options, emit func(Event) error) err
 		return err
 	}
 	defer t.stop(r)
+	context.AfterFunc(ctx, func() { t.stop(r) }) // a slow reader must not keep a trace attached that has exceeded its limit
 	if err := t.greet(o, emit); err != nil {
 		return err
 	}
 	for {
 		select {
 		case e := <-r.events:
-			if err := emit(e); err != nil {
+			if err := r.emitEvent(e, emit); err != nil {
 				return err
 			}
 		case <-ctx.Done():
 			return r.farewell(context.Cause(ctx), emit)
 		}
 	}
+}
+
+func (r *run) emitEvent(e Event, emit func(Event) error) error {
+	if r.o.Filter != "" {
+		return r.emitRecords(e, emit)
+	}
+	return emit(e)
 }
 
 func (o *Options) defaults() {
@@ -148,7 +168,11 @@ func (t *Tracer) start(r *run) error {
 		return ErrRunning
 	}
 	t.running = r
-	t.sessions.SetTracer(r)
+	if r.o.Filter == "" {
+		t.sessions.SetTracer(r)
+	} else {
+		t.tap.SetWatch(&tap.Watch{Mountpoint: r.o.ID.Mountpoint, Filter: r.o.Filter, Payload: r.o.Payload, Report: r.onRecord})
+	}
 	return nil
 }
 
@@ -156,9 +180,15 @@ func (t *Tracer) stop(r *run) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.running == r {
-		t.running = nil
-		t.sessions.SetTracer(nil)
+		t.detach()
 	}
+}
+
+// detach is called under t.mu.
+func (t *Tracer) detach() {
+	t.running = nil
+	t.sessions.SetTracer(nil)
+	t.tap.SetWatch(nil)
 }
 
 // CountRunning returns the number of running traces, which is at most 1.
@@ -179,13 +209,15 @@ func (t *Tracer) StopAll() int {
 		return 0
 	}
 	t.running.end(errStopped)
-	t.running = nil
-	t.sessions.SetTracer(nil)
+	t.detach()
 	return 1
 }
 
-// greet emits the present connections of the client.
+// greet emits the first event, with the present connections of a client.
 func (t *Tracer) greet(o Options, emit func(Event) error) error {
+	if o.Filter != "" {
+		return emit(Event{At: time.Now(), Text: "Starting trace for topic " + quoted(o.Filter), Existing: new(0)})
+	}
 	text := "No sessions found for client " + quoted(o.ID.ClientID)
 	n := 0
 	if i, ok := t.sessions.Get(o.ID); ok {
@@ -201,7 +233,7 @@ func (t *Tracer) greet(o Options, emit func(Event) error) error {
 // trace.
 func (r *run) farewell(cause error, emit func(Event) error) error {
 	for len(r.events) > 0 {
-		if err := emit(<-r.events); err != nil {
+		if err := r.emitEvent(<-r.events, emit); err != nil {
 			return err
 		}
 	}
@@ -222,7 +254,7 @@ func (r *run) WantsSession(id message.SessionID) bool { return id == r.o.ID }
 
 // OnPacket implements session.Tracer.
 func (r *run) OnPacket(p session.TracedPacket) {
-	if !r.allowed(p.At) {
+	if !r.rate.admit(p.At, &r.o) {
 		r.end(errRate)
 		return
 	}
@@ -242,13 +274,13 @@ func (r *run) put(e Event) {
 	}
 }
 
-// allowed counts a packet; false when there were too many in the interval.
-func (r *run) allowed(at time.Time) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if at.Sub(r.since) >= r.o.RateInterval {
-		r.since, r.count = at, 0
+// admit counts an event; false when there were too many in the interval.
+func (w *window) admit(at time.Time, o *Options) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if at.Sub(w.since) >= o.RateInterval {
+		w.since, w.count = at, 0
 	}
-	r.count++
-	return r.count <= r.o.RateMax
+	w.count++
+	return w.count <= o.RateMax
 }

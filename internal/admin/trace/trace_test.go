@@ -16,6 +16,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/observe/tap"
 )
 
 // sessions is a broker with one client.
@@ -41,7 +42,7 @@ func traced(t *testing.T, o Options, fn func(*Tracer, *sessions, context.CancelF
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		s := &sessions{info: session.Info{Info: queue.Info{ID: message.SessionID{ClientID: "c"}}, Connections: make([]session.Connection, 2)}}
-		tr := New(s)
+		tr := New(s, new(tap.Tap))
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		done := make(chan error, 1)
@@ -205,7 +206,7 @@ func TestAReaderThatIsGone(t *testing.T) {
 	for after := range 2 {
 		s := &sessions{}
 		var texts []string
-		err := New(s).Run(t.Context(), Options{}, func(e Event) error {
+		err := New(s, new(tap.Tap)).Run(t.Context(), Options{}, func(e Event) error {
 			if texts = append(texts, e.Text); len(texts) > after {
 				return gone
 			}

@@ -16,6 +16,7 @@ func Normalize(root *cobra.Command, args []string) []string {
 	if len(args) > 0 && strings.HasPrefix(args[0], "__complete") {
 		return args
 	}
+	args = addImpliedCommand(root, args)
 	cmd, _, err := root.Find(args)
 	if err != nil || cmd == nil {
 		cmd = root

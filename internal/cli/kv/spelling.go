@@ -20,6 +20,8 @@ const (
 	filterKeys = "mqadmin_filter_keys"
 	// verbatim marks a command whose arguments are never keys.
 	verbatim = "mqadmin_verbatim"
+	// implyingKey is the key that makes the name of a command optional.
+	implyingKey = "mqadmin_implying_key"
 )
 
 // BindName makes the first bare word the value of a flag. For a key, use Arg.Bare instead.
@@ -37,6 +39,28 @@ func BindFilters(cmd *cobra.Command, fields []string) {
 
 // KeepWords passes the arguments to a command as they are. It is for file names, which may contain "=".
 func KeepWords(cmd *cobra.Command) { annotateCommand(cmd, verbatim, "true") }
+
+// ImplyByKey lets a line omit the name of cmd if it has the key, as in "trace topic=a" for "trace topic topic=a".
+func ImplyByKey(cmd *cobra.Command, key string) { annotateCommand(cmd, implyingKey, key) }
+
+// addImpliedCommand returns args with the name of the command that one of their keys implies.
+func addImpliedCommand(root *cobra.Command, args []string) []string {
+	parent, rest, err := root.Find(args)
+	if err != nil {
+		return args
+	}
+	at := slices.IndexFunc(args, func(word string) bool { return word == parent.Name() || parent.HasAlias(word) })
+	for _, cmd := range parent.Commands() {
+		hasKey := func(word string) bool {
+			key, _, hasValue := strings.Cut(word, "=")
+			return hasValue && slices.Contains(listSpellings(cmd, key), cmd.Annotations[implyingKey])
+		}
+		if cmd.Annotations[implyingKey] != "" && slices.ContainsFunc(rest, hasKey) {
+			return slices.Insert(slices.Clone(args), at+1, cmd.Name())
+		}
+	}
+	return args
+}
 
 func annotateCommand(cmd *cobra.Command, key, value string) {
 	if cmd.Annotations == nil {

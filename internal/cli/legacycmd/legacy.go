@@ -12,6 +12,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 	"github.com/mqadmin/mqadmin/internal/cli/list"
 	"github.com/mqadmin/mqadmin/internal/cli/nodecmd"
+	"github.com/mqadmin/mqadmin/internal/cli/output"
 	"github.com/mqadmin/mqadmin/internal/cli/sessioncmd"
 )
 
@@ -72,7 +73,8 @@ func NewSubscriptions(f *command.Factory) *cobra.Command {
 			use: "list", short: "List all subscriptions, or those that match a topic",
 			is: "\"session show --client_id --topic --qos '--topic=~.'\".\n\n" +
 				"With topic=, the command lists only the subscriptions that match that topic. In a shared\n" +
-				"subscription, only one client of the group receives each message",
+				"subscription, only one client of the group receives each message. A note names each declared group\n" +
+				"that collects the topic and has no worker",
 			example: "  mqadmin subscriptions list\n  mqadmin subscriptions list topic=sensors/17/temperature",
 			columns: subscriptionColumns, filters: []*pb.Filter{{Field: "topic", Operator: pb.Filter_OPERATOR_MATCH}}, topics: true,
 		}),
@@ -151,7 +153,14 @@ func newSessionList(f *command.Factory, l listing) *cobra.Command {
 		if err := o.Check(); err != nil {
 			return err
 		}
-		return sessioncmd.Show(cmd.Context(), f, o, filters)
+		if err := sessioncmd.Show(cmd.Context(), f, o, filters); err != nil || topic == "" || f.OutputFormat() != output.Human {
+			return err
+		}
+		idle, err := findIdleGroups(cmd.Context(), f, filters)
+		if err == nil {
+			idle.note(f)
+		}
+		return err
 	}
 	o.BindPaging(cmd, l.columns)
 	command.MarkReading(cmd)

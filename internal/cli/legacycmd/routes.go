@@ -39,7 +39,8 @@ func newRouteList(f *command.Factory, noun, use string, one bool) *cobra.Command
 		cmd.Long = "Lists the topic filters that match a topic, and shows which nodes have subscribers for each filter.\n" +
 			"In a shared subscription, only one client of the group receives each message. To see the clients,\n" +
 			"use \"subscriptions list topic=<topic>\". If you give a topic filter with wildcards, the command shows\n" +
-			"only that exact filter. Without a topic, it shows all filters."
+			"only that exact filter. Without a topic, it shows all filters. A declared group that has no worker\n" +
+			"has a row without a node."
 		cmd.Example = "  mqadmin " + noun + " show topic=sensors/17/temperature\n  mqadmin " + noun + " show sensors/#"
 		kv.Bind(cmd, kv.Arg{Key: "topic", Usage: "topic name or topic filter", Value: &topic, Bare: true})
 		o.BindPaging(cmd, []string{"topic", "node", "group"})
@@ -54,17 +55,32 @@ func newRouteList(f *command.Factory, noun, use string, one bool) *cobra.Command
 		if topic != "" {
 			filters = []*pb.Filter{matching(topic)}
 		}
-		return routes(cmd.Context(), f, o, filters)
+		if one {
+			return showRoutes(cmd.Context(), f, o, filters)
+		}
+		return routes(cmd.Context(), f, o, filters, false)
 	}
 	command.MarkReading(cmd)
 	command.MarkHTTP(cmd, "topic")
 	return cmd
 }
 
-func routes(ctx context.Context, f *command.Factory, o *list.Options, filters []*pb.Filter) error {
+// showRoutes is routes with the declared groups that have no worker, if the broker can list them.
+func showRoutes(ctx context.Context, f *command.Factory, o *list.Options, filters []*pb.Filter) error {
+	idle, err := findIdleGroups(ctx, f, filters)
+	if err == nil {
+		err = routes(ctx, f, o, filters, idle.isKnown)
+	}
+	if err == nil {
+		idle.note(f)
+	}
+	return err
+}
+
+func routes(ctx context.Context, f *command.Factory, o *list.Options, filters []*pb.Filter, withIdleGroups bool) error {
 	return list.Show(ctx, f, o, func(ctx context.Context, conn grpc.ClientConnInterface, p list.Page) (list.Stream[*pb.RouteRow], error) {
 		return list.Receive(pb.NewRouteServiceClient(conn).ShowRoutes(ctx, &pb.ShowRoutesRequest{
-			Fields: o.Fields, Filters: filters, OrderBy: o.OrderBy, Limit: p.Limit, PageToken: p.Token,
+			Fields: o.Fields, Filters: filters, OrderBy: o.OrderBy, Limit: p.Limit, PageToken: p.Token, IncludeIdleGroups: withIdleGroups,
 		}))
 	})
 }

@@ -29,9 +29,10 @@ func newInspect(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "inspect",
 		Short: "Show the details of one client",
-		Long: "Shows a client's connection, subscriptions, queued and in-flight messages, and recent events. The\n" +
-			"output also shows the messages that the client has lost in the last 24 hours. In machine-readable\n" +
-			"formats, the output is a single table with one row per value.",
+		Long: "Shows a client's connection, subscriptions, queued and in-flight messages, and recent events. For\n" +
+			"the current connection, it shows the messages and bytes in each direction, and the time of the\n" +
+			"client's last packet. The output also shows the messages that the client has lost in the last 24\n" +
+			"hours. In machine-readable formats, the output is a single table with one row per value.",
 		Example: "  mqadmin session inspect client-id=sensor-17",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return i.run(cmd.Context(), f)
@@ -51,6 +52,7 @@ type inspection struct {
 	parts                []part
 	recent               []command.Message // events, for --format api
 	missing              command.Missing   // members without an answer about losses or events
+	uncounted            string            // the client's node, if its traffic is unknown
 }
 
 // part is one of the tables.
@@ -71,7 +73,7 @@ func (i *inspection) run(ctx context.Context, f *command.Factory) error {
 		return err
 	}
 	i.parts, i.recent, i.missing = nil, []command.Message{}, command.Missing{} // --watch repeats it
-	i.isForTerminal = f.IsForTerminal()
+	i.isForTerminal, i.uncounted = f.IsForTerminal(), ""
 	responses := map[string]map[string]any{}
 	for _, read := range []func(context.Context, grpc.ClientConnInterface) (part, error){
 		i.session, i.subscriptions, i.messages, i.losses, i.events,
@@ -94,6 +96,9 @@ func (i *inspection) run(ctx context.Context, f *command.Factory) error {
 	}
 	if err := i.print(f); err != nil {
 		return err
+	}
+	if i.uncounted != "" && f.OutputFormat() == output.Human {
+		f.Note("note: the client's messages, bytes and last packet are not shown, because %s or the node that was asked is too old", i.uncounted)
 	}
 	return f.ReportFailures(i.missing)
 }
@@ -135,8 +140,14 @@ func (i *inspection) rows(ctx context.Context, conn grpc.ClientConnInterface, fi
 // session has no rows when there is none; messages fails then.
 func (i *inspection) session(ctx context.Context, conn grpc.ClientConnInterface) (part, error) {
 	p := newPart("session", "Session of "+i.clientID, "field", "value")
-	rows, _, err := i.rows(ctx, conn, "node", "statename", "user", "peer_host", "peer_port", "protocol", "session_started_at", "offline_since",
-		"offline_reason", "clean_session", "queue_size", "waiting_acks", "waiting_acks_bytes", "dropped_messages", "missing_nodes")
+	fields := []string{
+		"node", "statename", "user", "peer_host", "peer_port", "protocol", "session_started_at", "offline_since",
+		"offline_reason", "clean_session", "queue_size", "waiting_acks", "waiting_acks_bytes", "dropped_messages", "missing_nodes",
+	}
+	rows, _, err := i.rows(ctx, conn, append(fields, "messages_received", "messages_sent", "bytes_received", "bytes_sent", "last_packet_at")...)
+	if command.Reason(err) == "UNKNOWN_FIELD" { // a broker of an earlier version
+		rows, _, err = i.rows(ctx, conn, fields...)
+	}
 	if err != nil {
 		return p, err
 	}
@@ -153,6 +164,14 @@ func (i *inspection) session(ctx context.Context, conn grpc.ClientConnInterface)
 		add("address", fmt.Sprintf("%s:%d", r.GetPeerHost(), r.GetPeerPort()), r.PeerHost != nil)
 		add("protocol", i.describeProtocol(r.GetProtocol()), r.Protocol != nil)
 		add("connected since", at(r.GetSessionStartedAt()), r.SessionStartedAt != nil)
+		add("last packet", at(r.GetLastPacketAt()), r.LastPacketAt != nil)
+		add("messages from the client", r.GetMessagesReceived(), r.MessagesReceived != nil)
+		add("messages to the client", r.GetMessagesSent(), r.MessagesSent != nil)
+		add("bytes from the client", r.GetBytesReceived(), r.BytesReceived != nil)
+		add("bytes to the client", r.GetBytesSent(), r.BytesSent != nil)
+		if r.PeerHost != nil && r.BytesReceived == nil {
+			i.uncounted = r.GetNode()
+		}
 		add("offline since", at(r.GetOfflineSince()), r.OfflineSince != nil)
 		add("offline because", r.GetOfflineReason(), r.OfflineReason != nil)
 		add("ends with its connection", r.GetCleanSession(), true)
