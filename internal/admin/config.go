@@ -102,7 +102,7 @@ func compareNodes(nodes []*pb.NodeSettings, includeNodeSpecific bool) (out []*pb
 // address that the node listens on. A node that was added later has more seeds than the others, which no longer need theirs.
 func isNodeSpecific(key string, values []string) bool {
 	isOwnAddress := strings.Contains(key, "listener") || strings.Contains(key, "advertise")
-	isOwnValue := slices.Contains([]string{"nodename", "cluster.zone", "cluster.seeds", "cluster.announced_address"}, key)
+	isOwnValue := slices.Contains([]string{"nodename", "cluster.zone", "cluster.seeds", "cluster.announced_address", "console.url", "container.console_port"}, key)
 	s, isKnown := config.Lookup(key)
 	isFileSetting := isKnown && (s.Type == config.TypeFile || s.Type == config.TypeDir)
 	return isOwnValue || strings.HasSuffix(key, "_dir") || !slices.ContainsFunc(values, func(v string) bool {

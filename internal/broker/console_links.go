@@ -21,7 +21,7 @@ type consoleLinks struct{ b *Broker }
 
 // CreateLink implements admin.Console.
 func (c consoleLinks) CreateLink(id admin.Identity, dryRun bool) (string, time.Time, error) {
-	origin := findConsole(c.b.listeners.List(), c.b.name)
+	origin := c.b.findConsoleURL()
 	if origin == "" {
 		return "", time.Time{}, apierror.New(pb.ErrorReason_ERROR_REASON_CONSOLE_OFF, c.b.name+" does not serve the web console on a TCP port")
 	}
@@ -34,18 +34,31 @@ func (c consoleLinks) CreateLink(id admin.Identity, dryRun bool) (string, time.T
 
 // DescribeConsole returns the lines that tell an operator where the web console is, if this node serves it.
 func (b *Broker) DescribeConsole() []string {
-	origin := findConsole(b.listeners.List(), b.name)
+	origin := b.findConsoleURL()
 	if origin == "" {
 		return nil
 	}
 	return []string{"web console: " + origin + console.Path + " (to log in, run: mqadmin console)"}
 }
 
+// findConsoleURL returns the scheme, host and port at which a browser reaches the console, or "" if no listener serves it.
+func (b *Broker) findConsoleURL() string {
+	listeners := b.listeners.List()
+	if set := b.cfg.String("console.url"); set != "" && slices.ContainsFunc(listeners, isServingConsole) {
+		return strings.TrimSuffix(set, "/")
+	}
+	return findConsole(listeners, b.name)
+}
+
+func isServingConsole(l listener.Status) bool {
+	return l.State == listener.Running && slices.Contains(l.Config.Modules, web.ModuleConsole)
+}
+
 // findConsole returns the scheme, host and port of a listener that serves the console, preferably with TLS, or "" if there is none.
 func findConsole(listeners []listener.Status, nodeName string) string {
 	var plain string
 	for _, l := range listeners {
-		if l.State != listener.Running || l.Port == 0 || !slices.Contains(l.Config.Modules, web.ModuleConsole) {
+		if !isServingConsole(l) || l.Port == 0 {
 			continue
 		}
 		host := l.Address

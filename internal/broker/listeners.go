@@ -69,7 +69,10 @@ func (b *Broker) startListeners(mqtt bool) error {
 		if _, err := b.hooks.Chain(c.AuthPlugins, c.AuthzPlugins); err != nil {
 			return fmt.Errorf("%s: %w", c.Key, err)
 		}
-		if err := b.startListener(c); err != nil {
+		switch err := b.startListener(c); {
+		case err != nil && l.IsOptional: // containers that share the network of their host also share this port
+			b.log.Warn("the web console is off, because its port cannot be opened; set container.console_port to a free port, or to 0", "error", err)
+		case err != nil:
 			return err
 		}
 	}

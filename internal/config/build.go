@@ -80,6 +80,7 @@ func (b *builder) build(statements []statement, file string) (*Config, error) {
 	if err := b.report.err(); err != nil {
 		return nil, err
 	}
+	b.addImageConsole()
 	b.warnOfExposedFiles()
 	return b.c, nil
 }

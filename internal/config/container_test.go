@@ -18,6 +18,8 @@ const (
 	eula       = "DOCKER_VERNEMQ_ACCEPT_EULA=yes"
 	goodCookie = "DOCKER_VERNEMQ_DISTRIBUTED_COOKIE=0123456789abcdef"
 	podDomain  = ".mq-headless.iot.svc.cluster.local"
+	// withoutConsole are the listeners of the image's file.
+	withoutConsole = "http=127.0.0.1:8888 tcp=0.0.0.0:1883 vmq=127.0.0.1:44053"
 )
 
 // setup is a container of the image, and what the broker should make of it.
@@ -99,25 +101,25 @@ func (s setup) compare(t *testing.T, c *Config, err error) {
 }
 
 func TestContainerListeners(t *testing.T) {
-	const plain = "http=127.0.0.1:8888 tcp=0.0.0.0:1883 vmq=127.0.0.1:44053"
+	const plain = "http=0.0.0.0:8890 " + withoutConsole
 	for name, s := range map[string]setup{
 		"users alone change nothing": {env: []string{"DOCKER_VERNEMQ_USER_ANN=a"}, listeners: plain, values: map[string]string{"nodename": "broker@127.0.0.1"}},
-		"turned off":                 {env: []string{eula, "BROKER_CONTAINER__VERNEMQ_DIR="}, listeners: plain},
+		"turned off":                 {env: []string{eula, "BROKER_CONTAINER__VERNEMQ_DIR="}, listeners: withoutConsole},
 		"single node": {
 			env: []string{eula}, values: map[string]string{"nodename": "VerneMQ@10.0.0.7"}, warning: cookieVariable,
-			listeners: "http=127.0.0.1:8888 http=10.0.0.7:8888 tcp=0.0.0.0:1883 vmq=127.0.0.1:44053 ws=10.0.0.7:8080",
+			listeners: "http=0.0.0.0:8890 http=127.0.0.1:8888 http=10.0.0.7:8888 tcp=0.0.0.0:1883 vmq=127.0.0.1:44053 ws=10.0.0.7:8080",
 		},
 		"loopback listener of the chart": {
 			env:       []string{goodCookie, "DOCKER_VERNEMQ_LISTENER__TCP__LOCALHOST=127.0.0.1:1883", "DOCKER_VERNEMQ_LISTENER__TCP__LOCALHOST__MOUNTPOINT=a"},
-			listeners: "http=127.0.0.1:8888 http=10.0.0.7:8888 tcp=10.0.0.7:1883 tcp=127.0.0.1:1883 vmq=0.0.0.0:44053 ws=10.0.0.7:8080",
+			listeners: "http=0.0.0.0:8890 http=127.0.0.1:8888 http=10.0.0.7:8888 tcp=10.0.0.7:1883 tcp=127.0.0.1:1883 vmq=0.0.0.0:44053 ws=10.0.0.7:8080",
 		},
 		"defaults give way": {
 			env:       []string{"DOCKER_VERNEMQ_LISTENER__HTTP__METRICS=0.0.0.0:8888", "DOCKER_VERNEMQ_LISTENER__TCP__OTHER=0.0.0.0:8080"},
-			listeners: "http=0.0.0.0:8888 tcp=0.0.0.0:1883 tcp=0.0.0.0:8080 vmq=127.0.0.1:44053",
+			listeners: "http=0.0.0.0:8890 http=0.0.0.0:8888 tcp=0.0.0.0:1883 tcp=0.0.0.0:8080 vmq=127.0.0.1:44053",
 		},
 		"chosen interface": {
 			env:       []string{goodCookie, "DOCKER_NET_INTERFACE=eth0"},
-			listeners: "http=127.0.0.1:8888 http=10.9.0.7:8888 tcp=10.9.0.7:1883 vmq=10.9.0.7:44053 ws=10.9.0.7:8080",
+			listeners: "http=0.0.0.0:8890 http=127.0.0.1:8888 http=10.9.0.7:8888 tcp=10.9.0.7:1883 vmq=10.9.0.7:44053 ws=10.9.0.7:8080",
 		},
 		"chosen address":    {env: []string{eula, "DOCKER_IP_ADDRESS=10.9.0.8"}, values: map[string]string{"nodename": "VerneMQ@10.9.0.8"}},
 		"bad address":       {env: []string{eula, "DOCKER_IP_ADDRESS=mq"}, err: "DOCKER_IP_ADDRESS: expected an IP address"},
@@ -127,6 +129,47 @@ func TestContainerListeners(t *testing.T) {
 		"quotes and blanks": {env: []string{"DOCKER_VERNEMQ_ALLOW_ANONYMOUS='on' "}, values: map[string]string{"allow_anonymous": "on"}},
 	} {
 		t.Run(name, s.check)
+	}
+}
+
+func TestContainerConsole(t *testing.T) {
+	const modules = imageConsole + ".http_modules"
+	for name, s := range map[string]setup{
+		"only the console": {env: []string{"MQADMIN_USER_ANN=a"}, values: map[string]string{modules: "[console]", consoleURLKey: "http://127.0.0.1:8890"}},
+		"another port": {
+			env: []string{"BROKER_CONTAINER__CONSOLE_PORT=9000"}, listeners: "http=0.0.0.0:9000 " + withoutConsole,
+			values: map[string]string{consoleURLKey: "http://127.0.0.1:9000"},
+		},
+		"published port":    {env: []string{"BROKER_CONSOLE__URL=http://mq:81/"}, values: map[string]string{consoleURLKey: "http://mq:81/"}},
+		"URL with a path":   {env: []string{"BROKER_CONSOLE__URL=http://mq/console"}, err: "a URL without a path"},
+		"URL with a user":   {env: []string{"BROKER_CONSOLE__URL=http://ann@mq"}, err: "a URL without a path"},
+		"host alone":        {env: []string{"BROKER_CONSOLE__URL=mq:8890"}, err: "a URL without a path"},
+		"invalid port":      {env: []string{"BROKER_CONTAINER__CONSOLE_PORT=65536"}, err: consolePortKey},
+		"turned off":        {env: []string{"BROKER_CONTAINER__CONSOLE_PORT=0"}, listeners: withoutConsole},
+		"witness":           {env: []string{"BROKER_CLUSTER__ROLE=witness"}, listeners: withoutConsole},
+		"port of the admin": {env: []string{"BROKER_ADMIN__LISTENER=0.0.0.0:8890"}, listeners: withoutConsole},
+		"port of a listener": {
+			env: []string{"BROKER_LISTENER__WS__DEFAULT=0.0.0.0:8890"}, listeners: withoutConsole + " ws=0.0.0.0:8890",
+		},
+		"listener of the same name": {
+			env: []string{"BROKER_LISTENER__HTTP__CONSOLE=127.0.0.1:81"}, listeners: "http=127.0.0.1:81 " + withoutConsole, values: map[string]string{modules: ""},
+		},
+		"options without a listener": {
+			env: []string{"BROKER_LISTENER__HTTP__CONSOLE__HTTP_MODULES=[vmq_status_http]"}, listeners: withoutConsole, warning: "has no effect",
+		},
+		"console of the operator": {
+			env:       []string{"BROKER_LISTENER__HTTP__DEFAULT=0.0.0.0:8888", "BROKER_LISTENER__HTTP__DEFAULT__HTTP_MODULES=[console]"},
+			listeners: "http=0.0.0.0:8888 tcp=0.0.0.0:1883 vmq=127.0.0.1:44053", values: map[string]string{consoleURLKey: ""},
+		},
+	} {
+		t.Run(name, s.check)
+	}
+}
+
+func TestUsersFromVariables(t *testing.T) {
+	environ := []string{"MQADMIN_USER_ANN=a=b", "DOCKER_VERNEMQ_USER_ann=old", "DOCKER_VERNEMQ_USER_BOB=c", "MQADMIN_USER_=d", "BROKER_USER_QUOTA__MAX_SESSIONS=5"}
+	if d := cmp.Diff(map[string]string{"ann": "a=b", "bob": "c"}, DockerUsers(environ)); d != "" {
+		t.Error(d)
 	}
 }
 
@@ -184,7 +227,7 @@ func TestContainerFiles(t *testing.T) {
 				"listener.tcp.default = 127.0.0.1:1883\nlistener.vmq.clustering = 0.0.0.0:44053\n" +
 				"########## Start ##########\nallow_anonymous=on\nlistener.ws.default = 10.0.0.99:8080\n########## End ##########\n"},
 			values:    map[string]string{"nodename": "VerneMQ@10.0.0.7", "allow_anonymous": "off", "log.console": "console", "vmq_acl.acl_file": "/vernemq/etc/a.acl"},
-			listeners: "http=127.0.0.1:8888 http=10.0.0.7:8888 tcp=0.0.0.0:1883 vmq=127.0.0.1:44053 ws=10.0.0.7:8080", warning: "only an environment variable",
+			listeners: "http=0.0.0.0:8890 http=127.0.0.1:8888 http=10.0.0.7:8888 tcp=0.0.0.0:1883 vmq=127.0.0.1:44053 ws=10.0.0.7:8080", warning: "only an environment variable",
 		},
 		"local file": {
 			env:    []string{"DOCKER_VERNEMQ_ALLOW_ANONYMOUS=on"},

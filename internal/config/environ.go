@@ -89,17 +89,23 @@ func foldedKey(lower string) string {
 	return ""
 }
 
-// dockerUser begins a variable with the password of the user that its name ends in.
-const dockerUser = dockerPrefix + "USER_"
+// ownUser and dockerUser begin a variable with the password of the user that its name ends in. ownUser does not begin with
+// envPrefix, because the settings user_quota.* have variables of that form.
+const (
+	ownUser    = "MQADMIN_USER_"
+	dockerUser = dockerPrefix + "USER_"
+)
 
-// DockerUsers returns the passwords from variables DOCKER_VERNEMQ_USER_name=password, as for
-// VerneMQ's images, by name in lower case.
+// DockerUsers returns the passwords from the variables MQADMIN_USER_name and DOCKER_VERNEMQ_USER_name, by name in lower case.
+// If a user has both, the first applies.
 func DockerUsers(environ []string) map[string]string {
 	users := map[string]string{}
-	for _, pair := range environ {
-		name, password, _ := strings.Cut(pair, "=")
-		if user, ok := strings.CutPrefix(name, dockerUser); ok && user != "" {
-			users[strings.ToLower(user)] = password
+	for _, prefix := range []string{dockerUser, ownUser} {
+		for _, pair := range environ {
+			name, password, _ := strings.Cut(pair, "=")
+			if user, ok := strings.CutPrefix(name, prefix); ok && user != "" {
+				users[strings.ToLower(user)] = password
+			}
 		}
 	}
 	return users

@@ -21,6 +21,8 @@ type Listener struct {
 	Network string // "tcp" or "unix"
 	Address string // host:port or path
 	Origin  Origin
+	// IsOptional marks a listener that the operator has not asked for. The broker also starts if it cannot open it.
+	IsOptional bool
 
 	MaxConnections          int // Infinity: no limit
 	NrOfAcceptors           int
@@ -205,11 +207,13 @@ func (b *builder) resolveListeners() {
 		b.checkListener(key, &l)
 		c.listeners = append(c.listeners, l)
 	}
-	slices.SortFunc(c.listeners, func(x, y Listener) int {
-		return cmp.Or(strings.Compare(x.Type, y.Type), strings.Compare(x.Name, y.Name))
-	})
+	slices.SortFunc(c.listeners, compareListeners)
 	b.dropCoveredListeners()
 	b.sameAddress()
+}
+
+func compareListeners(x, y Listener) int {
+	return cmp.Or(strings.Compare(x.Type, y.Type), strings.Compare(x.Name, y.Name))
 }
 
 // resolve sets the options of l, whose address is the value of key.

@@ -189,6 +189,12 @@ func httpSettings() []Setting {
 				"With `noauth`, everyone has administrator access.",
 		},
 		{
+			Key: consoleURLKey, Form: "a URL without a path, such as https://mqtt.example.com:8443", check: checkOrigin,
+			Doc: "The address at which a browser reaches this node's web console. `mqadmin console` uses it in its links. " +
+				"Set it if a proxy or a container's published port is in front of the listener. By default, the links have the listener's address. " +
+				"For container.console_port, they have 127.0.0.1 and that port.",
+		},
+		{
 			Key: "console.login_lifetime", Type: TypeDuration, Unit: Seconds, Default: "43200",
 			Doc: "How long a login to the web console is valid. A login also ends when its API key is deleted or expires.",
 		},

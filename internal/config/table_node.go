@@ -42,6 +42,12 @@ func nodeSettings() []Setting {
 				"An empty value disables the detection.",
 		},
 		{
+			Key: consolePortKey, Type: TypeInt, Min: 0, Max: 65535, Default: "8890",
+			Doc: "The port on which the container image serves the web console, on all addresses and with a login. 0 turns this port off. " +
+				"The port stays closed on a witness, if it is in use, or if another listener serves the console. " +
+				"It also stays closed if container.vernemq_dir is empty, as it is outside the image and in the Helm chart.",
+		},
+		{
 			Key: "shutdown_timeout", Type: TypeDuration, Unit: Seconds, Default: "30s",
 			Doc: "How long the broker waits during shutdown for connections to close and for queues to be written to disk. " +
 				"Clients get a third of it to finish their messages in flight, also at a drain, a rebalance, a leave and the stop of a listener.",

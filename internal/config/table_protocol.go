@@ -95,7 +95,7 @@ func protocolSettings() []Setting {
 			Key: "allow_wide_subscriptions", Type: TypeFlag, Default: off, Runtime: true, Connect: true,
 			Doc: "Accept a topic filter of which the ACL rules allow only some topics, and deliver only those, as mosquitto does. " +
 				"The broker then checks each message before it is sent, and counts the withheld ones as not_authorized. " +
-				"The setting has no effect until the cluster is finalized on release 0.8 or later.",
+				"After an upgrade, the setting has no effect until you run `mqadmin cluster finalize`.",
 		},
 		{
 			Key: "origin_properties", Form: topicPatterns, check: checkFixedPatterns, Runtime: true,

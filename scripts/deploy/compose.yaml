@@ -4,8 +4,12 @@
 #   cd scripts/deploy
 #   printf 'COMPOSE_PROJECT_NAME=mqadmin\nCOOKIE=%s\nPASSWORD=%s\n' "$(openssl rand -hex 16)" "$(openssl rand -hex 8)" >.env
 #   docker compose up -d
+#   docker compose exec broker-1 mqadmin cluster wait --members 3
 #
-# Clients log in as alice, with the password in .env.
+# Clients log in as alice, with the password in .env. The web consoles are on the ports 8890 to 8892 of 127.0.0.1.
+# This prints a link that logs you in:
+#
+#   docker compose exec broker-1 mqadmin console
 #
 # The image sets max_online_messages, max_offline_messages and message_store.reserved_space to auto, so durable sessions and
 # groups keep their messages while the volumes have room. A variable such as BROKER_MAX_OFFLINE_MESSAGES overrides that.
@@ -14,7 +18,7 @@ x-environment: &environment
   BROKER_DISTRIBUTED_COOKIE: ${COOKIE:?write COOKIE=... into .env, 16 random characters or more}
   BROKER_LISTENER__VMQ__CLUSTERING: 0.0.0.0:44053
   BROKER_CLUSTER__SEEDS: broker-1, broker-2, broker-3
-  DOCKER_VERNEMQ_USER_ALICE: ${PASSWORD:?write PASSWORD=... into .env}
+  MQADMIN_USER_ALICE: ${PASSWORD:?write PASSWORD=... into .env}
 
 x-broker: &broker
   image: mqadmin:latest
@@ -28,18 +32,18 @@ x-broker: &broker
 services:
   broker-1:
     <<: *broker
-    environment: {<<: *environment, BROKER_NODENAME: broker@broker-1}
-    ports: ["1883:1883"]
+    environment: {<<: *environment, BROKER_NODENAME: broker@broker-1, BROKER_CONSOLE__URL: "http://127.0.0.1:8890"}
+    ports: ["1883:1883", "127.0.0.1:8890:8890"]
     volumes: ["data-1:/var/lib/mqadmin"]
   broker-2:
     <<: *broker
-    environment: {<<: *environment, BROKER_NODENAME: broker@broker-2}
-    ports: ["1884:1883"]
+    environment: {<<: *environment, BROKER_NODENAME: broker@broker-2, BROKER_CONSOLE__URL: "http://127.0.0.1:8891"}
+    ports: ["1884:1883", "127.0.0.1:8891:8890"]
     volumes: ["data-2:/var/lib/mqadmin"]
   broker-3:
     <<: *broker
-    environment: {<<: *environment, BROKER_NODENAME: broker@broker-3}
-    ports: ["1885:1883"]
+    environment: {<<: *environment, BROKER_NODENAME: broker@broker-3, BROKER_CONSOLE__URL: "http://127.0.0.1:8892"}
+    ports: ["1885:1883", "127.0.0.1:8892:8890"]
     volumes: ["data-3:/var/lib/mqadmin"]
 
 # With these names, the brokers find their data under any project name.

@@ -79,7 +79,7 @@ func (i *image) add(arch string, entries []entry) error {
 				Entrypoint:   []string{"/usr/bin/broker"},
 				Cmd:          []string{"console"},
 				Env:          []string{"PATH=/usr/bin"},
-				ExposedPorts: map[string]struct{}{"1883/tcp": {}, "8888/tcp": {}, "44053/tcp": {}},
+				ExposedPorts: map[string]struct{}{"1883/tcp": {}, "8888/tcp": {}, "8890/tcp": {}, "44053/tcp": {}},
 				Volumes:      map[string]struct{}{"/var/lib/mqadmin": {}, "/run/mqadmin": {}},
 				Labels: map[string]string{
 					v1.AnnotationTitle: "mqadmin", v1.AnnotationDescription: "Clustered MQTT broker", v1.AnnotationVersion: i.version,

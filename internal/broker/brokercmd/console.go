@@ -81,7 +81,7 @@ func (c *command) console(cmd *cobra.Command) (err error) {
 	}
 	defer func() { _ = pid.Remove() }()
 	if err := addDockerUsers(cfg, c.stdio.Environ); err != nil {
-		log.Error("cannot add the users from the DOCKER_VERNEMQ_USER_ environment variables to the password file", "error", err)
+		log.Error("cannot add the users from the variables MQADMIN_USER_* and DOCKER_VERNEMQ_USER_* to the password file", "error", err)
 	}
 	if p := c.stdio.Program; p != nil {
 		defer func() { err = errors.Join(err, p.Close()) }()

@@ -75,12 +75,14 @@ func (c *command) generateCommand() *cobra.Command {
 	return cmd
 }
 
-// addDockerUsers writes the users of DOCKER_VERNEMQ_USER_name=password into the
-// password file, as VerneMQ's images do at each start.
+// addDockerUsers writes the users from environment variables into the password file, as VerneMQ's images do at each start.
 func addDockerUsers(cfg *config.Config, environ []string) error {
 	users := config.DockerUsers(environ)
-	if len(users) == 0 || cfg.LocalOnly() || !cfg.Flag("plugins.vmq_passwd") {
+	if len(users) == 0 || cfg.LocalOnly() {
 		return nil
+	}
+	if !cfg.Flag("plugins.vmq_passwd") {
+		return errors.New("plugins.vmq_passwd is off; turn it on, or remove the variables")
 	}
 	path := cfg.String("vmq_passwd.password_file")
 	file := authfile.NewPasswordFile(path)
