@@ -16,7 +16,7 @@ const (
 	perNode = "mqadmin_per_node"
 	// oneNode marks a command that acts on the connected node and is not marked perNode.
 	oneNode = "mqadmin_one_node"
-	// anyOneNode marks a command that reads from one node and cannot run on all nodes.
+	// anyOneNode marks a command for which any one node will do, and which cannot run on all nodes.
 	anyOneNode = "mqadmin_any_one_node"
 	// nodeFilter marks a command that covers the cluster unless --node limits it.
 	nodeFilter = "mqadmin_node_filter"
@@ -57,7 +57,7 @@ func MarkPerDataNode(cmds ...*cobra.Command) { mark(perNode, dataNodesOnly, cmds
 // they never fail over to a different node. Commands marked by MarkPerNode and not by MarkReading do the same.
 func MarkOneNode(cmds ...*cobra.Command) { mark(oneNode, "true", cmds) }
 
-// MarkAnyOneNode marks commands that read from one node and cannot run on all nodes. Unlike MarkOneNode, it allows a failover.
+// MarkAnyOneNode marks commands for which any one node will do, and which cannot run on all nodes. Unlike MarkOneNode, it allows a failover.
 func MarkAnyOneNode(cmds ...*cobra.Command) { mark(anyOneNode, "true", cmds) }
 
 // MarkNodeFilter marks changing commands that cover the cluster, and that limit themselves to f.Node if it is set.

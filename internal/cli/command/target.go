@@ -155,7 +155,7 @@ func (f *Factory) wrapRun(cmd *cobra.Command) {
 		if err := f.applyAllNodes(cmd); err != nil {
 			return err
 		}
-		if cmd.Annotations[changing] != "" && cmd.Annotations[perNode]+cmd.Annotations[oneNode]+cmd.Annotations[nodeFilter] == "" {
+		if cmd.Annotations[changing] != "" && cmd.Annotations[perNode]+cmd.Annotations[nodeFilter] == "" && !IsForOneNode(cmd) {
 			f.WarnIfNodeIsNoLimit()
 		}
 		f.hidden, f.minor = strings.Split(cmd.Annotations[wide], ","), strings.Split(cmd.Annotations[minor], ",")

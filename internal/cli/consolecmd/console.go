@@ -21,13 +21,16 @@ func New(f *command.Factory) *cobra.Command {
 		Long: "Prints a link that logs one browser in to the web console, with your name and role. Treat it like\n" +
 			"a password. It works once, and expires after console.link_lifetime, which is five minutes by default.\n\n" +
 			"The link and the login are valid only on the node that mqadmin is connected to, until that node\n" +
-			"stops. If you reach the node under another name or through a tunnel, change the host in the link.",
+			"stops. With several addresses, that is the first node that answers. The console of any node shows\n" +
+			"the whole cluster.\n\n" +
+			"If you reach the node through a proxy, a tunnel or another port of a container, change the host and\n" +
+			"port in the link, or set console.url on the node.",
 		Example: "  mqadmin console",
 		Args:    kv.NoWords,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return printLink(cmd.Context(), f) },
 	}
 	command.MarkChanging(cmd)
-	command.MarkOneNode(cmd)
+	command.MarkAnyOneNode(cmd)
 	return cmd
 }
 
