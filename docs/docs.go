@@ -3,9 +3,12 @@ package docs
 
 import "embed"
 
-// Pages has the pages for operators. The generated references are left out, because commands show the same information.
+// Pages has the pages for users and operators. Those about the source code are left out.
 //
-//go:embed getting-started/*.md guides/*.md reliability.md
-//go:embed reference/cli-output.md reference/compat.md reference/fault-details.md reference/glossary.md reference/group-details.md
-//go:embed reference/performance.md reference/permissions.md reference/resources.md reference/sink-details.md reference/upgrades.md
+//go:embed getting-started/*.md guides/*.md reference/*.md reliability.md
 var Pages embed.FS
+
+// Index lists the pages by task.
+//
+//go:embed README.md
+var Index string

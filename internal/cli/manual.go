@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -19,43 +20,73 @@ const manualTopic = "manual"
 // manualWidth is the width of the manual in a pipe and on a wider terminal.
 const manualWidth = 80
 
+// searchWord takes the place of a page's name to search all pages. manualHits is the number of sections that it prints.
+const (
+	searchWord = "search"
+	manualHits = 10
+)
+
 func newManualTopic() *cobra.Command {
 	return &cobra.Command{
 		Use:   manualTopic,
-		Short: "The guides of the manual",
+		Short: "The manual, with a search",
 		Long: `This program contains the manual. To read a page, or one of its sections, run:
 
   mqadmin help manual recovery
   mqadmin help manual recovery a-node-is-down
+
+To find the sections that contain some words, run:
+
+  mqadmin help manual search dead letter
 
 "mqadmin help" also accepts a path that a message names, such as docs/guides/recovery.md.`,
 	}
 }
 
 func listManualPages(w io.Writer) {
-	var rows [][2]string
+	width := 0
 	for _, entry := range manual.ListPages() {
-		rows = append(rows, [2]string{entry.Page, entry.Title})
+		width = max(width, len(entry.Page))
 	}
-	columns(w, "Pages", rows)
+	for _, chapter := range manual.ListChapters() {
+		var rows [][2]string
+		for _, entry := range chapter.Entries {
+			rows = append(rows, [2]string{entry.Page, entry.Summary})
+		}
+		table(w, chapter.Title, width, rows)
+	}
 }
 
 // printManual prints the page that the first word names, or the section of it that the second word names.
 func printManual(f *command.Factory, words []string) error {
 	ref := manual.ParseReference(words[0])
 	switch {
+	case words[0] == searchWord:
+		return searchManual(f, words[1:])
 	case len(words) == 2 && ref.Section == "":
 		ref.Section = words[1]
 	case len(words) > 1:
-		return command.Usage("give one page of the manual, and at most one section")
+		return command.Usage("give one page of the manual, and at most one section; to search for words, run: %s help manual search WORDS", f.Name)
 	}
 	d, err := manual.Open(ref)
 	if err != nil {
-		return &kv.Error{Message: err.Error(), Hint: "to list the pages, run: " + f.Name + " help manual"}
+		return &kv.Error{Message: err.Error(), Hint: "to list or search the pages, run: " + f.Name + " help manual"}
 	}
-	room := min(cmp.Or(f.IO.Room(f.IO.OutTTY), manualWidth), manualWidth)
-	_, err = fmt.Fprint(f.IO.Out, manualtext.Format(d, f.Name, room))
+	_, err = fmt.Fprint(f.IO.Out, manualtext.Format(d, f.Name, measureManualRoom(f.IO)))
 	return err
+}
+
+func searchManual(f *command.Factory, words []string) error {
+	if len(words) == 0 {
+		return command.Usage("give the words to search for, as in: %s help manual search dead letter", f.Name)
+	}
+	hits, total := manual.Search(strings.Join(words, " "), manualHits)
+	_, err := fmt.Fprint(f.IO.Out, manualtext.FormatHits(hits, total, f.Name, measureManualRoom(f.IO)))
+	return err
+}
+
+func measureManualRoom(streams command.IO) int {
+	return min(cmp.Or(streams.Room(streams.OutTTY), manualWidth), manualWidth)
 }
 
 func isManualPage(word string) bool {

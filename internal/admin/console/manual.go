@@ -4,14 +4,37 @@ import (
 	"html/template"
 	"net/http"
 	"net/url"
+	"strings"
 
 	"github.com/mqadmin/mqadmin/internal/admin/manual"
 )
 
-// manualPage is a page of the manual next to the list of all pages.
+// manualHits is the number of sections that a search shows.
+const manualHits = 50
+
+// manualPage is a page of the manual, the result of a search, or else the index.
 type manualPage struct {
-	Pages []tab
-	Text  template.HTML
+	Chapters []manualChapter
+	Text     template.HTML
+	Query    string
+	Hits     []manualHit
+	Total    int64
+}
+
+type manualChapter struct {
+	Title     string
+	Entries   []manualEntry
+	IsCurrent bool
+}
+
+type manualEntry struct {
+	Link    tab
+	Summary string
+}
+
+type manualHit struct {
+	manual.Hit
+	URL string
 }
 
 // linkManual returns the address of a section from package remedy.
@@ -19,6 +42,31 @@ func linkManual(reference string) string { return manualURL(manual.ParseReferenc
 
 func manualURL(ref manual.Reference) string {
 	return (&url.URL{Path: Path + "manual/" + ref.Page, Fragment: ref.Section}).String()
+}
+
+func listManualChapters(currentPage string) (chapters []manualChapter) {
+	for _, c := range manual.ListChapters() {
+		chapter := manualChapter{Title: c.Title}
+		for _, e := range c.Entries {
+			link := tab{e.Title, manualURL(manual.Reference{Page: e.Page}), e.Page == currentPage}
+			chapter.Entries = append(chapter.Entries, manualEntry{link, e.Summary})
+			chapter.IsCurrent = chapter.IsCurrent || link.IsCurrent
+		}
+		chapters = append(chapters, chapter)
+	}
+	return chapters
+}
+
+// manualIndex shows the index, or the sections that match the parameter q.
+func (s *Console) manualIndex(r *request) error {
+	p := manualPage{Chapters: listManualChapters(""), Query: strings.TrimSpace(r.URL.Query().Get("q"))}
+	hits, total := manual.Search(p.Query, manualHits)
+	for _, hit := range hits {
+		p.Hits = append(p.Hits, manualHit{hit, manualURL(hit.Reference)})
+	}
+	p.Total = int64(total)
+	s.render(r, http.StatusOK, "manual", "Manual", p)
+	return nil
 }
 
 func (s *Console) manual(r *request) error {
@@ -33,10 +81,7 @@ func (s *Console) manual(r *request) error {
 	if err != nil {
 		return err
 	}
-	p := manualPage{Text: template.HTML(text)} // it comes from the embedded manual only
-	for _, entry := range manual.ListPages() {
-		p.Pages = append(p.Pages, tab{entry.Title, manualURL(manual.Reference{Page: entry.Page}), entry.Page == page})
-	}
+	p := manualPage{Chapters: listManualChapters(page), Text: template.HTML(text)} // the text comes from the embedded manual only
 	s.render(r, http.StatusOK, "manual", title, p)
 	return nil
 }

@@ -2,11 +2,15 @@ package console
 
 import (
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/mqadmin/mqadmin/internal/admin/manual"
+	"github.com/mqadmin/mqadmin/internal/test/browser"
 )
 
 func TestEveryRemedyOpensInTheConsole(t *testing.T) {
@@ -35,5 +39,41 @@ func TestEveryRemedyOpensInTheConsole(t *testing.T) {
 	}
 	if code, _ := v.page("manual/nothing"); code != http.StatusNotFound {
 		t.Errorf("an unknown page has the status %d", code)
+	}
+}
+
+func TestTheManualHasAnIndexAndASearch(t *testing.T) {
+	v := enter(t, newConsole(&api{id: "c1"}, keyRing(), 1), "guest")
+	_, rest := v.page("manual")
+	for _, entry := range manual.ListPages() {
+		var isListed bool
+		if _, rest, isListed = strings.Cut(rest, `href="`+linkManual(entry.Page)+`"`); !isListed {
+			t.Fatalf("the index lacks %s, or has it in another place", entry.Page)
+		}
+	}
+	for query, want := range map[string]string{
+		"max_inflight_messages": `<mark>max_inflight_messages</mark>`,
+		"node is down":          `href="/console/manual/recovery#a-node-is-down"`,
+		"node":                  "These are the best 50",
+		"<command>":             `<mark>&lt;command&gt;</mark>`,
+		`"><script>alert(1)`:    `value="&#34;&gt;&lt;script&gt;alert(1)"`,
+		"xylophone":             "No section contains",
+	} {
+		if code, page := v.page(strings.TrimPrefix(pageURL("manual", "q", query), Path)); code != http.StatusOK || !strings.Contains(page, want) {
+			t.Errorf("the search for %s has the status %d, or lacks %s", query, code, want)
+		}
+	}
+}
+
+func TestSystemManualInABrowser(t *testing.T) {
+	c := newConsole(&sample{}, keyRing(), 1)
+	c.IsOpen = true
+	srv := httptest.NewServer(c)
+	t.Cleanup(srv.Close)
+	b := browser.Start(t, srv.URL+Path)
+	b.Open("manual", ".chapters")
+	b.Do("searching", browser.Press("/"), browser.Type("input[name=q]", "node is down"+browser.Enter), browser.Click(".hit a"), browser.WaitVisible(":target"))
+	for _, path := range []string{"manual", "manual?q=listener.ssl", "manual/browsers"} {
+		b.PNG(path, browser.Screen{Name: "phone", Width: 390, Scheme: "dark"}) // fails if the page is wider
 	}
 }

@@ -1,9 +1,8 @@
-// Package manual opens the pages and sections of the embedded manual.
+// Package manual lists, opens and searches the pages of the embedded manual.
 package manual
 
 import (
 	"bytes"
-	"cmp"
 	"fmt"
 	"io/fs"
 	"path"
@@ -33,20 +32,6 @@ func ParseReference(s string) Reference {
 // Command returns the command line that prints the page or section.
 func (r Reference) Command(program string) string {
 	return strings.TrimSpace(program + " help manual " + r.Page + " " + r.Section)
-}
-
-// Entry is a line in the table of contents.
-type Entry struct{ Page, Title string }
-
-// ListPages returns all pages, ordered by name.
-func ListPages() (entries []Entry) {
-	for page, file := range listFiles() {
-		source, _ := docs.Pages.ReadFile(file) // listFiles has found it
-		title, _, _ := bytes.Cut(source, []byte("\n"))
-		entries = append(entries, Entry{page, strings.TrimSpace(strings.TrimPrefix(string(title), "#"))})
-	}
-	slices.SortFunc(entries, func(a, b Entry) int { return cmp.Compare(a.Page, b.Page) })
-	return entries
 }
 
 // listFiles returns the paths of the pages by their names.
@@ -83,7 +68,9 @@ func Open(ref Reference) (*Document, error) {
 	}
 	d := &Document{source: source, file: file}
 	for block := newMarkdown().Parser().Parse(text.NewReader(source)).FirstChild(); block != nil; block = block.NextSibling() {
-		d.Blocks = append(d.Blocks, block)
+		if block.Kind() != ast.KindHTMLBlock { // a comment for tests and generators
+			d.Blocks = append(d.Blocks, block)
+		}
 	}
 	sections := d.nameSections()
 	if ref.Section == "" {
@@ -180,8 +167,7 @@ func (d *Document) resolveLink(link *ast.Link) (target Reference, isEmbedded boo
 	if relative != "" {
 		file = path.Join(path.Dir(d.file), relative)
 	}
-	info, err := fs.Stat(docs.Pages, file)
-	return ParseReference(file + "#" + section), err == nil && !info.IsDir()
+	return ParseReference(file + "#" + section), isEmbeddedPage(file)
 }
 
 // collect returns the nodes of one type at any depth.

@@ -24,10 +24,15 @@ func TestPagesHaveDistinctNames(t *testing.T) {
 
 func TestEveryLinkOpens(t *testing.T) {
 	targets, foreign := map[Reference]bool{}, regexp.MustCompile(`href="[^/h][^"]*"|<img|<[^>]* style=`)
+	exists := map[Reference]bool{}
 	for _, entry := range ListPages() {
 		d, err := Open(Reference{Page: entry.Page})
 		if err != nil {
 			t.Fatal(err)
+		}
+		exists[Reference{Page: entry.Page}] = true
+		for id := range d.nameSections() {
+			exists[Reference{entry.Page, id}] = true
 		}
 		page, err := d.RenderHTML(func(target Reference) string { targets[target] = true; return "/" })
 		if found := foreign.FindString(page); err != nil || found != "" || !strings.HasPrefix(page, "<h1 id=") {
@@ -35,8 +40,8 @@ func TestEveryLinkOpens(t *testing.T) {
 		}
 	}
 	for target := range targets {
-		if _, err := Open(target); err != nil {
-			t.Error(err)
+		if !exists[target] {
+			t.Errorf("a link leads to %v, which does not exist", target)
 		}
 	}
 	if len(targets) < 50 {
