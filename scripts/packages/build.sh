@@ -17,6 +17,9 @@ if [ -z "${PROGRAMS:-}" ]; then
 fi
 nfpm() { "$go" tool -modfile=scripts/tools/nfpm.mod nfpm package --packager "$1" --config "scripts/packages/$2.yaml" --target "$out/"; }
 for format in ${FORMATS:-deb rpm}; do
-	for arch in ${ARCHES:-amd64 arm64}; do ARCH=$arch nfpm "$format" mqadmin; done
+	for arch in ${ARCHES:-amd64 arm64}; do
+		ARCH=$arch nfpm "$format" mqadmin
+		ARCH=$arch nfpm "$format" mqadmin-tools
+	done
 	nfpm "$format" mqadmin-vernemq
 done

@@ -1,5 +1,5 @@
-# Installs, upgrades, removes and purges the packages old.deb, new.deb and vernemq.deb on a machine
-# of machine.sh, with clients and queued messages.
+# Installs, upgrades, removes and purges the packages tools.deb, old.deb, new.deb and vernemq.deb
+# on a machine of machine.sh, with clients and queued messages.
 #
 # Packages start their service themselves unless the machine has a policy against that, as images
 # of containers have; "systemctl start" does it there.
@@ -17,8 +17,16 @@ for name in mqadmin vernemq; do # of a broker that the machine below has
 	rm -rf "/etc/$name" "/var/lib/$name" "/var/log/$name"
 done
 
-echo "--- install"
+echo "--- only the tools"
+dpkg -P mqadmin-vernemq mqadmin >/dev/null 2>&1 || : # of the machine below
+dpkg -i tools.deb
+mqadmin version
+broker init 192.0.2.1 192.0.2.2 --dir "$(mktemp -d)/cluster"
+[ ! -e /etc/mqadmin ] && [ ! -e /usr/lib/systemd/system/mqadmin.service ] || fail "the tools have a configuration or a service"
+
+echo "--- install, which replaces the tools"
 dpkg -i old.deb
+dpkg -i tools.deb && fail "the tools have replaced the server"
 [ "$(stat -c '%U:%G %a' /etc/mqadmin/broker.conf)" = 'root:mqadmin 640' ] || fail "broker.conf is not the service's to read, or everybody's"
 systemctl is-enabled mqadmin
 broker chkconfig

@@ -1,4 +1,4 @@
-# Installs, upgrades and removes the packages old.rpm and new.rpm on a machine of machine.sh, with
+# Installs, upgrades and removes the packages tools.rpm, old.rpm and new.rpm on a machine of machine.sh, with
 # a client and a queued message. The machine is Debian's, so rpm knows nothing of its programs, and
 # is told not to ask for them.
 set -euo pipefail
@@ -13,6 +13,13 @@ install() { rpm --nodeps "$@" 2>&1 | grep -v '^rpm: ' || :; }
 dpkg -P mqadmin-vernemq mqadmin >/dev/null 2>&1 || : # of the machine below
 rm -rf /etc/mqadmin /var/lib/mqadmin /var/log/mqadmin
 rm -f "$(command -v deb-systemd-invoke)" # which only Debian has
+
+echo "--- only the tools"
+rpm -i tools.rpm
+mqadmin version
+broker init 192.0.2.1 192.0.2.2 --dir "$(mktemp -d)/cluster"
+[ ! -e /etc/mqadmin ] && [ ! -e /usr/lib/systemd/system/mqadmin.service ] || fail "the tools have a configuration or a service"
+rpm -e mqadmin-tools
 
 echo "--- install"
 install -i old.rpm

@@ -10,6 +10,7 @@ description: |-
   Clustered MQTT broker
   A clustered broker for MQTT 3.1, 3.1.1 and 5.0, and the mqadmin command to
   set up, monitor and manage it. The broker can read VerneMQ's configuration.
+conflicts: [mqadmin-tools]
 scripts:
   preinstall: scripts/packages/hooks/preinstall.sh
   postinstall: scripts/packages/hooks/postinstall.sh
@@ -18,6 +19,7 @@ scripts:
 overrides:
   deb:
     depends: [passwd]
+    replaces: [mqadmin-tools] # in an rpm, this would turn each workstation into a server at its next upgrade
   rpm:
     depends: [shadow-utils, findutils]
 contents:

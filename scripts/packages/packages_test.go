@@ -76,11 +76,14 @@ func TestSystemLife(t *testing.T) {
 	t.Run("deb", func(t *testing.T) {
 		live(t, "life.sh", map[string]string{
 			"old.deb": packed(former, "mqadmin_*.deb"), "new.deb": packed(latest, "mqadmin_*.deb"), "vernemq.deb": packed(latest, "mqadmin-vernemq_*.deb"),
+			"tools.deb": packed(former, "mqadmin-tools_*.deb"),
 		})
 	})
 	t.Run("rpm", func(t *testing.T) {
 		need(t, "rpm")
-		live(t, "life_rpm.sh", map[string]string{"old.rpm": packed(former, "mqadmin-0*.rpm"), "new.rpm": packed(latest, "mqadmin-0*.rpm")})
+		live(t, "life_rpm.sh", map[string]string{
+			"old.rpm": packed(former, "mqadmin-0*.rpm"), "new.rpm": packed(latest, "mqadmin-0*.rpm"), "tools.rpm": packed(former, "mqadmin-tools-0*.rpm"),
+		})
 	})
 }
 
