@@ -45,7 +45,11 @@ type project struct {
 	nodes   []node
 }
 
-type node struct{ service, container string }
+type node struct {
+	service, container string
+	// console has the address at which the file publishes the console, and the one that the test uses instead. Both may be empty.
+	console struct{ published, address string }
+}
 
 func newProject(s *sandbox, text string) *project {
 	p := &project{sandbox: s, program: findCompose(s)}
@@ -54,11 +58,16 @@ func newProject(s *sandbox, text string) *project {
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.file.Services)) {
 		v, address := p.file.Services[name], s.reserveAddress()
-		if v.Image != manualImage || len(v.Ports) != 1 {
-			s.t.Fatalf("the service %s must have the image %s and one port: %+v", name, manualImage, v)
+		if v.Image != manualImage || len(v.Ports) < 1 || len(v.Ports) > 2 {
+			s.t.Fatalf("the service %s must have the image %s, a port for MQTT, and at most one for the console: %+v", name, manualImage, v)
 		}
 		v.Image, v.Container, v.DNS, v.Ports[0] = s.image, s.qualifyName(name), ownResolver, replaceHostPort(v.Ports[0], address)
-		p.nodes, p.addresses = append(p.nodes, node{name, v.Container}), append(p.addresses, address)
+		n := node{service: name, container: v.Container}
+		if len(v.Ports) == 2 {
+			n.console.published, n.console.address = strings.TrimSuffix(v.Ports[1], ":8890"), s.reserveAddress()
+			v.Ports[1] = replaceHostPort(v.Ports[1], n.console.address)
+		}
+		p.nodes, p.addresses = append(p.nodes, n), append(p.addresses, address)
 	}
 	for _, volume := range p.file.Volumes {
 		if name, ok := volume["name"]; ok { // Compose puts the name of the project before the others

@@ -13,9 +13,9 @@ import (
 // its arguments.
 var dockerCommand = regexp.MustCompile("(?m)(?:^[#$ ]*|&& )docker ([^#&\n]+)|`docker (exec [^`]+)`")
 
-// testManual runs the Docker commands of each page in their order.
+// testManual runs the Docker commands of each page in their order. testQuickStart runs those of the README.
 func testManual(s *sandbox) {
-	pages := []string{readmePage, "compose.yaml"}
+	pages := []string{"compose.yaml"}
 	err := filepath.WalkDir(top+"docs", func(path string, _ fs.DirEntry, err error) error {
 		if strings.HasSuffix(path, ".md") {
 			pages = append(pages, path)
@@ -28,7 +28,7 @@ func testManual(s *sandbox) {
 	for _, page := range pages {
 		commands := dockerCommand.FindAllStringSubmatch(strings.ReplaceAll(readFile(s.t, page), "\\\n", ""), -1)
 		if commands == nil {
-			if slices.Contains([]string{readmePage, installPage, "compose.yaml"}, page) {
+			if slices.Contains([]string{installPage, "compose.yaml"}, page) {
 				s.t.Errorf("found no Docker command in %s", page)
 			}
 			continue
@@ -41,6 +41,7 @@ func testManual(s *sandbox) {
 			}
 			if r.cluster != nil {
 				r.cluster.awaitHealth()
+				r.cluster.expectConsoles()
 				r.sendJobs(r.cluster.target)
 			}
 		})
@@ -101,7 +102,7 @@ func (r *reader) runContainer(words []string) {
 		case "-v":
 			value = r.qualifyName(value)
 		case "-e":
-			if login, ok := strings.CutPrefix(value, "DOCKER_VERNEMQ_USER_"); ok {
+			if login, ok := strings.CutPrefix(value, "MQADMIN_USER_"); ok {
 				user, secret, _ := strings.Cut(login, "=")
 				to.user, to.password = strings.ToLower(user), secret
 			}

@@ -73,7 +73,7 @@ func TestSystemReadmeLosesNoWork(t *testing.T) {
 	}
 }
 
-// readmeSite is the pair of the README. Its clients are durable, and write a line to a record for each message that they have done.
+// readmeSite is the pair of the README, with its witness. Its clients are durable, and write a line to a record for each message that they have done.
 type readmeSite struct {
 	*reader
 	t                             *testing.T
@@ -91,12 +91,12 @@ func installFromReadme(t *testing.T) *readmeSite {
 	if s.node, s.modules, err = clustertest.FindNodeModule("mqtt"); err != nil {
 		t.Skip(err)
 	}
-	if s.reader = newReader(t, 2); s.reader == nil {
+	if s.reader = newReader(t, 3); s.reader == nil {
 		return nil
 	}
 	s.hosts[0].lab.install(t)
 	for _, b := range readTutorial(t, "README.md") {
-		if text := strings.Join(b.body, "\n"); strings.Contains(text, "broker init") || strings.Contains(text, "group add") {
+		if text := strings.Join(b.body, "\n"); strings.Contains(text, "broker init") || strings.Contains(text, "user add") {
 			s.followBlock(t, s.findHosts(t, b)[0], b)
 		}
 	}

@@ -85,17 +85,20 @@ func (b block) commands() (commands []string) {
 	return commands
 }
 
+// TestSystemDocker in scripts/deploy follows the README's quick start.
 func TestSystemReadme(t *testing.T) {
 	t.Parallel()
-	if r := newReader(t, 2); r != nil {
+	if r := newReader(t, 3); r != nil {
 		r.hosts[0].lab.install(t)
+		r.follow(t, "README.md")
+		awaitMembers(t, r.hosts[0].Node, r.hosts[1].Node, r.hosts[2].Node)
+
 		docs, err := filepath.Abs(filepath.Join(repository, "docs"))
 		if err != nil {
 			t.Fatal(err)
 		}
 		r.workstation.ok(t, r.workstation.atHome("ln -s "+docs+" docs"))
-		r.follow(t, "README.md")
-		awaitMembers(t, r.hosts[0].Node, r.hosts[1].Node)
+		r.follow(t, "docs/getting-started/admin-tour.md") // the README leads there
 	}
 }
 

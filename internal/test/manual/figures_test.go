@@ -1,11 +1,12 @@
 package manual
 
 import (
-	"maps"
-	"slices"
+	"fmt"
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/google/go-cmp/cmp"
 )
 
 // row has the cells of a table's row, by the titles of their columns.
@@ -31,42 +32,73 @@ func readRows(markdown string) (rows []row) {
 	return rows
 }
 
-// isPartOf reports whether r equals other, except that it may lack columns.
-func (r row) isPartOf(other row) bool {
-	merged := maps.Clone(other)
-	maps.Copy(merged, r)
-	return maps.Equal(merged, other)
-}
-
-// findHighestRatio returns the largest figure of the form "1.5 ×", or 0.
-func (r row) findHighestRatio() (highest float64) {
-	for _, cell := range r {
-		if number, ok := strings.CutSuffix(cell, " ×"); ok {
-			ratio, _ := strconv.ParseFloat(number, 64)
-			highest = max(highest, ratio)
+// findRow returns the first row that has all these cells, given as titles and values in turn.
+func findRow(t *testing.T, rows []row, titlesAndValues ...string) row {
+	t.Helper()
+	for _, r := range rows {
+		hasAll := true
+		for i := 0; i < len(titlesAndValues); i += 2 {
+			hasAll = hasAll && r[titlesAndValues[i]] == titlesAndValues[i+1]
+		}
+		if hasAll {
+			return r
 		}
 	}
-	return highest
+	t.Fatalf("no row has %q", titlesAndValues)
+	return nil
 }
 
+// compareWithFlashMQ returns this broker's CPU time as a multiple of that of FlashMQ, or 0 if the row lacks one of them.
+func (r row) compareWithFlashMQ() float64 {
+	parse := func(cell string) (float64, error) {
+		return strconv.ParseFloat(strings.NewReplacer(",", "", " µs", "").Replace(cell), 64)
+	}
+	own, errOwn := parse(r["CPU time"])
+	other, errOther := parse(r[flashMQ])
+	if errOwn != nil || errOther != nil {
+		return 0
+	}
+	return own / other
+}
+
+const flashMQ = "FlashMQ 1.26"
+
+// The README quotes the page on performance, including the workload in which this broker is furthest behind.
 func TestReadmeFiguresEqualTheirTable(t *testing.T) {
 	_, section, _ := strings.Cut(readFile(t, top+"README.md"), "\n## Speed")
 	section, _, _ = strings.Cut(section, "\n## ")
-	quoted, measured := readRows(section), readRows(readFile(t, top+"docs/reference/performance.md"))
+	quoted, measured := readRows(strings.ReplaceAll(section, "**", "")), readRows(readFile(t, top+"docs/reference/performance.md"))
+	findRate := func(name, synced string) string {
+		return findRow(t, measured, "Full load", name, "Synced", synced)["Messages/s"]
+	}
+	want := [][2]string{{findRate("This broker, QoS 2 jobs", "yes"), "Not measured"}}
 	worst := measured[0]
 	for _, r := range measured {
-		if r.findHighestRatio() > worst.findHighestRatio() {
+		if other, isQoS1 := strings.CutSuffix(r["Full load"], ", QoS 1"); isQoS1 && other != "This broker" {
+			want = append(want, [2]string{findRate("This broker, QoS 1", "yes"), fmt.Sprintf("%s: %s", other, r["Messages/s"])})
+		}
+		if r.compareWithFlashMQ() > worst.compareWithFlashMQ() {
 			worst = r
 		}
 	}
-	for _, r := range quoted {
-		if !slices.ContainsFunc(measured, r.isPartOf) {
-			t.Errorf("the README has %q, but the page on performance does not", r)
-		}
+	for _, r := range []row{findRow(t, measured, "Workload", "Jobs of 1 KB, full load"), worst} {
+		want = append(want, [2]string{r["CPU time"], flashMQ + ": " + r[flashMQ]})
 	}
-	for why, r := range map[string]row{"comes first": measured[0], "is furthest behind": worst} {
-		if !slices.ContainsFunc(quoted, func(q row) bool { return q.isPartOf(r) }) {
-			t.Errorf("the README lacks the row that %s: %q", why, r)
+	var got [][2]string
+	for _, r := range quoted {
+		own, _, _ := strings.Cut(r["mqadmin"], " (")
+		other, _, _ := strings.Cut(r["Other broker"], " (")
+		got = append(got, [2]string{own, other})
+	}
+	if d := cmp.Diff(want, got); d != "" {
+		t.Errorf("-performance.md +README.md:\n%s", d)
+	}
+}
+
+func TestReadmeCodeFits80Columns(t *testing.T) {
+	for _, s := range parsePage("README.md", readFile(t, top+"README.md")).code {
+		if len(s.text) > 80 {
+			t.Errorf("README.md:%d has %d columns", s.line, len(s.text))
 		}
 	}
 }
