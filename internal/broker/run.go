@@ -168,7 +168,7 @@ func (b *Broker) watchFiles(ctx context.Context, group *errgroup.Group) {
 // its first clients are served at once. The time limit only opens the listeners: each CONNECT still waits until the
 // node has caught up.
 func (b *Broker) awaitQuorum(ctx context.Context, waited time.Duration) {
-	ctx, cancel := context.WithTimeout(ctx, 3*time.Second-waited)
+	ctx, cancel := context.WithTimeout(ctx, b.cfg.Duration("cluster.startup_wait")-waited)
 	defer cancel()
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()

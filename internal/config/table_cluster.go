@@ -42,6 +42,12 @@ func clusterSettings() []Setting {
 				"If a host name in the list ends with a question mark, the node skips that host while the name cannot be found in DNS.",
 		},
 		{
+			Key: "cluster.startup_wait", Type: TypeDuration, Default: "3s",
+			Doc: "How long a node that starts waits for a majority of its cluster before it opens its listeners. " +
+				"If both nodes of a pair can return with new addresses, set it above the time for which DNS caches their names. " +
+				"Otherwise each serves clients alone until it finds the other.",
+		},
+		{
 			Key: "netsplit_grace", Type: TypeDuration, Default: "3s",
 			Doc: "How long a node waits for a majority of the cluster to become reachable. " +
 				"After this time, the allow_*_during_netsplit settings apply. During this time, client operations wait instead of failing.",
