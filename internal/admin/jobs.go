@@ -25,7 +25,7 @@ type Jobs struct {
 	// BeginFinish begins a planned end of connections on this node.
 	BeginFinish func(reason packet.Reason, serverReference string) *session.Finisher
 	// CheckRestart returns why this node could not start again with its present files, or could not rejoin its cluster.
-	CheckRestart func(context.Context) []string
+	CheckRestart func(context.Context) readiness.Restart
 	// CheckCluster runs the checks of package doctor, which is itself a client of this API.
 	CheckCluster func(context.Context) (*pb.CheckClusterResponse, error)
 	// Verify checks the files of this node, until report returns an error.

@@ -3,7 +3,6 @@ package admin
 import (
 	"cmp"
 	"context"
-	"strings"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -32,19 +31,15 @@ func (r readinessService) CheckSafeToStop(ctx context.Context, req *pb.CheckSafe
 	if err := checkMaxWait(req.GetMaxWait().AsDuration()); err != nil {
 		return nil, err
 	}
-	var problems []string
-	if jobs := r.s.cfg.Jobs; jobs != nil { // first, because the check of the cluster may use up the caller's time
-		problems = jobs.CheckRestart(ctx)
+	return r.checkRestart(ctx).CheckSafeToStop(ctx, r.fetchCluster, req)
+}
+
+// checkRestart precedes the check of the cluster, which may use up the caller's time.
+func (r readinessService) checkRestart(ctx context.Context) readiness.Restart {
+	if r.s.cfg.Jobs == nil {
+		return readiness.Restart{}
 	}
-	resp, err := readiness.CheckSafeToStop(ctx, r.fetchCluster, req)
-	if err != nil || len(problems) == 0 {
-		return resp, err
-	}
-	if !resp.GetSafeToStop() {
-		problems = append(problems, resp.GetProblem())
-	}
-	resp.SafeToStop, resp.Problem = false, strings.Join(problems, "; ")
-	return resp, nil
+	return r.s.cfg.Jobs.CheckRestart(ctx)
 }
 
 func (r readinessService) ReserveStop(ctx context.Context, req *pb.ReserveStopRequest) (*pb.ReserveStopResponse, error) {
@@ -55,16 +50,21 @@ func (r readinessService) ReserveStop(ctx context.Context, req *pb.ReserveStopRe
 	if r.s.cfg.Jobs == nil {
 		return nil, status.Error(codes.Unimplemented, "this node cannot reserve a stop")
 	}
-	check, err := r.CheckSafeToStop(ctx, &pb.CheckSafeToStopRequest{MaxWait: req.GetMaxWait()})
-	if check.GetSafeToStop() && !req.GetDryRun() {
+	if err := checkMaxWait(req.GetMaxWait().AsDuration()); err != nil {
+		return nil, err
+	}
+	restart := r.checkRestart(ctx)
+	isMember := restart.Standing != readiness.Removed
+	check, err := restart.CheckSafeToStop(ctx, r.fetchCluster, &pb.CheckSafeToStopRequest{MaxWait: req.GetMaxWait()})
+	if check.GetSafeToStop() && isMember && !req.GetDryRun() {
 		check, err = r.s.cfg.Jobs.Reserver.Reserve(ctx, r.fetchCluster, limit)
 	}
 	if err != nil {
 		return nil, err
 	}
 	return &pb.ReserveStopResponse{
-		SafeToStop: check.GetSafeToStop(), Problem: check.GetProblem(), Node: check.GetNode(), Warnings: check.GetWarnings(),
-		Effect: newEffect(req, counts{"stops_reserved": oneIf(check.GetSafeToStop())}),
+		SafeToStop: check.GetSafeToStop(), Problem: check.GetProblem(), Node: check.GetNode(), Warnings: check.GetWarnings(), Lasting: check.GetLasting(),
+		Effect: newEffect(req, counts{"stops_reserved": oneIf(check.GetSafeToStop() && isMember)}),
 	}, nil
 }
 

@@ -12,21 +12,28 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/mqadmin/mqadmin/internal/admin/readiness"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/engine/listener"
 	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
 )
 
+const notRejoining = "it would not rejoin the cluster"
+
+// errConnection marks the failure of a trial connection to another member.
+var errConnection = errors.New("a new connection")
+
 // checkRestart returns why this node could not start again with its present files, or could not rejoin its cluster.
-func (b *Broker) checkRestart(ctx context.Context) (problems []string) {
-	if b.reread == nil {
-		return nil
-	}
-	report := func(outcome string, errs ...error) {
-		if err := errors.Join(errs...); err != nil {
-			problems = append(problems, outcome+": "+strings.Join(strings.Fields(err.Error()), " "))
-		}
+func (b *Broker) checkRestart(ctx context.Context) (r readiness.Restart) {
+	others := b.listOtherMembers()
+	switch {
+	case len(others) == 0 && wasRemoved(b.sys.Disk.FS(), b.cfg.String("data_dir")):
+		return readiness.Restart{Standing: readiness.Removed}
+	case b.isDismantled(ctx, others):
+		return readiness.Restart{Standing: readiness.Dismantled, Lasting: []string{"DNS does not have the name of any node of its cluster"}}
+	case b.reread == nil:
+		return r
 	}
 	next, err := b.reread()
 	if err == nil {
@@ -36,16 +43,29 @@ func (b *Broker) checkRestart(ctx context.Context) (problems []string) {
 		err = errors.Join(append(checkWritable(next), b.checkNewAddresses(next)...)...)
 	}
 	if err != nil {
-		report("it would not start again", err)
-		return problems
+		return readiness.Restart{Lasting: describeErrors("it would not start again", err)}
 	}
 	isMissing := func(err error) bool { return errors.Is(err, fs.ErrNotExist) } // many installations have never had a password file
-	report("a plugin would not work after the start", slices.DeleteFunc(CheckPlugins(next), isMissing)...)
-	if others := b.listOtherMembers(); len(others) > 0 {
-		report("it would not rejoin the cluster",
-			b.checkNextCookie(next), b.checkNextDirectory(next), b.checkNextRole(next), b.checkNextName(next, others), b.checkNextPort(ctx, next, others))
+	r.Lasting = describeErrors("a plugin would not work after the start", slices.DeleteFunc(CheckPlugins(next), isMissing)...)
+	if len(others) == 0 {
+		return r
 	}
-	return problems
+	portErr := b.checkNextPort(ctx, next, others)
+	if errors.Is(portErr, errConnection) && !errors.Is(portErr, peer.ErrCertificate) {
+		r.Passing, portErr = describeErrors(notRejoining, portErr), nil
+	}
+	r.Lasting = append(r.Lasting, describeErrors(notRejoining,
+		b.checkNextCookie(next), b.checkNextDirectory(next), b.checkNextRole(next), b.checkNextName(next, others), portErr)...)
+	return r
+}
+
+// describeErrors returns one line for all errors, or nil if there is none.
+func describeErrors(outcome string, errs ...error) []string {
+	err := errors.Join(errs...)
+	if err == nil {
+		return nil
+	}
+	return []string{outcome + ": " + strings.Join(strings.Fields(err.Error()), " ")}
 }
 
 // checkNewAddresses leaves out the addresses that this process has bound without an interface, as the system may allow.
@@ -109,7 +129,7 @@ func (b *Broker) checkNextPort(ctx context.Context, next *config.Config, others 
 		}
 		trials.Go(func() {
 			if err := b.port.TryCertificates(ctx, m.ID, certs); err != nil {
-				errs[i] = fmt.Errorf("a new connection to %s fails: %w", m.Name, err)
+				errs[i] = fmt.Errorf("%w to %s fails: %w", errConnection, m.Name, err)
 			}
 		})
 	}

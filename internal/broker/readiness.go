@@ -24,7 +24,7 @@ func (b *Broker) clientChecks() readiness.Checks {
 	}
 	return readiness.Checks{
 		{
-			Code: "seeking", Text: "Cluster is not found yet", Help: "Check that the other nodes are running and reachable.",
+			Code: readiness.Seeking, Text: "Cluster is not found yet", Help: "Check that the other nodes are running and reachable.",
 			Fails: func() bool { return b.members.Status.IsSeeking() && !b.members.NewDisk.RefusesClients() },
 		},
 		{

@@ -221,7 +221,9 @@ type CheckSafeToStopResponse struct {
 	// Name of the node that was checked.
 	Node string `protobuf:"bytes,3,opt,name=node,proto3" json:"node,omitempty"`
 	// Weaknesses of the cluster that do not make this stop unsafe.
-	Warnings      []string `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Warnings []string `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// Whether `problem` lasts until an operator changes something, so that waiting cannot help.
+	Lasting       bool `protobuf:"varint,120,opt,name=lasting,proto3" json:"lasting,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -282,6 +284,13 @@ func (x *CheckSafeToStopResponse) GetWarnings() []string {
 		return x.Warnings
 	}
 	return nil
+}
+
+func (x *CheckSafeToStopResponse) GetLasting() bool {
+	if x != nil {
+		return x.Lasting
+	}
+	return false
 }
 
 // ReserveStopRequest has the options of a reservation.
@@ -361,7 +370,9 @@ type ReserveStopResponse struct {
 	// What the call changed. It counts stops_reserved.
 	Effect *Effect `protobuf:"bytes,4,opt,name=effect,proto3" json:"effect,omitempty"`
 	// Weaknesses of the cluster that do not make this stop unsafe.
-	Warnings      []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Warnings []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// Whether `problem` lasts until an operator changes something, so that waiting cannot help.
+	Lasting       bool `protobuf:"varint,120,opt,name=lasting,proto3" json:"lasting,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -431,6 +442,13 @@ func (x *ReserveStopResponse) GetWarnings() []string {
 	return nil
 }
 
+func (x *ReserveStopResponse) GetLasting() bool {
+	if x != nil {
+		return x.Lasting
+	}
+	return false
+}
+
 var File_mqadmin_v1_readiness_proto protoreflect.FileDescriptor
 
 const file_mqadmin_v1_readiness_proto_rawDesc = "" +
@@ -447,25 +465,27 @@ const file_mqadmin_v1_readiness_proto_rawDesc = "" +
 	"\x04node\x18\x04 \x01(\tR\x04node\x12\x1a\n" +
 	"\bwarnings\x18\x05 \x03(\tR\bwarnings\"N\n" +
 	"\x16CheckSafeToStopRequest\x124\n" +
-	"\bmax_wait\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\amaxWait\"\x85\x01\n" +
+	"\bmax_wait\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\amaxWait\"\x9f\x01\n" +
 	"\x17CheckSafeToStopResponse\x12 \n" +
 	"\fsafe_to_stop\x18\x01 \x01(\bR\n" +
 	"safeToStop\x12\x18\n" +
 	"\aproblem\x18\x02 \x01(\tR\aproblem\x12\x12\n" +
 	"\x04node\x18\x03 \x01(\tR\x04node\x12\x1a\n" +
-	"\bwarnings\x18\x04 \x03(\tR\bwarnings\"\x9d\x01\n" +
+	"\bwarnings\x18\x04 \x03(\tR\bwarnings\x12\x18\n" +
+	"\alasting\x18x \x01(\bR\alasting\"\x9d\x01\n" +
 	"\x12ReserveStopRequest\x124\n" +
 	"\bmax_wait\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\amaxWait\x128\n" +
 	"\n" +
 	"time_limit\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\ttimeLimit\x12\x17\n" +
-	"\adry_run\x18\x03 \x01(\bR\x06dryRun\"\xad\x01\n" +
+	"\adry_run\x18\x03 \x01(\bR\x06dryRun\"\xc7\x01\n" +
 	"\x13ReserveStopResponse\x12 \n" +
 	"\fsafe_to_stop\x18\x01 \x01(\bR\n" +
 	"safeToStop\x12\x18\n" +
 	"\aproblem\x18\x02 \x01(\tR\aproblem\x12\x12\n" +
 	"\x04node\x18\x03 \x01(\tR\x04node\x12*\n" +
 	"\x06effect\x18\x04 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\x12\x1a\n" +
-	"\bwarnings\x18\x05 \x03(\tR\bwarnings2\xf3\x02\n" +
+	"\bwarnings\x18\x05 \x03(\tR\bwarnings\x12\x18\n" +
+	"\alasting\x18x \x01(\bR\alasting2\xf3\x02\n" +
 	"\x10ReadinessService\x12r\n" +
 	"\x0eWaitForCluster\x12!.mqadmin.v1.WaitForClusterRequest\x1a\".mqadmin.v1.WaitForClusterResponse\"\x19\xc8\xc1\x18\x01\xd2\xc1\x18\x11GET /cluster/wait\x12z\n" +
 	"\x0fCheckSafeToStop\x12\".mqadmin.v1.CheckSafeToStopRequest\x1a#.mqadmin.v1.CheckSafeToStopResponse\"\x1e\xc8\xc1\x18\x01\xd2\xc1\x18\x16GET /node/safe-to-stop\x12o\n" +

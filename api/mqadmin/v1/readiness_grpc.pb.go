@@ -47,6 +47,7 @@ type ReadinessServiceClient interface {
 	// missing or still being made, or while the node holds the copy of a node that is down.
 	// A cluster of two needs no majority if the settings let the other node serve clients alone.
 	// The node must also be able to start again with its present files, and to rejoin the cluster.
+	// A node that was removed from its cluster is always safe to stop.
 	// No other node may have reserved the stop. The call itself reserves nothing, so use
 	// ReserveStop if several nodes can be checked at the same time.
 	//
@@ -130,6 +131,7 @@ type ReadinessServiceServer interface {
 	// missing or still being made, or while the node holds the copy of a node that is down.
 	// A cluster of two needs no majority if the settings let the other node serve clients alone.
 	// The node must also be able to start again with its present files, and to rejoin the cluster.
+	// A node that was removed from its cluster is always safe to stop.
 	// No other node may have reserved the stop. The call itself reserves nothing, so use
 	// ReserveStop if several nodes can be checked at the same time.
 	//

@@ -13,6 +13,7 @@ const (
 	ListenerStopped = "listener_stopped"
 	NewDisk         = "new_disk"
 	MetadataBehind  = "metadata_behind"
+	Seeking         = "seeking"
 )
 
 // Check is one reason why clients may be unable to connect, publish or receive on a node.

@@ -31,6 +31,8 @@ func CheckSafeToStop(ctx context.Context, fetch Fetch, req *pb.CheckSafeToStopRe
 	resp := &pb.CheckSafeToStopResponse{SafeToStop: problem == "", Problem: problem, Node: view.GetNode()}
 	if resp.GetSafeToStop() {
 		resp.Warnings = ListWarnings(view)
+	} else {
+		resp.Lasting = check.isLasting(view)
 	}
 	return resp, nil
 }
@@ -39,6 +41,7 @@ func CheckSafeToStop(ctx context.Context, fetch Fetch, req *pb.CheckSafeToStopRe
 // so a node has caught up when it has applied the changes that the previous state had.
 type stopCheck struct {
 	previous uint64 // highest index in the previous state; 0 before the first one
+	required uint64 // the index that the nodes had to reach in the last state
 }
 
 // findProblems returns why the node that sent resp must not stop, or "".
@@ -51,7 +54,7 @@ func (c *stopCheck) findProblems(resp *pb.ShowClusterResponse) string {
 	if c.previous > 0 {
 		required = c.previous
 	}
-	c.previous = highest
+	c.previous, c.required = highest, required
 
 	problems, weak := findUselessVotes(resp)
 	for _, m := range resp.GetMembers() {

@@ -32,7 +32,8 @@ func NewSafeToStop(f *command.Factory) *cobra.Command {
 			"the majority if \"doctor\" reports that it lags or answers too slowly.\n\n" +
 			"In a cluster of two, the other node must be able to serve clients alone instead: it has all four\n" +
 			"allow_*_during_netsplit settings on, has no other setting that makes it refuse clients without this\n" +
-			"node, and is not cordoned. It is never safe to stop the only node of a cluster.\n\n" +
+			"node, and is not cordoned. It is never safe to stop the only node of a cluster, and always safe to\n" +
+			"stop a node that was removed from its cluster.\n\n" +
 			"If the cluster keeps two copies of queued messages, stopping is also not safe while the copy of any\n" +
 			"running node is catching up, while this node's copy is on a node that is down, or while this node\n" +
 			"holds the current copy of a node that is down. A large copy can take longer than the default time\n" +
@@ -40,6 +41,9 @@ func NewSafeToStop(f *command.Factory) *cobra.Command {
 			"nodes whose copies this node holds refuse messages until their copies are current again.\n\n" +
 			"The node must also be able to start again and rejoin. The command checks the node's configuration\n" +
 			"file, certificates, password and ACL files, data directory, cookie and name as they are now.\n\n" +
+			"--wait ends early, with code 8, when only problems remain that waiting cannot cure: a mistake in the\n" +
+			"node's files, a setting of its partner, or the lack of a second node. It also ends when DNS no longer\n" +
+			"has the name of any node, because no node that stops can then return.\n\n" +
 			"Two simultaneous checks can both succeed. With --reserve, only one does, and no other node is safe\n" +
 			"to stop until this one has restarted and has a current copy. If the node does not stop, the\n" +
 			"reservation ends after --reserve-for. Add --wait to wait for this node's turn.",
@@ -76,6 +80,7 @@ type stopAnswer interface {
 	GetNode() string
 	GetProblem() string
 	GetWarnings() []string
+	GetLasting() bool
 }
 
 // stopQuestion asks the node once.
@@ -104,7 +109,7 @@ func newStopCheck(f *command.Factory) stopQuestion {
 }
 
 // reservationWait is how long the broker waits within one call. Each call is an entry in the audit log.
-const reservationWait = 20 * time.Second
+const reservationWait = 10 * time.Second
 
 func newReservation(f *command.Factory, isWaiting bool, limit time.Duration) stopQuestion {
 	req := &pb.ReserveStopRequest{TimeLimit: durationpb.New(limit)}
@@ -128,5 +133,5 @@ func askSafeToStop(ctx context.Context, f *command.Factory, isWaiting bool, ask 
 	}
 	ctx, cancel := f.WaitContext(ctx)
 	defer cancel()
-	return command.Poll(ctx, ask, stopAnswer.GetSafeToStop)
+	return command.Poll(ctx, ask, func(a stopAnswer) bool { return a.GetSafeToStop() || a.GetLasting() })
 }

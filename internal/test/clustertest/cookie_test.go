@@ -76,7 +76,7 @@ func TestCookieAndRestarts(t *testing.T) {
 		{"listener.vmq.clustering", "listener.vmqs.certfile = /none\nlistener.vmqs.clustering", "it would not start again"},
 	} {
 		editConfig(t, n2, mistake.from, mistake.to)
-		expectJob(t, n2, safeToStop, 8, mistake.want)
+		expectJob(t, n2, safeToStop+" --wait --timeout 1h", 8, mistake.want) // waiting cannot cure it
 		editConfig(t, n2, mistake.to, mistake.from)
 	}
 

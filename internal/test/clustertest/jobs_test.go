@@ -229,6 +229,8 @@ func TestJobs(t *testing.T) {
 		expectJob(t, n1, "session delete user=ann --offline-for 1ms", 0, "Deleted 1 session with 1 queued message")
 		start(t, n3)
 		expectClosedPort(t, n3)
+		expectJob(t, n3, "node safe-to-stop", 0, "It is safe to stop")
+		expectJob(t, n3, "node safe-to-stop --reserve", 0, "It is safe to stop")
 		expectJob(t, n3, "node uncordon", 1, "--standalone")
 		expectJob(t, n3, "cluster leave --cancel", 1, "was removed")
 		expectJob(t, n3, "cluster join discovery-node="+n1.Discovery(), 0, "")
