@@ -124,7 +124,7 @@ func (s *Console) client(r *request) error {
 	}
 	found, err := ask(pageRows, "", "node", "is_online", "statename", "clean_session", "deliver_mode", "is_plugin", "queue_started_at", "offline_messages", "online_messages", "dropped_messages",
 		"offline_since", "offline_reason", "missing_nodes", "user", "peer_host", "peer_port", "protocol", "waiting_acks", "waiting_acks_bytes", "session_started_at",
-		"keep_alive", "session_expiry")
+		"keep_alive", "session_expiry", "messages_received", "messages_sent", "bytes_received", "bytes_sent", "last_packet_at")
 	if err != nil {
 		return err
 	}

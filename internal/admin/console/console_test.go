@@ -86,6 +86,7 @@ func newConsole(a services, keys ring, secret byte) *Console {
 	pb.RegisterMessageServiceServer(c, a)
 	pb.RegisterTraceServiceServer(c, a)
 	pb.RegisterSinkServiceServer(c, a)
+	pb.RegisterUnmatchedServiceServer(c, a)
 	return New(Config{
 		Keys: keys, Secret: func() [32]byte { return [32]byte{secret} }, MaxAge: time.Hour, Logger: slog.New(slog.DiscardHandler),
 		Connect: func(admin.Identity, string) grpc.ClientConnInterface { return c }, Recorder: newRecorder(&memoryFile{}),
@@ -272,7 +273,7 @@ func everyPage() []string {
 		"", "?range=24h", "clients?q=x", "client?id=x", "topics", "topics?topic=x", "topics?show=busiest", "topics?show=retained", "messages", "nodes", "bridges",
 		"losses", "losses?by=client", "losses?by=topic", "events", "users", "user?name=x", "permissions?topic=x", "keys", "bans", "settings", "setting?key=x",
 		"groups", "group?name=x", "declaration", "declaration?name=x", "audit", "login", "nothing",
-		"trace", "sink", "sink?type=http", "sink?type=kafka", "sink?name=postgres", "sink?name=http",
+		"trace-client", "trace-topic", "unmatched", "sink", "sink?type=http", "sink?type=kafka", "sink?name=postgres", "sink?name=http",
 	}
 }
 
@@ -286,7 +287,8 @@ func TestStrangeNames(t *testing.T) {
 		v := enter(t, c, "boss")
 		quoted := url.QueryEscape(id)
 		for _, path := range append(everyPage(), "user?name="+quoted, "clients?node="+quoted, "permissions?topic=x&user="+quoted, "settings?q="+quoted,
-			"events?q="+quoted, "messages?filter="+quoted, "trace?id="+quoted, "sink?type="+quoted, "sink?name="+quoted) {
+			"events?q="+quoted, "messages?filter="+quoted, "trace-client?id="+quoted, "trace-topic?topic="+quoted, "topics?topic="+quoted,
+			"sink?type="+quoted, "sink?name="+quoted) {
 			resp := v.send(http.MethodGet, Path+path, nil)
 			b, err := io.ReadAll(resp.Body)
 			if err != nil {

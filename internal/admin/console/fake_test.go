@@ -34,6 +34,7 @@ type services interface {
 	pb.MessageServiceServer
 	pb.TraceServiceServer
 	pb.SinkServiceServer
+	pb.UnmatchedServiceServer
 }
 
 // api answers the calls of the pages.
@@ -62,6 +63,7 @@ type api struct {
 	pb.UnimplementedMessageServiceServer
 	pb.UnimplementedTraceServiceServer
 	pb.UnimplementedSinkServiceServer
+	pb.UnimplementedUnmatchedServiceServer
 
 	id       string // of a client
 	err      error
@@ -167,6 +169,12 @@ func (a *api) ShowLosses(_ context.Context, r *pb.ShowLossesRequest) (*pb.ShowLo
 
 func (a *api) WatchEvents(_ *pb.WatchEventsRequest, s grpc.ServerStreamingServer[pb.WatchEventsResponse]) error {
 	return s.Send(&pb.WatchEventsResponse{Event: &pb.Event{Time: timestamppb.Now(), Type: pb.EventType_EVENT_TYPE_CLIENT_REFUSED, ClientId: a.id, User: a.id, Reason: a.id, Topic: a.id}})
+}
+
+func (a *api) ShowUnmatched(context.Context, *pb.ShowUnmatchedRequest) (*pb.ShowUnmatchedResponse, error) {
+	return &pb.ShowUnmatchedResponse{Total: 7, Since: timestamppb.Now(), Topics: []*pb.UnmatchedTopic{
+		{Topic: a.id, Mountpoint: a.id, ClientId: a.id, Messages: 7, Similar: &pb.SimilarSubscription{Filter: a.id, Group: a.id}},
+	}}, nil
 }
 
 func (a *api) ShowBans(context.Context, *pb.ShowBansRequest) (*pb.ShowBansResponse, error) {

@@ -30,10 +30,11 @@ var functions = template.FuncMap{
 	"groupURL": groupURL, "sinkError": findSinkError, "groupClass": classifyGroup, "groupState": groupstats.Summarize, "age": groupstats.FormatSeconds,
 	"backlogBytes": measureBacklog, "manual": linkManual, "groupRemedy": findGroupRemedy,
 	"failure": describeFailure, "title": capitalize, "advise": advise, "sinkURL": sinkURL, "sinkType": labelSinkType, "previewTraced": previewTraced,
-	"clock": func(t time.Time) string { return t.UTC().Format("15:04:05.000") },
-	"since": func(t time.Time) string { return span(time.Since(t)) },
-	"lines": func(s string) string { return escapeHidden(s, layoutControls) },
-	"int64": func(n uint64) int64 { return int64(n) },
+	"difference": describeDifference,
+	"clock":      func(t time.Time) string { return t.UTC().Format("15:04:05.000") },
+	"since":      func(t time.Time) string { return span(time.Since(t)) },
+	"lines":      func(s string) string { return escapeHidden(s, layoutControls) },
+	"int64":      func(n uint64) int64 { return int64(n) },
 }
 
 func capitalize(s string) string { return strings.ToUpper(s[:1]) + s[1:] }
@@ -193,7 +194,9 @@ const longestID = 1000
 func clientURL(mountpoint, id string) string { return Path + "client?" + clientQuery(mountpoint, id) }
 
 // traceURL is the address of the page that traces a client.
-func traceURL(mountpoint, id string) string { return Path + "trace?" + clientQuery(mountpoint, id) }
+func traceURL(mountpoint, id string) string {
+	return Path + "trace-client?" + clientQuery(mountpoint, id)
+}
 
 // clientQuery returns the parameters that identify a client.
 func clientQuery(mountpoint, id string) string {

@@ -33,6 +33,14 @@ func (a *api) TraceClient(r *pb.TraceClientRequest, s grpc.ServerStreamingServer
 	})
 }
 
+func (a *api) TraceTopic(r *pb.TraceTopicRequest, s grpc.ServerStreamingServer[pb.TraceTopicResponse]) error {
+	a.changed = r
+	s.Send(&pb.TraceTopicResponse{Text: a.id, Missing: true})
+	return s.Send(&pb.TraceTopicResponse{
+		Details: []string{a.id, a.id}, Message: &pb.TracedMessage{ClientId: a.id, User: a.id, Address: a.id, Topic: a.id, Payload: []byte(a.id)},
+	})
+}
+
 // feed is an API whose subscription runs a function.
 type feed struct {
 	*api
@@ -58,7 +66,7 @@ func (v *visitor) stream(path string, form url.Values) (rows string, last liveUp
 	return rows, last
 }
 
-func streamPaths() []string { return []string{"messages/subscribe", "trace/client"} }
+func streamPaths() []string { return []string{"messages/subscribe", "trace/client", "trace/topic"} }
 
 func TestLiveRowsKeepStrangeNamesAsText(t *testing.T) {
 	ownTags := regexp.MustCompile(`</?(tr|td|th|bdi|code|small|p|a|span|b|ul|li)( (class|scope|colspan|data-label|href)="[^"<>]*")*>`)

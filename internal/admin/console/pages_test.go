@@ -61,6 +61,9 @@ func TestFormsCallTheAPI(t *testing.T) {
 		{"trace/client", "id=c&mountpoint=m&rate=100", "isLast", &pb.TraceClientRequest{
 			ClientId: "c", Mountpoint: "m", RateMax: 100, RateInterval: durationpb.New(time.Second), TruncPayload: new(uint32(livePayload)),
 		}},
+		{"trace/topic", "topic=t&mountpoint=m&rate=500", "mountpoint=m", &pb.TraceTopicRequest{
+			Topic: "t", Mountpoint: "m", RateMax: 500, RateInterval: durationpb.New(time.Second), TruncPayload: new(uint32(livePayload)),
+		}},
 		{"trace/client", "id=c&rate=0", "must be a positive number", nil},
 	} {
 		a := &api{id: "<b>"}

@@ -49,7 +49,8 @@ func serveAsset(w http.ResponseWriter, r *http.Request) {
 
 // pages are the templates by name, each in the layout. Each is parsed at its first use, because parsing all would delay every start.
 var pages = parsePages(
-	"login", "error", "result", "overview", "clients", "client", "topics", "messages", "nodes", "bridges", "losses", "events", "trace", "sink",
+	"login", "error", "result", "overview", "clients", "client", "topics", "messages", "nodes", "bridges", "losses", "events",
+	"trace-client", "trace-topic", "unmatched", "sink",
 	"users", "user", "permissions", "keys", "bans", "settings", "setting", "audit", "groups", "group", "declaration", "manual",
 )
 

@@ -2,12 +2,14 @@ package console
 
 import (
 	"context"
+	"math"
 	"net/http"
 
 	"golang.org/x/sync/errgroup"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
 
 // topicPage describes a topic or a filter, or has one of the lists of all topics.
@@ -16,10 +18,12 @@ type topicPage struct {
 	Topic, Show string
 	// Receivers are the sessions that receive its messages.
 	Receivers sessionPage
-	Routes    []route
-	RoutesSum *pb.ShowRoutesSummary
-	Activity  *pb.ShowActivityResponse
-	Retained  []*pb.RetainedRow
+	// IdleGroups are the declared groups that collect its messages, but have no members.
+	IdleGroups []*pb.RouteRow
+	Routes     []route
+	RoutesSum  *pb.ShowRoutesSummary
+	Activity   *pb.ShowActivityResponse
+	Retained   []*pb.RetainedRow
 	// RetainedSum counts them.
 	RetainedSum *pb.ShowRetainedSummary
 	Error       string
@@ -56,6 +60,9 @@ func (s *Console) topics(r *request) error {
 		p.Receivers, err = r.showSessions(&pb.ShowSessionsRequest{
 			Fields: []string{"client_id", "mountpoint", "node", "is_online", "topic", "qos"}, Receives: p.Topic, Limit: pageRows, PageOnly: true, PageToken: q.Get("receivers"),
 		})
+		if err == nil {
+			err = p.findIdleGroups(r)
+		}
 		if err == nil {
 			err = p.showRetained(r, q.Get("retained"))
 		}
@@ -129,6 +136,22 @@ func (p *topicPage) showRoutes(r *request, token string) error {
 		}
 		if resp.GetSummary() != nil {
 			p.RoutesSum = resp.GetSummary()
+		}
+	})
+}
+
+func (p *topicPage) findIdleGroups(r *request) error {
+	ctx, cancel := context.WithCancel(r.Context())
+	defer cancel()
+	stream, err := pb.NewRouteServiceClient(r.conn).ShowRoutes(ctx, &pb.ShowRoutesRequest{
+		Fields: []string{"topic", "group", "mountpoint"}, Limit: math.MaxUint32, IncludeIdleGroups: true,
+		Filters: []*pb.Filter{{Field: "node", Operator: pb.Filter_OPERATOR_NOT_MATCH, Value: "."}},
+	})
+	return receiveAll(stream, err, func(resp *pb.ShowRoutesResponse) {
+		for _, row := range resp.GetRows() {
+			if len(p.IdleGroups) < pageRows && (row.GetTopic() == p.Topic || topic.Match(row.GetTopic(), p.Topic)) {
+				p.IdleGroups = append(p.IdleGroups, row)
+			}
 		}
 	})
 }

@@ -14,10 +14,10 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 )
 
-// tracePage is the form that starts a trace. It opens with the client of the address.
+// tracePage is the form that starts a trace. It opens with the client or the topic of the address.
 type tracePage struct {
-	ClientID, Mountpoint string
-	Done                 string
+	ClientID, Topic, Mountpoint string
+	Done                        string
 }
 
 // packetLine is a packet of a client, or a notice about the trace.
@@ -35,6 +35,24 @@ func (l packetLine) Sender() string {
 	}
 }
 
+// messageLine is a message and its outcome, or a notice about the trace.
+type messageLine struct {
+	*pb.TraceTopicResponse
+	Mountpoint string
+}
+
+// Class is the colour of the outcome.
+func (l messageLine) Class() string {
+	switch l.GetMessage().GetFate() {
+	case pb.MessageFate_MESSAGE_FATE_DENIED, pb.MessageFate_MESSAGE_FATE_REFUSED, pb.MessageFate_MESSAGE_FATE_LOST:
+		return "bad"
+	case pb.MessageFate_MESSAGE_FATE_UNMATCHED, pb.MessageFate_MESSAGE_FATE_WAITING:
+		return "warn"
+	default:
+		return "ok"
+	}
+}
+
 // previewTraced is preview for a payload of a trace, whose whole size is unknown.
 func previewTraced(b []byte, isCut bool) payload {
 	size := int64(len(b))
@@ -48,11 +66,16 @@ func previewTraced(b []byte, isCut bool) payload {
 	return p
 }
 
-func (s *Console) trace(r *request) error {
-	q := r.URL.Query()
+func (s *Console) showClientTrace(r *request) error {
 	var p tracePage
-	p.Mountpoint, p.ClientID = clientOf(q)
-	s.render(r, http.StatusOK, "trace", "Trace", p)
+	p.Mountpoint, p.ClientID = clientOf(r.URL.Query())
+	s.render(r, http.StatusOK, "trace-client", "Trace a client", p)
+	return nil
+}
+
+func (s *Console) showTopicTrace(r *request) error {
+	q := r.URL.Query()
+	s.render(r, http.StatusOK, "trace-topic", "Trace a topic", tracePage{Topic: q.Get("topic"), Mountpoint: q.Get("mountpoint")})
 	return nil
 }
 
@@ -72,7 +95,7 @@ func (s *Console) traceClient(r *request) error {
 		return err
 	}
 	return liveTable[pb.TraceClientResponse, packetLine]{
-		page: "trace",
+		page: "trace-client",
 		open: func(ctx context.Context) (grpc.ServerStreamingClient[pb.TraceClientResponse], error) {
 			return pb.NewTraceServiceClient(r.conn).TraceClient(ctx, &pb.TraceClientRequest{
 				ClientId: r.PostForm.Get("id"), Mountpoint: r.PostForm.Get("mountpoint"),
@@ -81,6 +104,27 @@ func (s *Console) traceClient(r *request) error {
 		},
 		convert: func(resp *pb.TraceClientResponse) batch[packetLine] {
 			return batch[packetLine]{Rows: []packetLine{{resp}}}
+		},
+	}.serve(s, r)
+}
+
+// traceTopic streams the messages of a topic filter.
+func (s *Console) traceTopic(r *request) error {
+	rate, err := r.readTraceRate()
+	if err != nil {
+		return err
+	}
+	mountpoint := r.PostForm.Get("mountpoint")
+	return liveTable[pb.TraceTopicResponse, messageLine]{
+		page: "trace-topic",
+		open: func(ctx context.Context) (grpc.ServerStreamingClient[pb.TraceTopicResponse], error) {
+			return pb.NewTraceServiceClient(r.conn).TraceTopic(ctx, &pb.TraceTopicRequest{
+				Topic: r.PostForm.Get("topic"), Mountpoint: mountpoint,
+				RateMax: rate, RateInterval: durationpb.New(time.Second), TruncPayload: new(uint32(livePayload)),
+			})
+		},
+		convert: func(resp *pb.TraceTopicResponse) batch[messageLine] {
+			return batch[messageLine]{Rows: []messageLine{{resp, mountpoint}}}
 		},
 	}.serve(s, r)
 }
@@ -95,6 +139,6 @@ func (s *Console) stopTraces(r *request) error {
 	if resp.GetStopped() == 0 {
 		p.Done = "No trace was running."
 	}
-	s.render(r, http.StatusOK, "trace", "Trace", p)
+	s.render(r, http.StatusOK, "trace-client", "Trace a client", p)
 	return nil
 }

@@ -35,10 +35,10 @@ func TestSystemLiveConsole(t *testing.T) {
 	useTestClient(t, b, func() { device.publish(t, "plant/"+markup, markup, 2, false) })
 	expectPart(t, b, "client?id=sleeper", `count(//*[@id='messages']//td[@data-label='age']/time[contains(.,'s') or contains(.,' min')]) = 3`)
 	expectPart(t, b, "topics?show=retained", `//td[@data-label='age']/time[contains(.,' s') or contains(.,' ms') or contains(.,' min')]`)
-	b.Picture("client-queue", "client?id=sleeper")
-	b.Picture("retained", "topics?show=retained")
+	b.PictureCurrent("retained")
 
-	b.Open("client?id="+url.QueryEscape(markup), "#client")
+	expectPart(t, b, "client?id="+url.QueryEscape(markup), `//dt[.='Last packet'] and starts-with(//dt[.='From the client']/following::dd, '2 messages')`)
+	b.PictureCurrent("client-traffic")
 	b.Do("tracing the client", browser.Click(`//a[.='Trace']`), browser.WaitVisible("[data-stream] button:enabled"), browser.Click("[data-stream] button"),
 		browser.WaitVisible(`//tr[contains(.,'Starting trace')]`))
 	device.publish(t, "plant/"+markup, markup, 2, false)
@@ -47,9 +47,11 @@ func TestSystemLiveConsole(t *testing.T) {
 	b.PictureCurrent("trace-client")
 	b.Do("stopping any trace", browser.Click(`//button[.='Stop any running trace']`), browser.WaitVisible(`//button[.='Start the trace']`))
 
+	findMistypedTopic(t, b, nodes[0], func(topic string) { device.publish(t, topic, markup, 2, false) })
+
 	expectPart(t, b, "events?q=ONERROR+connected", `count(//tbody/tr) = 1`)
 	expectTexts(t, b, "#events tbody a", markup)
-	b.Picture("events-search", "events?q=onerror")
+	b.PictureCurrent("events-search")
 	manageSink(t, b, nodes[1])
 }
 
@@ -80,6 +82,26 @@ func useTestClient(t *testing.T, b *browser.Browser, publishMarkup func()) {
 	expectPart(t, b, "audit", `//tr[contains(.,'Message.WatchMessages') and contains(.,'plant/#')]`) // the call has ended
 }
 
+// findMistypedTopic goes from the list of topics without a subscriber to a trace, as a user does who misses a message.
+func findMistypedTopic(t *testing.T, b *browser.Browser, n *clustertest.Node, publish func(topic string)) {
+	t.Helper()
+	runAdminLine(t, n, "group add name=billing topic=jobs/#")
+	expectPart(t, b, "topics?topic=jobs/invoice", `//p[.='The group billing collects these messages, but has no worker.']`)
+	publish("Jobs/" + markup)
+	expectPart(t, b, "unmatched", `//tr[td='1' and contains(.,'jobs/# of the group billing differs only in letter case')]`)
+	expectTexts(t, b, "#unmatched tbody th", "Jobs/"+markup)
+	b.PictureCurrent("unmatched")
+
+	b.Open("trace-topic?topic=%2B/%23", "[data-stream] button:enabled")
+	b.Do("tracing the topics", browser.Click("[data-stream] button"), browser.WaitVisible("#lines .notice"))
+	publish("Jobs/" + markup)
+	publish("jobs/invoice")
+	b.Do("waiting for the messages", browser.WaitVisible(`//p[.='matched by nobody']`), browser.WaitVisible(`//p[contains(.,'(no worker)')]`))
+	expectTexts(t, b, "#lines .topic b", "jobs/invoice", "Jobs/"+markup)
+	expectTexts(t, b, "#lines .sender a, #lines .payload", markup, markup, markup, markup)
+	b.PictureCurrent("trace-topic")
+}
+
 // manageSink adds, tests, changes and deletes a sink, whose secrets must reach the target and no page.
 func manageSink(t *testing.T, b *browser.Browser, n *clustertest.Node) {
 	t.Helper()
@@ -97,13 +119,13 @@ func manageSink(t *testing.T, b *browser.Browser, n *clustertest.Node) {
 			t.Errorf("a page has the secret: %s", page)
 		}
 	}
-	b.Picture("sink-new", "sink")
+	b.Open("sink?type=kafka", "#sink")
+	b.PictureCurrent("sink-new")
 	b.Open("sink?type=http", "#sink")
 	b.Do("adding a sink with a mistake", browser.Type("[name=name]", markup), browser.Type("[name=topic]", "orders/#"),
 		browser.Type("[name=url]", target.URL+"/in?token="+secret), browser.Type("[name=headers]", "X-Key: "+secret),
 		browser.Type("[name=parallel]", "0"+browser.Enter), browser.WaitVisible("#refused [role=alert]"))
 	expectNoSecret()
-	b.PictureCurrent("sink-refused")
 	browser.Value[string](b, `document.querySelector('[name=parallel]').value = '2'`)
 	b.Do("adding it", browser.Click(`//button[.='Add the sink']`), browser.WaitVisible("#test"),
 		browser.Click(`//button[.='Test the sink']`), browser.WaitVisible("#tested table"))
