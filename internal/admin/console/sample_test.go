@@ -127,7 +127,7 @@ func (s *sample) ShowSessions(r *pb.ShowSessionsRequest, stream grpc.ServerStrea
 
 func (s *sample) ShowQueue(_ *pb.ShowQueueRequest, stream grpc.ServerStreamingServer[pb.ShowQueueResponse]) error {
 	return stream.Send(&pb.ShowQueueResponse{Summary: &pb.ShowQueueSummary{}, Rows: []*pb.QueueRow{
-		{Topic: new("plant/7/temperature"), State: new("waiting"), Qos: new(uint32(1)), Payload: []byte("182")},
+		{Topic: new("plant/7/temperature"), State: new("waiting"), Qos: new(uint32(1)), Payload: []byte("182"), QueuedAt: new(minutesAgo(17).AsTime().UnixMilli())},
 	}})
 }
 

@@ -10,8 +10,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kfake"
+
 	"github.com/mqadmin/mqadmin/internal/test/browser"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kafkatest"
 )
 
 // markup is a valid client id and topic level, which a page must show as text.
@@ -53,6 +56,13 @@ func TestSystemLiveConsole(t *testing.T) {
 	expectTexts(t, b, "#events tbody a", markup)
 	b.PictureCurrent("events-search")
 	manageSink(t, b, nodes[1])
+
+	b.Open("sink?type=kafka", "#sink")
+	b.PictureCurrent("sink-new")
+	b.Do("adding a Kafka sink", browser.Type("[name=name]", "records"), browser.Type("[name=topic]", "records/#"),
+		browser.Type("[name=url]", kafkatest.New(t, kfake.SeedTopics(1, "records")).URL()+browser.Enter), browser.WaitVisible("#test"),
+		browser.Click(`//button[.='Test the sink']`), browser.WaitVisible("#tested table"))
+	expectTexts(t, b, "#tested .state", "passed", "passed")
 }
 
 // expectTexts checks the texts of some elements, and that no text has become an element.
@@ -119,8 +129,6 @@ func manageSink(t *testing.T, b *browser.Browser, n *clustertest.Node) {
 			t.Errorf("a page has the secret: %s", page)
 		}
 	}
-	b.Open("sink?type=kafka", "#sink")
-	b.PictureCurrent("sink-new")
 	b.Open("sink?type=http", "#sink")
 	b.Do("adding a sink with a mistake", browser.Type("[name=name]", markup), browser.Type("[name=topic]", "orders/#"),
 		browser.Type("[name=url]", target.URL+"/in?token="+secret), browser.Type("[name=headers]", "X-Key: "+secret),
