@@ -51,7 +51,8 @@ var rewordings = []rewording{
 	{"and join the witness again later:", "and [join the witness again later](manual/witness#when-the-witness-is-down)."},
 	{"or remove a witness:", "or [remove a witness](manual/recovery#remove-a-dead-node)."},
 	{"or remove the witness:", "or [remove the witness](manual/recovery#remove-a-dead-node)."},
-	{"less than these limits, run:", "less, lower [max_session_memory](setting?key=max_session_memory) and [max_retained_memory](setting?key=max_retained_memory)."},
+	{"less than these limits, run:", "less, lower [max_session_memory](setting?key=max_session_memory) and " +
+		"[max_retained_memory](setting?key=max_retained_memory)."},
 	{"Join the witness to the data nodes with mqadmin cluster join.", "[Join the witness](manual/witness) to the data nodes."},
 	{`with "mqadmin backup witness.backup --partial"`, "in a [partial backup](manual/witness#when-only-the-witness-is-left) named witness.backup"},
 	{`run "mqadmin restore" with your`, "restore your"},

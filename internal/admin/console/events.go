@@ -43,7 +43,9 @@ var eventKinds = []struct {
 	types      []pb.EventType
 }{
 	{"", "All", nil},
-	{"refused", "Refused clients", []pb.EventType{pb.EventType_EVENT_TYPE_CLIENT_REFUSED, pb.EventType_EVENT_TYPE_CLIENT_SLOWED}},
+	{"refused", "Refused clients", []pb.EventType{
+		pb.EventType_EVENT_TYPE_CLIENT_REFUSED, pb.EventType_EVENT_TYPE_CLIENT_SLOWED, pb.EventType_EVENT_TYPE_CONNECTION_FAILED,
+	}},
 	{"denied", "Denied topics", []pb.EventType{pb.EventType_EVENT_TYPE_PUBLISH_DENIED, pb.EventType_EVENT_TYPE_SUBSCRIBE_DENIED}},
 	{"clients", "Connections", []pb.EventType{
 		pb.EventType_EVENT_TYPE_CLIENT_CONNECTED, pb.EventType_EVENT_TYPE_CLIENT_DISCONNECTED, pb.EventType_EVENT_TYPE_SESSION_TAKEN_OVER,
@@ -126,9 +128,8 @@ func eventState(t pb.EventType) string {
 	case pb.EventType_EVENT_TYPE_CLIENT_REFUSED, pb.EventType_EVENT_TYPE_MEMBER_LOST, pb.EventType_EVENT_TYPE_MESSAGES_DROPPED,
 		pb.EventType_EVENT_TYPE_CONNECTION_FAILED:
 		return "bad"
-	case pb.EventType_EVENT_TYPE_CLIENT_SLOWED, pb.EventType_EVENT_TYPE_LISTENER_STOPPED, pb.EventType_EVENT_TYPE_MEMBER_LEFT, pb.EventType_EVENT_TYPE_BAN_ADDED:
-		return "warn"
-	case pb.EventType_EVENT_TYPE_PUBLISH_DENIED, pb.EventType_EVENT_TYPE_SUBSCRIBE_DENIED:
+	case pb.EventType_EVENT_TYPE_CLIENT_SLOWED, pb.EventType_EVENT_TYPE_LISTENER_STOPPED, pb.EventType_EVENT_TYPE_MEMBER_LEFT, pb.EventType_EVENT_TYPE_BAN_ADDED,
+		pb.EventType_EVENT_TYPE_PUBLISH_DENIED, pb.EventType_EVENT_TYPE_SUBSCRIBE_DENIED:
 		return "warn"
 	case pb.EventType_EVENT_TYPE_CLIENT_DISCONNECTED, pb.EventType_EVENT_TYPE_BAN_ENDED:
 		return ""

@@ -135,6 +135,9 @@ func (s *sample) ShowLosses(_ context.Context, r *pb.ShowLossesRequest) (*pb.Sho
 	if r.GetClientId() != "" {
 		return &pb.ShowLossesResponse{Total: 1, Losses: []*pb.Loss{{Reason: "offline", Messages: 1, Last: minutesAgo(4)}}}, nil
 	}
+	if r.GetBy() != pb.LossKey_LOSS_KEY_CLIENT { // the overview asks for reasons
+		return &pb.ShowLossesResponse{}, nil
+	}
 	loss := func(id string, minutes float64, reasons ...*pb.LossReason) *pb.Loss {
 		l := &pb.Loss{ClientId: id, Reasons: reasons, Last: minutesAgo(minutes)}
 		for _, r := range reasons {

@@ -35,6 +35,9 @@ type sinkInput struct {
 	IsSecret, IsRequired, IsMultiline bool
 }
 
+// sinkLabels has the labels of the settings whose keys are abbreviations.
+var sinkLabels = map[string]string{"url": "URL", "sql": "SQL", "ca_file": "CA file"}
+
 func listSinkTypes() []string { return new(sinkspec.Text).Fields()[0].Words }
 
 func labelSinkType(kind string) string {
@@ -53,7 +56,6 @@ func splitUsage(usage string) (types []string, text string) {
 
 // Inputs returns the settings that apply to the type of the sink.
 func (f sinkForm) Inputs() (inputs []sinkInput) {
-	labels := map[string]string{"url": "URL", "sql": "SQL", "ca_file": "CA file"}
 	urls := map[string]string{
 		sinkspec.Postgres: "postgres://user:password@host/database", sinkspec.HTTP: "https://host/path", sinkspec.Kafka: "kafkas://user:password@host:9093",
 	}
@@ -65,7 +67,7 @@ func (f sinkForm) Inputs() (inputs []sinkInput) {
 		}
 		input := sinkInput{
 			settingInput: settingInput{Key: field.Key, Usage: capitalize(sentence(usage)), Former: *former[i].Value},
-			Label:        cmp.Or(labels[field.Key], capitalize(words(field.Key))),
+			Label:        cmp.Or(sinkLabels[field.Key], capitalize(words(field.Key))),
 			IsSecret:     field.IsSecret, IsMultiline: field.Key == "sql" || field.Key == "headers",
 		}
 		if !field.IsSecret {

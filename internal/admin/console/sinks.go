@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -88,7 +89,11 @@ func (s *Console) refuseSink(r *request, p *sinkPage, err error) error {
 	if status.Code(err) == codes.PermissionDenied {
 		return err
 	}
-	p.Mistake = name(sentence(messageOf(err)))
+	text := messageOf(err)
+	if key, rule, _ := strings.Cut(text, " "); sinkLabels[key] != "" {
+		text = sinkLabels[key] + " " + rule
+	}
+	p.Mistake = name(sentence(text))
 	s.renderSink(r, statusOfError(err), p)
 	return nil
 }

@@ -103,7 +103,7 @@ func findMistypedTopic(t *testing.T, b *browser.Browser, n *clustertest.Node, pu
 	b.PictureCurrent("unmatched")
 
 	b.Open("trace-topic?topic=%2B/%23", "[data-stream] button:enabled")
-	b.Do("tracing the topics", browser.Click("[data-stream] button"), browser.WaitVisible("#lines .notice"))
+	b.Do("tracing the topics", browser.Click("[data-stream] button"), browser.WaitVisible(`//tr[contains(.,'Starting trace')]`))
 	publish("Jobs/" + markup)
 	publish("jobs/invoice")
 	b.Do("waiting for the messages", browser.WaitVisible(`//p[.='matched by nobody']`), browser.WaitVisible(`//p[contains(.,'(no worker)')]`))
