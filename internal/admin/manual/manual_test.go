@@ -65,3 +65,18 @@ func TestASectionEndsAtTheNextOne(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyTablesOfSentencesHaveLabels(t *testing.T) {
+	for reference, want := range map[string]string{
+		"configuration#sessions-and-messages": `(?s)<table class="prose wide">.*<td data-label="default">.*<td data-label="description" class="sentence">`,
+		"performance#memory":                  `<table>`,
+	} {
+		d, err := Open(ParseReference(reference))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if html, _ := d.RenderHTML(func(Reference) string { return "/" }); !regexp.MustCompile(want).MatchString(html) {
+			t.Errorf("%s does not match %s: %.600s", reference, want, html)
+		}
+	}
+}

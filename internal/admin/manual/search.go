@@ -37,7 +37,7 @@ func Search(query string, limit int) (hits []Hit, total int) {
 		}
 	}
 	slices.SortStableFunc(matches, func(a, b match) int { return cmp.Compare(b.score, a.score) })
-	for _, m := range matches[:min(limit, len(matches))] {
+	for _, m := range spreadPages(matches)[:min(limit, len(matches))] {
 		title := m.pageTitle.text
 		if m.Section != "" {
 			title += ": " + m.heading.text
@@ -45,6 +45,22 @@ func Search(query string, limit int) (hits []Hit, total int) {
 		hits = append(hits, Hit{Reference: m.Reference, Title: title, Excerpt: wanted.cutExcerpt(m.best)})
 	}
 	return hits, len(matches)
+}
+
+// spreadPages moves all but the first few matches of each page to the end, so that a long reference does not hide the guides.
+func spreadPages(matches []match) []match {
+	const few = 3
+	var first, rest []match
+	count := map[string]int{}
+	for _, m := range matches {
+		count[m.Page]++
+		if count[m.Page] <= few {
+			first = append(first, m)
+		} else {
+			rest = append(rest, m)
+		}
+	}
+	return append(first, rest...)
 }
 
 // terms are the words of a query in lower case, each once.

@@ -32,8 +32,8 @@ func TestEveryHitOpens(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	if len(hits) != 10 {
-		t.Errorf("found %d hits", len(hits))
+	if len(hits) != 10 || hits[3].Page == hits[0].Page {
+		t.Errorf("want 10 hits, of which at most three are from one page: %v", hits)
 	}
 }
 
