@@ -129,7 +129,9 @@ func (t *Tracer) Run(ctx context.Context, o Options, emit func(Event) error) err
 		return err
 	}
 	defer t.stop(r)
-	context.AfterFunc(ctx, func() { t.stop(r) }) // a slow reader must not keep a trace attached that has exceeded its limit
+	if o.Filter != "" { // while a slow reader delays the end of the trace, the tap would go on copying every message
+		context.AfterFunc(ctx, func() { t.stop(r) })
+	}
 	if err := t.greet(o, emit); err != nil {
 		return err
 	}
