@@ -24,7 +24,8 @@ Name        The first bare word names the thing: "user delete ann", "session ins
             or client_id=="$ID" in a command that takes filters.
 Keys        key=value is the same as --key value, except for the global flags. In keys and flags,
             - and _ are the same, and so are user and username, and for and expires. The noun can
-            replace name=, as in "user delete user=ann". -t is the topic.
+            replace name=, as in "user delete user=ann". -t is the topic. After "trace", the key
+            topic= or client-id= selects the command.
 Durations   The units are ms, s, min, h, d and w, as in 90s or 1d12h. The unit m is a minute, but the
             values of settings follow the rules of the configuration file.
 Scope       --node limits a command to one node, and --all-nodes runs it on every node. Users, bans
