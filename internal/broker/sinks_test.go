@@ -85,13 +85,16 @@ func TestSecretsOfSinksAreInNoOutput(t *testing.T) {
 	}
 	run("", "sink add name=web topic=a type=http url="+web+files, "sink add name=web topic=a type=http parallel=2 url="+web,
 		"sink add name=db topic=a type=postgres timeout=1s url=postgres://ann:"+secretMarker+"@"+address+"/iot", "pub topic=a message=job",
+		"sink add name=stream topic=a type=kafka timeout=1s url=kafka://ann:"+secretMarker+"@"+address+","+address+"?sasl=scram-sha-512",
 		"sink set name=web secret-file="+key, "sink set name=db url-file=postgres://ann:"+secretMarker+"@"+address)
 	for _, mistake := range []string{"host=db password=" + secretMarker, "postgres://ann:" + secretMarker + "%zz@" + address, "ann:" + secretMarker + "@" + address} {
-		run(mistake, "sink set name=db url-file=-", "sink set name=web url-file=-", "sink set name=web secret-file=-", "sink set name=web headers-file=- --dry-run")
+		run(mistake, "sink set name=db url-file=-", "sink set name=stream url-file=-", "sink set name=web url-file=-",
+			"sink set name=web secret-file=-", "sink set name=web headers-file=- --dry-run")
 	}
-	poll.Until(t, "both outages", func() bool { return metric(b, "sink_unavailable") == 2 })
+	poll.Until(t, "all outages", func() bool { return metric(b, "sink_unavailable") == 3 })
 	report := filepath.Join(dir, "report.tar.gz")
 	run("sinks: []", "sink show --wide", "sink show -o api", "sink inspect web", "sink inspect db -o json", "sink test web", "sink test db",
+		"sink inspect stream", "sink test stream",
 		"group inspect web -o api", "doctor", "events", "audit show -o json", "metrics show", "export --omit-secrets", "diff -f - --prune",
 		"node report --for 0 file="+report)
 	for _, want := range []string{"secret: {keep: true}", "url: {keep: true}", "AddSink", "The target of the sink has been unavailable"} {

@@ -69,6 +69,14 @@ func (c *Cluster) Resume(t testing.TB) {
 	}
 }
 
+// CountRecords returns the number of records in all partitions of a topic.
+func (c *Cluster) CountRecords(topic string) (count int) {
+	for _, p := range c.PartitionInfos(topic) {
+		count += int(p.HighWatermark)
+	}
+	return count
+}
+
 // MoveLeaders gives each partition of a topic to the next server.
 func (c *Cluster) MoveLeaders(t testing.TB, topic string) {
 	t.Helper()

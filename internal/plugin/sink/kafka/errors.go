@@ -114,7 +114,8 @@ func (d *definition) explainFailure(f *failure) error {
 	case isTimeout(f.err):
 		return fmt.Errorf("%s did not answer in time; check that server, or raise the sink's timeout", server)
 	case isHangUp(f.err):
-		return fmt.Errorf("%s closed the connection; check that it is running, and whether this port uses TLS (kafkas://) or needs a login", server)
+		return fmt.Errorf("%s closed the connection; check that it is running, and whether this port uses TLS (kafkas://), "+
+			"or needs a login or a client-cert-file", server)
 	}
 	return fmt.Errorf("the connection to %s failed: %w", server, f.err)
 }

@@ -97,13 +97,6 @@ func checkError(t *testing.T, err error, text string) {
 	}
 }
 
-func countRecords(c *kafkatest.Cluster) (count int) {
-	for _, p := range c.PartitionInfos(testTopic) {
-		count += int(p.HighWatermark)
-	}
-	return count
-}
-
 // silence leaves all requests of one kind unanswered until the test ends. It returns a channel that is closed at the first of them.
 func silence(t *testing.T, c *kafkatest.Cluster, key kmsg.Key) <-chan struct{} {
 	first, isFirst := make(chan struct{}), true

@@ -51,7 +51,7 @@ func TestEachMechanismLogsIn(t *testing.T) {
 			d.CAFile = ca.File(t)
 			checkAccess(t, d, failure)
 		}
-		if got := countRecords(c); got != 1 {
+		if got := c.CountRecords(testTopic); got != 1 {
 			t.Errorf("%s: the topic has %d records, and only the write may store one", mechanism, got)
 		}
 	}

@@ -35,12 +35,12 @@ func TestWriteEndsWithItsContext(t *testing.T) {
 func TestSilentServerIsReportedAsATimeout(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t)
-	d := newDefinition(c.URL())
-	d.Timeout = 200 * time.Millisecond
+	target := openTarget(t, newDefinition(c.URL()))
+	checkWrite(t.Context(), t, target, newJobs(2), "SS", "")
 	silence(t, c, kmsg.Produce)
-	ctx, cancel := context.WithTimeout(t.Context(), d.Timeout)
+	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
-	checkWrite(ctx, t, openTarget(t, d), newJobs(2), "UU", "did not answer in time")
+	checkWrite(ctx, t, target, newJobs(2), "UU", "did not answer in time")
 }
 
 func TestMovedLeaderCausesNoFailureOrRepeat(t *testing.T) {
@@ -51,7 +51,7 @@ func TestMovedLeaderCausesNoFailureOrRepeat(t *testing.T) {
 		checkWrite(t.Context(), t, target, newJobs(10), "SSSSSSSSSS", "")
 		c.MoveLeaders(t, testTopic)
 	}
-	if got := countRecords(c); got != 30 {
+	if got := c.CountRecords(testTopic); got != 30 {
 		t.Errorf("the topic has %d records, want 30", got)
 	}
 }
@@ -61,7 +61,7 @@ func TestLostAnswerCausesNoRepeat(t *testing.T) {
 	c := startCluster(t)
 	fault := c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Err: kerr.RequestTimedOut}) // kfake stores the records nevertheless
 	checkWrite(t.Context(), t, openTarget(t, newDefinition(c.URL())), newJobs(10), "SSSSSSSSSS", "")
-	if got := countRecords(c); got != 10 || fault.Hits() == 0 {
+	if got := c.CountRecords(testTopic); got != 10 || fault.Hits() == 0 {
 		t.Errorf("the topic has %d records after %d faults", got, fault.Hits())
 	}
 }

@@ -104,7 +104,7 @@ func TestOnlyARecordThatFailsAloneIsRejected(t *testing.T) {
 
 	fillPayloads(jobs[40:41], 20_000)
 	checkWrite(t.Context(), t, target, jobs, strings.Repeat("S", 40)+"R"+strings.Repeat("S", 59), "(MESSAGE_TOO_LARGE); raise the topic's max.message.bytes")
-	if got := countRecords(c); got != 199 {
+	if got := c.CountRecords(testTopic); got != 199 {
 		t.Errorf("the topic has %d records, want 199", got)
 	}
 }
@@ -153,7 +153,7 @@ func TestAllInSyncReplicasMustConfirm(t *testing.T) {
 	isWeak := func(r kmsg.Request) bool { return r.(*kmsg.ProduceRequest).Acks != -1 }
 	c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, When: isWeak, Count: -1})
 	checkWrite(t.Context(), t, openTarget(t, newDefinition(c.URL())), newJobs(5), "SSSSS", "")
-	if got := countRecords(c); got != 5 {
+	if got := c.CountRecords(testTopic); got != 5 {
 		t.Errorf("the topic has %d records", got)
 	}
 }
