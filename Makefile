@@ -127,6 +127,7 @@ chaos: ## Restart and kill nodes, cut links and fail disks under load for MINUTE
 		-kills $(or $(KILLS),50) -runs $(or $(RUNS),20) -subscribes $(or $(SUBSCRIBES),$$(($(MINUTES) * 100))) \
 		-steady 15s -backlog 5000000 -cut 1m -lab-runs $(or $(LAB_RUNS),3) -old-bin '$(OLD_BIN)' -refused-bin '$(REFUSED_BIN)' -write
 	$(GO) test -count=1 -v -timeout 30m ./internal/test/chaos -run SinksThroughFaults -full-sinks
+	$(GO) test -count=1 -v -timeout 30m ./internal/test/chaos -run KafkaThroughFaults -full-kafka
 	$(GO) test -count=1 -v -timeout 30m ./internal/test/chaos -run Witness -lab-runs 1 -witness .
 	$(GO) test -count=1 -v -timeout 30m -parallel 4 ./internal/test/chaos -run PowerCuts -power-cuts
 	$(GO) test -count=1 -v -timeout 30m ./internal/test/chaos -run LastValues -lab-runs 1 -last-values .
