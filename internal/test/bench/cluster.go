@@ -99,6 +99,7 @@ func (c *Cluster) Run(ctx context.Context, want func(name string) bool) ([]Clust
 		{"backlog", c.measureBacklog},
 		{"worker", c.measureWorker},
 		{"sink", c.measureSink},
+		{"kafka", c.measureKafka},
 		{"bad-device", c.measureBadDevice},
 		{"subacks", c.subacks},
 		{"subscribes", c.subscribes},

@@ -73,7 +73,7 @@ func (c *Cluster) runDevices(ctx context.Context, devices int, answerBad http.Ha
 	}
 	defer stop()
 	each := int(6 * c.Sizes.Rate.Seconds() * deviceRate)
-	if err := fillSink(ctx, nodes, each*devices, devices, "type=http", "url="+service.URL); err != nil {
+	if err := fillSink(ctx, nodes, sinkBacklog{each * devices, devices, Payload}, "type=http", "url="+service.URL); err != nil {
 		return 0, err
 	}
 	return measureDelivery(ctx, nodes[0], each*goodDevices)

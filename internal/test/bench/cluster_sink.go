@@ -2,6 +2,7 @@ package bench
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"os"
 	"slices"
@@ -31,7 +32,22 @@ type sinkResult struct {
 	peakBytes int64 // of both nodes, while the backlog grew and shrank
 }
 
-func (c *Cluster) measureSink(ctx context.Context) error {
+// sinkBacklog describes the messages that wait for a sink. The devices take turns, and are numbered from 1.
+type sinkBacklog struct{ rows, devices, payloadSize int }
+
+func (b sinkBacklog) chooseTopic(row int) string { return fmt.Sprint("plant/", row%b.devices+1) }
+
+// newPayload returns random bytes, so that compression favors no target.
+func (b sinkBacklog) newPayload() []byte {
+	payload := make([]byte, b.payloadSize)
+	_, _ = rand.Read(payload) // it never fails
+	return payload
+}
+
+func (c *Cluster) measureSink(ctx context.Context) error { return c.usePostgres(ctx, c.compareSink) }
+
+// usePostgres runs a measurement with a new server, unless sinks are left out or PostgreSQL is not installed.
+func (c *Cluster) usePostgres(ctx context.Context, measure func(context.Context, *pgx.Conn) error) error {
 	if c.Sizes.Rows == 0 {
 		return nil
 	}
@@ -54,13 +70,13 @@ func (c *Cluster) measureSink(ctx context.Context) error {
 		return err
 	}
 	defer db.Close(ctx) //nolint:errcheck // as above
-	return c.compareSink(ctx, db)
+	return measure(ctx, db)
 }
 
 func (c *Cluster) compareSink(ctx context.Context, db *pgx.Conn) error {
 	var rates, ratios, peaks []float64
 	for range c.Sizes.Rounds {
-		got, err := c.runSink(ctx, db, c.Sizes.Rows/10)
+		got, err := c.runSink(ctx, db, sinkBacklog{c.Sizes.Rows / 10, 1, Payload})
 		if err != nil {
 			return err
 		}
@@ -76,7 +92,7 @@ func (c *Cluster) compareSink(ctx context.Context, db *pgx.Conn) error {
 	peak, _ := middleOf(peaks)
 	c.note("PostgreSQL sink, rows per second", fmt.Sprintf("%.0f", rate))
 	c.atLeast("PostgreSQL sink, rows per second, of a plain pgx program's", ratio, 0.5, "%.2f ×")
-	large, err := c.runSink(ctx, db, c.Sizes.Rows)
+	large, err := c.runSink(ctx, db, sinkBacklog{c.Sizes.Rows, 1, Payload})
 	if err == nil {
 		c.atMost(fmt.Sprintf("sink's backlog of %d, against a tenth of it: peak memory", c.Sizes.Rows), float64(large.peakBytes)/peak, 1.3, "%.2f ×")
 	}
@@ -84,7 +100,7 @@ func (c *Cluster) compareSink(ctx context.Context, db *pgx.Conn) error {
 }
 
 // runSink fills a paused sink on new nodes, and measures the time from its resumption until its group is empty.
-func (c *Cluster) runSink(ctx context.Context, db *pgx.Conn, rows int) (r sinkResult, err error) {
+func (c *Cluster) runSink(ctx context.Context, db *pgx.Conn, b sinkBacklog) (r sinkResult, err error) {
 	ctx, cancel := context.WithTimeout(ctx, sinkTime)
 	defer cancel()
 	if _, err := db.Exec(ctx, "DROP TABLE IF EXISTS readings, plain; CHECKPOINT"); err != nil {
@@ -95,18 +111,18 @@ func (c *Cluster) runSink(ctx context.Context, db *pgx.Conn, rows int) (r sinkRe
 		return r, err
 	}
 	defer stop()
-	if err := fillSink(ctx, nodes, rows, 1, "type=postgres", "url="+db.Config().ConnString(), fmt.Sprint("batch=", sinkBatch)); err != nil {
+	if err := fillSink(ctx, nodes, b, "type=postgres", "url="+db.Config().ConnString(), fmt.Sprint("batch=", sinkBatch)); err != nil {
 		return r, err
 	}
-	if r.perSecond, err = measureDelivery(ctx, nodes[0], rows); err != nil {
+	if r.perSecond, err = measureDelivery(ctx, nodes[0], b.rows); err != nil {
 		return r, err
 	}
 	var stored int
 	if err := db.QueryRow(ctx, "SELECT count(*) FROM readings").Scan(&stored); err != nil {
 		return r, err
 	}
-	if stored != rows {
-		return r, fmt.Errorf("%w: the sink has stored %d of %d rows", loadgen.ErrMisbehaved, stored, rows)
+	if stored != b.rows {
+		return r, fmt.Errorf("%w: the sink has stored %d of %d rows", loadgen.ErrMisbehaved, stored, b.rows)
 	}
 	for _, n := range nodes {
 		peak, err := highWaterBytes(n.PID())
@@ -115,7 +131,7 @@ func (c *Cluster) runSink(ctx context.Context, db *pgx.Conn, rows int) (r sinkRe
 		}
 		r.peakBytes += peak
 	}
-	fmt.Fprintf(c.Log, "  sink with %d rows: %.0f rows/s, %d MB at most\n", rows, r.perSecond, r.peakBytes>>20)
+	fmt.Fprintf(c.Log, "  sink with %d rows: %.0f rows/s, %d MB at most\n", b.rows, r.perSecond, r.peakBytes>>20)
 	return r, nil
 }
 
@@ -126,13 +142,13 @@ func runCommand(ctx context.Context, n *clustertest.Node, args ...string) error 
 	return nil
 }
 
-// fillSink defines a paused sink, and publishes its backlog on the first node. The devices take turns, and are numbered from 1.
-func fillSink(ctx context.Context, nodes []*clustertest.Node, rows, devices int, settings ...string) error {
+// fillSink defines a paused sink, and publishes its backlog on the first node.
+func fillSink(ctx context.Context, nodes []*clustertest.Node, b sinkBacklog, settings ...string) error {
 	if err := awaitCopies(ctx, nodes, clustertest.CopyCurrent); err != nil {
 		return err
 	}
 	for _, args := range [][]string{
-		append([]string{"sink", "add", "name=readings", "topic=plant/#", fmt.Sprint("max-messages=", rows+1)}, settings...),
+		append([]string{"sink", "add", "name=readings", "topic=plant/#", fmt.Sprint("max-messages=", b.rows+1)}, settings...),
 		{"sink", "pause", "name=readings"},
 	} {
 		if err := runCommand(ctx, nodes[0], args...); err != nil {
@@ -145,12 +161,11 @@ func fillSink(ctx context.Context, nodes []*clustertest.Node, rows, devices int,
 	}
 	defer conn.Abort()
 	const underWay = 1000
-	for sent := 0; sent < rows; sent += underWay {
-		count := min(underWay, rows-sent)
+	for sent := 0; sent < b.rows; sent += underWay {
+		count := min(underWay, b.rows-sent)
 		var packets []byte
 		for i := range count {
-			topic := fmt.Sprint("plant/", (sent+i)%devices+1)
-			packets = packet.Append(packets, conn.Version, &packet.Publish{Topic: topic, Payload: make([]byte, Payload), QoS: 1, PacketID: uint16(i + 1)})
+			packets = packet.Append(packets, conn.Version, &packet.Publish{Topic: b.chooseTopic(sent + i), Payload: b.newPayload(), QoS: 1, PacketID: uint16(i + 1)})
 		}
 		if err := conn.publishBatch(packets, count); err != nil {
 			return err
