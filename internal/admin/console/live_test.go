@@ -90,7 +90,8 @@ func TestStreamsNeedTheTokenOfTheLogin(t *testing.T) {
 		form.Set("token", v.token("bans"))
 		v.header = http.Header{"Sec-Fetch-Site": {"cross-site"}}
 		fromOtherSite := v.send(http.MethodPost, Path+path, form)
-		if withoutToken.StatusCode != 403 || byLink.StatusCode != 404 || fromOtherSite.StatusCode != 403 || a.changed != nil {
+		isForbidden := withoutToken.StatusCode == http.StatusForbidden && fromOtherSite.StatusCode == http.StatusForbidden
+		if !isForbidden || byLink.StatusCode != http.StatusNotFound || a.changed != nil {
 			t.Errorf("%s: %s, %s and %s, with the call %v", path, withoutToken.Status, byLink.Status, fromOtherSite.Status, a.changed)
 		}
 	}
