@@ -92,7 +92,8 @@ func TestRealScript(t *testing.T) {
 	}
 	const grace = "netsplit_grace = 500ms"
 	nodes := []*realNode{
-		newRealNode(t, 1, grace, "admin.listener = "+address, "admin.certfile = "+certFile, "admin.keyfile = "+keyFile, "admin.cafile = "+caFile),
+		newRealNode(t, 1, grace, "admin.listener = "+address, "admin.certfile = "+certFile, "admin.keyfile = "+keyFile, "admin.cafile = "+caFile,
+			"listener.http.default.http_modules = [console]"),
 		newRealNode(t, 2, grace), newRealNode(t, 3, grace),
 	}
 	old := (&vernemqtest.VerneMQ{
