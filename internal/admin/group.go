@@ -37,6 +37,8 @@ const (
 type groupScope struct {
 	groupinfo.Key
 	failed []*pb.NodeFailure
+	// figures are those that findGroup has read.
+	figures *pb.Group
 	// isLong is as in members.
 	isLong bool
 }
@@ -128,7 +130,8 @@ func (v groupService) findGroup(ctx context.Context, req groupspec.Named) (group
 		return groupScope{}, err
 	}
 	var keys []groupinfo.Key
-	for _, g := range omitIfOthers(resp.GetGroups(), func(g *pb.Group) bool { return g.GetRetired() && g.GetUnfinished()+g.GetDeadLetters() == 0 }) {
+	groups := omitIfOthers(resp.GetGroups(), func(g *pb.Group) bool { return g.GetRetired() && g.GetUnfinished()+g.GetDeadLetters() == 0 })
+	for _, g := range groups {
 		keys = append(keys, groupspec.KeyOf(g))
 	}
 	if failed := resp.GetFailures(); keys == nil && len(failed) > 0 {
@@ -138,7 +141,7 @@ func (v groupService) findGroup(ctx context.Context, req groupspec.Named) (group
 	if err := checkOneGroup(req, keys, "group"); err != nil {
 		return groupScope{}, err
 	}
-	return groupScope{Key: keys[0], failed: resp.GetFailures()}, nil
+	return groupScope{Key: keys[0], failed: resp.GetFailures(), figures: groups[0]}, nil
 }
 
 // omitIfOthers removes the minor elements from a list, unless it has no others.
@@ -203,12 +206,9 @@ func (v groupService) InspectGroup(ctx context.Context, req *pb.InspectGroupRequ
 
 // readOwnDetails names a node as taken over only if it was so both before and after the figures were read.
 func (v groupService) readOwnDetails(k groupinfo.Key, withHistory bool) *pb.InspectGroupResponse {
-	if v.s.cfg.ListTakenOver == nil {
-		return v.s.cfg.GroupMonitor.Inspect(k, withHistory)
-	}
-	before := v.s.cfg.ListTakenOver()
+	listTakenOver := v.s.watchTakenOver()
 	resp := v.s.cfg.GroupMonitor.Inspect(k, withHistory)
-	resp.TakenOverNodes = slices.DeleteFunc(v.s.cfg.ListTakenOver(), func(node string) bool { return !slices.Contains(before, node) })
+	resp.TakenOverNodes = listTakenOver()
 	return resp
 }
 

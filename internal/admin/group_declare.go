@@ -87,10 +87,15 @@ func (v groupService) AddGroup(ctx context.Context, req *pb.AddGroupRequest) (*p
 		if err := d.ValidateNew(v.s.cfg.MaxTopicDepth()); err != nil {
 			return nil, explainFieldError(err)
 		}
+		if d.IsHistory() {
+			if err := v.CheckNewHistory(ctx, d.Key); err != nil {
+				return nil, err
+			}
+		}
 		effect := addJobLoss(newEffect(req, counts{"groups_added": 1}), v.PreviewChange(ctx, former, &d))
 		effect.Warnings = append(effect.Warnings, warnings...)
 		if err = v.s.cfg.Declarations.Put(ctx, former, &d, req.GetDryRun()); !errors.Is(err, state.ErrGroupChanged) {
-			return &pb.AddGroupResponse{Effect: v.s.warnInEffect(effect)}, err
+			return &pb.AddGroupResponse{Effect: v.s.warnInEffect(effect)}, explainFieldError(err)
 		}
 		former, err = v.findDeclaration(ctx, req)
 	}
@@ -130,7 +135,7 @@ func (v groupService) SetGroup(ctx context.Context, req *pb.SetGroupRequest) (*p
 		effect := addJobLoss(newEffect(req, counts{"groups_changed": oneIf(d != *former)}), v.PreviewChange(ctx, former, &d))
 		// An equal declaration is stored too. It must prevail over an earlier change on a node that is cut off.
 		if err := v.s.cfg.Declarations.Put(ctx, former, &d, req.GetDryRun()); !errors.Is(err, state.ErrGroupChanged) {
-			return &pb.SetGroupResponse{Effect: v.s.warnInEffect(effect)}, err
+			return &pb.SetGroupResponse{Effect: v.s.warnInEffect(effect)}, explainFieldError(err)
 		}
 	}
 }

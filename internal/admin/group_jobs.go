@@ -103,7 +103,7 @@ func (v groupService) describeOwnFailure(err error) []*pb.NodeFailure {
 	}
 	text := err.Error()
 	switch {
-	case errors.Is(err, groupinfo.ErrFull):
+	case errors.Is(err, groupinfo.ErrFull), errors.Is(err, groupinfo.ErrHalfFull):
 		text += ", and no worker makes room; start a worker, resume the group or raise its limit"
 	case errors.Is(err, context.DeadlineExceeded):
 		text = "the time limit of the command was reached"

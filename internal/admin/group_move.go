@@ -7,6 +7,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
+	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
 	"github.com/mqadmin/mqadmin/internal/base/plural"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
@@ -28,6 +29,11 @@ func (v groupService) MoveJobs(ctx context.Context, req *pb.MoveJobsRequest) (*p
 	if err != nil {
 		return nil, err
 	}
+	if isHistory := groupstats.IsHistory(from.figures); isHistory && !groupstats.IsHistory(target) {
+		return nil, invalidArgument("name", fmt.Sprintf(`the group %.200q is a history; use "group copy" to give its messages to another group`, from.Key))
+	} else if !isHistory && groupstats.IsHistory(target) {
+		return nil, invalidArgument("to", fmt.Sprintf("the group %.200q is a history, in which the jobs would never be done", groupspec.KeyOf(target)))
+	}
 	local := &pb.MoveJobsRequest{
 		Name: from.Name, Topic: from.Filter, Mountpoint: from.Mountpoint, To: target.GetName(), ToTopic: target.GetTopic(), DryRun: req.GetDryRun(), LocalOnly: true,
 	}
@@ -39,8 +45,14 @@ func (v groupService) MoveJobs(ctx context.Context, req *pb.MoveJobsRequest) (*p
 	return &pb.MoveJobsResponse{Effect: sum.effect, Failures: sum.failures, Skipped: sum.skipped, Left: sum.left}, err
 }
 
+// transferRequest is a request that names a second group, which receives jobs.
+type transferRequest interface {
+	GetTo() string
+	GetToTopic() string
+}
+
 // findTarget returns the one other group in the mountpoint of from that a request selects.
-func (v groupService) findTarget(ctx context.Context, from groupinfo.Key, req *pb.MoveJobsRequest) (*pb.Group, error) {
+func (v groupService) findTarget(ctx context.Context, from groupinfo.Key, req transferRequest) (*pb.Group, error) {
 	resp, err := v.ShowGroups(ctx, &pb.ShowGroupsRequest{Name: req.GetTo(), Topic: req.GetToTopic(), Mountpoint: from.Mountpoint, Limit: maxGroupRows})
 	if err != nil {
 		return nil, err

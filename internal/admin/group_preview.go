@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -27,6 +28,10 @@ func (v groupService) PreviewDeletion(ctx context.Context, d *groupinfo.Declarat
 		loss.Warnings = append(loss.Warnings, fmt.Sprintf("the group %.200q ", d.Key)+fmt.Sprintf(format, args...))
 	}
 	switch {
+	case d.IsHistory():
+		if loss.Jobs = int(jobs); jobs > 0 {
+			warn("is a history, and loses %s", plural.Count(jobs, "message"))
+		}
 	case d.IsSink(): // its members end with it
 		loss.Jobs, loss.DeadLetters = int(jobs+g.GetInFlight()), int(g.GetDeadLetters())
 		if loss.Jobs+loss.DeadLetters > 0 {
@@ -60,24 +65,52 @@ func (v groupService) readFigures(ctx context.Context, k groupinfo.Key) (*pb.Gro
 
 // PreviewChange implements impact.Groups. Of the settings, only a shorter message expiry deletes jobs.
 func (v groupService) PreviewChange(ctx context.Context, former, d *groupinfo.Declaration) (loss impact.JobLoss) {
+	ctx, cancel := impact.LimitSearch(ctx)
+	defer cancel()
+	if d.IsHistory() {
+		return v.previewHistoryChange(ctx, former, d)
+	}
 	wasAsShort := former != nil && former.MessageExpiry > 0 && former.MessageExpiry <= d.MessageExpiry
 	if d.MessageExpiry == 0 || wasAsShort {
 		return loss
 	}
-	ctx, cancel := impact.LimitSearch(ctx)
-	defer cancel()
+	loss = v.countOverdue(ctx, d.Key, d.MessageExpiry)
+	if loss.Jobs > 0 {
+		loss.Warnings = slices.Insert(loss.Warnings, 0, fmt.Sprintf("with a message expiry of %s, the group %.200q loses %s that arrived earlier than that",
+			d.MessageExpiry, d.Key, plural.Count(loss.Jobs, "job")))
+	}
+	return loss
+}
+
+// previewHistoryChange counts the messages that a shorter time deletes, and warns of limits that delete more.
+func (v groupService) previewHistoryChange(ctx context.Context, former, d *groupinfo.Declaration) (loss impact.JobLoss) {
+	if !former.IsHistory() {
+		return loss
+	}
+	g, _, _ := v.readFigures(ctx, d.Key)
+	if d.History < former.History && g.GetOldestSeconds() > d.History.Seconds() {
+		loss = v.countOverdue(ctx, d.Key, d.History)
+		loss.Warnings = append(loss.Warnings, fmt.Sprintf("the history %.200q loses its messages that are older than %s", d.Key, groupspec.FormatDays(d.History)))
+	}
+	exceeds := func(size, limit int64) bool { return limit > 0 && size > limit }
+	if slices.ContainsFunc(g.GetPartitions(), func(p *pb.GroupPartition) bool {
+		return exceeds(p.GetWaiting(), d.MaxMessages) || exceeds(p.GetWaitingBytes(), d.MaxBytes)
+	}) {
+		loss.Warnings = append(loss.Warnings, fmt.Sprintf("the history %.200q is larger than its new limit, so it loses its oldest messages", d.Key))
+	}
+	return loss
+}
+
+// countOverdue counts the jobs on all nodes that are older than some time. It has warnings only if the count may be incomplete.
+func (v groupService) countOverdue(ctx context.Context, k groupinfo.Key, age time.Duration) (loss impact.JobLoss) {
 	parts, failures, err := askForGroups(ctx, v.s, groupScope{}, v.countOwnOverdue, pb.GroupServiceClient.SetGroup, &pb.SetGroupRequest{
-		Name: d.Name, Topic: d.Filter, Mountpoint: d.Mountpoint, DryRun: true, LocalOnly: true,
-		Settings: &pb.GroupSettings{MessageExpiry: durationpb.New(d.MessageExpiry)},
+		Name: k.Name, Topic: k.Filter, Mountpoint: k.Mountpoint, DryRun: true, LocalOnly: true,
+		Settings: &pb.GroupSettings{MessageExpiry: durationpb.New(age)},
 	})
 	for _, part := range parts {
 		loss.Jobs += int(part.GetEffect().GetCounts()[jobsDeleted])
 	}
-	if loss.Jobs > 0 {
-		loss.Warnings = []string{fmt.Sprintf("with a message expiry of %s, the group %.200q loses %s that arrived earlier than that",
-			d.MessageExpiry, d.Key, plural.Count(loss.Jobs, "job"))}
-	}
-	loss.Warnings = append(loss.Warnings, describeUncounted(d.Key, failures, err)...)
+	loss.Warnings = describeUncounted(k, failures, err)
 	return loss
 }
 

@@ -78,7 +78,7 @@ func (v sinkService) addSink(ctx context.Context, req *pb.AddSinkRequest) (*pb.E
 		return nil, err
 	}
 	addJobLoss(effect, v.groups().PreviewChange(ctx, former, &d))
-	return v.s.warnInEffect(effect), v.s.cfg.Declarations.Put(ctx, former, &d, req.GetDryRun())
+	return v.s.warnInEffect(effect), explainFieldError(v.s.cfg.Declarations.Put(ctx, former, &d, req.GetDryRun()))
 }
 
 // checkAdoption refuses to take a group from its workers. former is nil unless the group is declared.

@@ -62,7 +62,7 @@ func namesGroup(req groupspec.Named, k groupinfo.Key) bool {
 	}
 	mayBeInMountpoint := groupspec.Selects(named, groupinfo.Key{Mountpoint: k.Mountpoint, Name: named.Name, Filter: named.Filter})
 	switch r := req.(type) {
-	case *pb.MoveJobsRequest:
+	case transferRequest:
 		return mayBeInMountpoint && r.GetTo() == k.Name && (r.GetToTopic() == "" || r.GetToTopic() == k.Filter)
 	case *pb.SetGroupRequest:
 		return mayBeInMountpoint && named.Name == k.Name && r.GetNewTopic() == k.Filter

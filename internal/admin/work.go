@@ -87,6 +87,8 @@ func (w workService) findGroup(ctx context.Context, req *pb.TakeJobsRequest) (*g
 	switch {
 	case err != nil:
 		return nil, err
+	case d.IsHistory():
+		return nil, invalidArgument("name", fmt.Sprintf(`the group %.200q is a history, which has no workers; "group copy" gives its messages to another group`, d.Name))
 	case d.IsSink():
 		return nil, invalidArgument("name", fmt.Sprintf("the group %.200q belongs to a sink, which must get all of its jobs; declare another group for the topic", d.Name))
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"iter"
 	"log/slog"
+	"slices"
 	"strings"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/engine/diskshare"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/logging"
 )
@@ -18,9 +20,18 @@ import (
 func (b *Broker) openDiskMonitor() {
 	b.diskMonitor = diskshare.NewMonitor(diskshare.Config{
 		Limits: &b.diskLimits, Store: b.store, MeasureOwn: b.holder.MeasureDisk, MeasureHolder: b.replica.MeasureHolder, ChooseReserve: b.chooseReserve,
-		Backlogs: []iter.Seq[diskshare.Backlog]{b.queues.EachBacklog, b.groups.EachBacklog, b.outboxes.EachBacklog},
-		Metrics:  b.metrics, Logger: slog.New(logging.LimitRepeated(b.log.With("part", "msgstore").Handler())),
+		Backlogs:  []iter.Seq[diskshare.Backlog]{b.queues.EachBacklog, b.groups.EachBacklog, b.outboxes.EachBacklog},
+		Histories: histories{b}, Metrics: b.metrics, Logger: slog.New(logging.LimitRepeated(b.log.With("part", "msgstore").Handler())),
 	})
+}
+
+// histories implements diskshare.Histories.
+type histories struct{ b *Broker }
+
+func (h histories) Limit(bytes int64) int64 { return h.b.groups.LimitHistories(bytes) }
+
+func (h histories) Exist() bool {
+	return h.b.groups.HasHistory() || slices.ContainsFunc(h.b.meta.Declarations(), (*groupinfo.Declaration).IsHistory)
 }
 
 func (b *Broker) chooseReserve(diskSize int64) int64 {

@@ -394,7 +394,7 @@ func (b *Broker) openEngine() (err error) {
 		Budget: b.budget, NeedsWorkers: b.groups.NeedsWorkers, Announcer: b.presence, Clock: b.clock,
 		DiscardWill: func(id message.SessionID, w *queue.Will) { b.cluster.Wills.Discard(id, w) },
 		Banned:      b.banned.findReason, Events: b.events, Losses: b.losses, Tap: &b.tap, Metrics: b.metrics, Logger: b.log.With("part", "session"),
-		ExplainUnavailable: b.explainUnavailable, IsForSink: b.router.IsForSink, Quotas: b.quotas,
+		ExplainUnavailable: b.explainUnavailable, ExplainClosedGroup: b.router.ExplainClosedGroup, Quotas: b.quotas,
 		FinishTimeout: b.finishTimeout(), AnnounceClosing: func(ctx context.Context) { b.cluster.Failover.AnnounceClosing(ctx) },
 		SupportsWideFilters: b.supportsWideFilters, IsNarrowed: b.isNarrowed, OnFilterRefused: b.refusedFilters.add,
 		SupportsOrigin: b.supportsOrigin, MaxRetainedSize: meta.MaxRetainedSize,

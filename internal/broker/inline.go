@@ -59,8 +59,8 @@ func (b *Broker) RunInline(ctx context.Context, s InlineSubscription) error {
 	if err := b.checkReadyForWorkers(); err != nil {
 		return err
 	}
-	if b.router.IsForSink("", s.Filter) {
-		return errors.New("the group belongs to a sink")
+	if cause := b.router.ExplainClosedGroup(message.SessionID{}, s.Filter); cause != "" {
+		return errors.New(cause)
 	}
 	near := b.dialInternal(&session.Listener{
 		Name: "inline", Type: extensionName, AllowedVersions: []byte{packet.V5}, Internal: &session.Internal{IsInline: true},

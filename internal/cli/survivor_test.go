@@ -24,6 +24,11 @@ func TestJobsScript(t *testing.T) {
 	runPairScript(t, "jobs.txtar")
 }
 
+func TestHistoryScript(t *testing.T) {
+	skipShort(t)
+	runPairScript(t, "history.txtar")
+}
+
 func TestPipelineScript(t *testing.T) {
 	skipShort(t)
 	runPairScript(t, "pipeline.txtar")

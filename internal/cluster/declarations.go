@@ -55,7 +55,7 @@ func (g *Declarations) DeleteRetired(ctx context.Context, d *groupinfo.Declarati
 // Put replaces the declaration former, which is nil for a new group. It returns state.ErrGroupChanged if former is out of date.
 func (g *Declarations) Put(ctx context.Context, former, d *groupinfo.Declaration, dryRun bool) error {
 	view := g.Meta.View()
-	if err := view.Require(state.FeatureOfGroup(state.DeclarationToPB(d))); err != nil {
+	if err := cmp.Or(view.Require(state.FeatureOfGroup(state.DeclarationToPB(d))), groupinfo.CheckReplacement(former, d)); err != nil {
 		return err
 	}
 	if limit := g.Max(); d.IsActive() && !former.IsActive() && len(groupinfo.KeepActive(view.Declarations())) >= limit {

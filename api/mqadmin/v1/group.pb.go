@@ -64,8 +64,11 @@ type GroupSettings struct {
 	// other dead letters. The default is inherit if the request that adds the group sets unconfirmed,
 	// and otherwise drop_old.
 	UnconfirmedOverflow *string `protobuf:"bytes,15,opt,name=unconfirmed_overflow,json=unconfirmedOverflow,proto3,oneof" json:"unconfirmed_overflow,omitempty"`
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
+	// Makes a new group a history, which has no members and keeps its messages for this time. Of the
+	// other settings, only max_messages and max_bytes apply to it. The field is absent in other groups.
+	History       *durationpb.Duration `protobuf:"bytes,70,opt,name=history,proto3" json:"history,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GroupSettings) Reset() {
@@ -203,6 +206,13 @@ func (x *GroupSettings) GetUnconfirmedOverflow() string {
 	return ""
 }
 
+func (x *GroupSettings) GetHistory() *durationpb.Duration {
+	if x != nil {
+		return x.History
+	}
+	return nil
+}
+
 // Group has the figures of a group. Counts survive restarts, and accepted = waiting + retrying +
 // in_flight + completed + dead + dropped + moved. Rates are jobs per second over the last 10
 // seconds.
@@ -301,8 +311,11 @@ type Group struct {
 	LastDeadSeconds *float64 `protobuf:"fixed64,52,opt,name=last_dead_seconds,json=lastDeadSeconds,proto3,oneof" json:"last_dead_seconds,omitempty"`
 	// Up to five workers of `mqadmin group work` that have slowed down, because all their jobs fail.
 	FailingMembers []*GroupMember `protobuf:"bytes,53,rep,name=failing_members,json=failingMembers,proto3" json:"failing_members,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The latest gap of a history. The field is absent unless the history lacks messages that it should
+	// still have. The messages of a history count as waiting, so oldest_seconds is the age of the oldest.
+	HistoryGap    *HistoryGap `protobuf:"bytes,70,opt,name=history_gap,json=historyGap,proto3" json:"history_gap,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Group) Reset() {
@@ -636,6 +649,13 @@ func (x *Group) GetFailingMembers() []*GroupMember {
 	return nil
 }
 
+func (x *Group) GetHistoryGap() *HistoryGap {
+	if x != nil {
+		return x.HistoryGap
+	}
+	return nil
+}
+
 // SinkRunner is the state of a sink on one node.
 type SinkRunner struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -741,7 +761,8 @@ func (x *SinkRunner) GetSuccessSeconds() float64 {
 type GroupFinding struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// One of retired, paused, sink_unavailable, failing, held, waits_for_node, dead_letters_full, no_members, full,
-	// stalled, qos0, publishing, look_ahead_full, growing, shrinking, steady, retrying, idle, unconfirmed and dead_letters.
+	// stalled, qos0, publishing, look_ahead_full, growing, shrinking, steady, retrying, idle, unconfirmed, dead_letters,
+	// history and history_short.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	// Whether an operator should act.
 	IsProblem bool `protobuf:"varint,2,opt,name=is_problem,json=isProblem,proto3" json:"is_problem,omitempty"`
@@ -3495,7 +3516,7 @@ var File_mqadmin_v1_group_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\n" +
 	"\x16mqadmin/v1/group.proto\x12\n" +
-	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\x1a\x17mqadmin/v1/retain.proto\x1a\x15mqadmin/v1/wait.proto\"\xf2\x06\n" +
+	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/history.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\x1a\x17mqadmin/v1/retain.proto\x1a\x15mqadmin/v1/wait.proto\"\xad\a\n" +
 	"\rGroupSettings\x12&\n" +
 	"\fmax_messages\x18\x01 \x01(\x03H\x00R\vmaxMessages\x88\x01\x01\x12 \n" +
 	"\tmax_bytes\x18\x02 \x01(\x03H\x01R\bmaxBytes\x88\x01\x01\x12\x1f\n" +
@@ -3515,7 +3536,8 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\vunconfirmed\x18\r \x01(\tB\x04\xe8\xc1\x18\x02H\bR\vunconfirmed\x88\x01\x01\x12.\n" +
 	"\rdead_overflow\x18\x0e \x01(\tB\x04\xe8\xc1\x18\x03H\tR\fdeadOverflow\x88\x01\x01\x12<\n" +
 	"\x14unconfirmed_overflow\x18\x0f \x01(\tB\x04\xe8\xc1\x18\x04H\n" +
-	"R\x13unconfirmedOverflow\x88\x01\x01B\x0f\n" +
+	"R\x13unconfirmedOverflow\x88\x01\x01\x129\n" +
+	"\ahistory\x18F \x01(\v2\x19.google.protobuf.DurationB\x04\xe8\xc1\x18\x05R\ahistoryB\x0f\n" +
 	"\r_max_messagesB\f\n" +
 	"\n" +
 	"_max_bytesB\v\n" +
@@ -3528,7 +3550,7 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"_on_rejectB\x0e\n" +
 	"\f_unconfirmedB\x10\n" +
 	"\x0e_dead_overflowB\x17\n" +
-	"\x15_unconfirmed_overflow\"\xe3\r\n" +
+	"\x15_unconfirmed_overflow\"\x9c\x0e\n" +
 	"\x05Group\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -3580,7 +3602,9 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\aretired\x18< \x01(\bR\aretired\x12\x1b\n" +
 	"\tnew_topic\x18= \x01(\tR\bnewTopic\x12/\n" +
 	"\x11last_dead_seconds\x184 \x01(\x01H\x04R\x0flastDeadSeconds\x88\x01\x01\x12@\n" +
-	"\x0ffailing_members\x185 \x03(\v2\x17.mqadmin.v1.GroupMemberR\x0efailingMembersB\x13\n" +
+	"\x0ffailing_members\x185 \x03(\v2\x17.mqadmin.v1.GroupMemberR\x0efailingMembers\x127\n" +
+	"\vhistory_gap\x18F \x01(\v2\x16.mqadmin.v1.HistoryGapR\n" +
+	"historyGapB\x13\n" +
 	"\x11_empty_in_secondsB\x12\n" +
 	"\x10_full_in_secondsB\x15\n" +
 	"\x13_next_retry_secondsB\x1b\n" +
@@ -3882,7 +3906,7 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"local_only\x18\x06 \x01(\bR\tlocalOnly\"v\n" +
 	"\x13ReleaseJobsResponse\x12*\n" +
 	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\x123\n" +
-	"\bfailures\x18\x02 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures2\x8e\v\n" +
+	"\bfailures\x18\x02 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures2\x80\r\n" +
 	"\fGroupService\x12`\n" +
 	"\n" +
 	"ShowGroups\x12\x1d.mqadmin.v1.ShowGroupsRequest\x1a\x1e.mqadmin.v1.ShowGroupsResponse\"\x13\xc8\xc1\x18\x01\xd2\xc1\x18\vGET /groups\x12m\n" +
@@ -3892,7 +3916,9 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\vDeleteGroup\x12\x1e.mqadmin.v1.DeleteGroupRequest\x1a\x1f.mqadmin.v1.DeleteGroupResponse\"\x1d\xc8\xc1\x18\x02\xd2\xc1\x18\x15DELETE /groups/{name}\x12o\n" +
 	"\n" +
 	"PurgeGroup\x12\x1d.mqadmin.v1.PurgeGroupRequest\x1a\x1e.mqadmin.v1.PurgeGroupResponse\"\"\xc8\xc1\x18\x02\xd2\xc1\x18\x1aDELETE /groups/{name}/jobs\x12l\n" +
-	"\bMoveJobs\x12\x1b.mqadmin.v1.MoveJobsRequest\x1a\x1c.mqadmin.v1.MoveJobsResponse\"%\xc8\xc1\x18\x02\xd2\xc1\x18\x1dPOST /groups/{name}/jobs/move\x12x\n" +
+	"\bMoveJobs\x12\x1b.mqadmin.v1.MoveJobsRequest\x1a\x1c.mqadmin.v1.MoveJobsResponse\"%\xc8\xc1\x18\x02\xd2\xc1\x18\x1dPOST /groups/{name}/jobs/move\x12{\n" +
+	"\vCopyHistory\x12\x1e.mqadmin.v1.CopyHistoryRequest\x1a\x1f.mqadmin.v1.CopyHistoryResponse\")\xc8\xc1\x18\x02\xd2\xc1\x18!POST /groups/{name}/messages/copy0\x01\x12s\n" +
+	"\vReadHistory\x12\x1e.mqadmin.v1.ReadHistoryRequest\x1a\x1f.mqadmin.v1.ReadHistoryResponse\"#\xc8\xc1\x18\x01\xd2\xc1\x18\x1bGET /groups/{name}/messages\x12x\n" +
 	"\vReleaseJobs\x12\x1e.mqadmin.v1.ReleaseJobsRequest\x1a\x1f.mqadmin.v1.ReleaseJobsResponse\"(\xc8\xc1\x18\x02\xd2\xc1\x18 POST /groups/{name}/jobs/release\x12{\n" +
 	"\x11SearchDeadLetters\x12$.mqadmin.v1.SearchDeadLettersRequest\x1a%.mqadmin.v1.SearchDeadLettersResponse\"\x19\xc8\xc1\x18\x01\xd2\xc1\x18\x11GET /dead-letters\x12\x83\x01\n" +
 	"\x0fShowDeadLetters\x12\".mqadmin.v1.ShowDeadLettersRequest\x1a#.mqadmin.v1.ShowDeadLettersResponse\"'\xc8\xc1\x18\x01\xd2\xc1\x18\x1fGET /groups/{name}/dead-letters\x12\x91\x01\n" +
@@ -3946,94 +3972,105 @@ var file_mqadmin_v1_group_proto_goTypes = []any{
 	(*ReleaseJobsRequest)(nil),        // 30: mqadmin.v1.ReleaseJobsRequest
 	(*ReleaseJobsResponse)(nil),       // 31: mqadmin.v1.ReleaseJobsResponse
 	(*durationpb.Duration)(nil),       // 32: google.protobuf.Duration
-	(*Wait)(nil),                      // 33: mqadmin.v1.Wait
-	(*timestamppb.Timestamp)(nil),     // 34: google.protobuf.Timestamp
-	(*MessageProperties)(nil),         // 35: mqadmin.v1.MessageProperties
-	(*NodeFailure)(nil),               // 36: mqadmin.v1.NodeFailure
-	(*Effect)(nil),                    // 37: mqadmin.v1.Effect
+	(*HistoryGap)(nil),                // 33: mqadmin.v1.HistoryGap
+	(*Wait)(nil),                      // 34: mqadmin.v1.Wait
+	(*timestamppb.Timestamp)(nil),     // 35: google.protobuf.Timestamp
+	(*MessageProperties)(nil),         // 36: mqadmin.v1.MessageProperties
+	(*NodeFailure)(nil),               // 37: mqadmin.v1.NodeFailure
+	(*Effect)(nil),                    // 38: mqadmin.v1.Effect
+	(*CopyHistoryRequest)(nil),        // 39: mqadmin.v1.CopyHistoryRequest
+	(*ReadHistoryRequest)(nil),        // 40: mqadmin.v1.ReadHistoryRequest
+	(*CopyHistoryResponse)(nil),       // 41: mqadmin.v1.CopyHistoryResponse
+	(*ReadHistoryResponse)(nil),       // 42: mqadmin.v1.ReadHistoryResponse
 }
 var file_mqadmin_v1_group_proto_depIdxs = []int32{
 	32, // 0: mqadmin.v1.GroupSettings.ack_timeout:type_name -> google.protobuf.Duration
 	32, // 1: mqadmin.v1.GroupSettings.message_expiry:type_name -> google.protobuf.Duration
 	32, // 2: mqadmin.v1.GroupSettings.retry_delay:type_name -> google.protobuf.Duration
 	32, // 3: mqadmin.v1.GroupSettings.max_retry_delay:type_name -> google.protobuf.Duration
-	0,  // 4: mqadmin.v1.Group.settings:type_name -> mqadmin.v1.GroupSettings
-	4,  // 5: mqadmin.v1.Group.partitions:type_name -> mqadmin.v1.GroupPartition
-	5,  // 6: mqadmin.v1.Group.stalled_members:type_name -> mqadmin.v1.GroupMember
-	3,  // 7: mqadmin.v1.Group.verdict:type_name -> mqadmin.v1.GroupFinding
-	5,  // 8: mqadmin.v1.Group.qos0_members:type_name -> mqadmin.v1.GroupMember
-	2,  // 9: mqadmin.v1.Group.sink_runners:type_name -> mqadmin.v1.SinkRunner
-	5,  // 10: mqadmin.v1.Group.failing_members:type_name -> mqadmin.v1.GroupMember
-	33, // 11: mqadmin.v1.GroupPartition.waits:type_name -> mqadmin.v1.Wait
-	34, // 12: mqadmin.v1.GroupJob.accepted_at:type_name -> google.protobuf.Timestamp
-	34, // 13: mqadmin.v1.GroupJob.dead_at:type_name -> google.protobuf.Timestamp
-	34, // 14: mqadmin.v1.GroupJob.expires_at:type_name -> google.protobuf.Timestamp
-	35, // 15: mqadmin.v1.GroupJob.properties:type_name -> mqadmin.v1.MessageProperties
-	34, // 16: mqadmin.v1.GroupJob.due_at:type_name -> google.protobuf.Timestamp
-	1,  // 17: mqadmin.v1.ShowGroupsResponse.groups:type_name -> mqadmin.v1.Group
-	36, // 18: mqadmin.v1.ShowGroupsResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	1,  // 19: mqadmin.v1.InspectGroupResponse.group:type_name -> mqadmin.v1.Group
-	5,  // 20: mqadmin.v1.InspectGroupResponse.members:type_name -> mqadmin.v1.GroupMember
-	6,  // 21: mqadmin.v1.InspectGroupResponse.oldest_jobs:type_name -> mqadmin.v1.GroupJob
-	7,  // 22: mqadmin.v1.InspectGroupResponse.history:type_name -> mqadmin.v1.GroupSample
-	36, // 23: mqadmin.v1.InspectGroupResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	6,  // 24: mqadmin.v1.InspectGroupResponse.retrying_jobs:type_name -> mqadmin.v1.GroupJob
-	0,  // 25: mqadmin.v1.AddGroupRequest.settings:type_name -> mqadmin.v1.GroupSettings
-	37, // 26: mqadmin.v1.AddGroupResponse.effect:type_name -> mqadmin.v1.Effect
-	0,  // 27: mqadmin.v1.SetGroupRequest.settings:type_name -> mqadmin.v1.GroupSettings
-	37, // 28: mqadmin.v1.SetGroupResponse.effect:type_name -> mqadmin.v1.Effect
-	37, // 29: mqadmin.v1.DeleteGroupResponse.effect:type_name -> mqadmin.v1.Effect
-	37, // 30: mqadmin.v1.PurgeGroupResponse.effect:type_name -> mqadmin.v1.Effect
-	36, // 31: mqadmin.v1.PurgeGroupResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	34, // 32: mqadmin.v1.ShowDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	34, // 33: mqadmin.v1.ShowDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	6,  // 34: mqadmin.v1.ShowDeadLettersResponse.dead_letters:type_name -> mqadmin.v1.GroupJob
-	36, // 35: mqadmin.v1.ShowDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	34, // 36: mqadmin.v1.ReplayDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	34, // 37: mqadmin.v1.ReplayDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	37, // 38: mqadmin.v1.ReplayDeadLettersResponse.effect:type_name -> mqadmin.v1.Effect
-	36, // 39: mqadmin.v1.ReplayDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	34, // 40: mqadmin.v1.DeleteDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	34, // 41: mqadmin.v1.DeleteDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	37, // 42: mqadmin.v1.DeleteDeadLettersResponse.effect:type_name -> mqadmin.v1.Effect
-	36, // 43: mqadmin.v1.DeleteDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	34, // 44: mqadmin.v1.SearchDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	34, // 45: mqadmin.v1.SearchDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	6,  // 46: mqadmin.v1.SearchDeadLettersResponse.dead_letters:type_name -> mqadmin.v1.GroupJob
-	36, // 47: mqadmin.v1.SearchDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	37, // 48: mqadmin.v1.MoveJobsResponse.effect:type_name -> mqadmin.v1.Effect
-	36, // 49: mqadmin.v1.MoveJobsResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	37, // 50: mqadmin.v1.ReleaseJobsResponse.effect:type_name -> mqadmin.v1.Effect
-	36, // 51: mqadmin.v1.ReleaseJobsResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	8,  // 52: mqadmin.v1.GroupService.ShowGroups:input_type -> mqadmin.v1.ShowGroupsRequest
-	10, // 53: mqadmin.v1.GroupService.InspectGroup:input_type -> mqadmin.v1.InspectGroupRequest
-	12, // 54: mqadmin.v1.GroupService.AddGroup:input_type -> mqadmin.v1.AddGroupRequest
-	14, // 55: mqadmin.v1.GroupService.SetGroup:input_type -> mqadmin.v1.SetGroupRequest
-	16, // 56: mqadmin.v1.GroupService.DeleteGroup:input_type -> mqadmin.v1.DeleteGroupRequest
-	18, // 57: mqadmin.v1.GroupService.PurgeGroup:input_type -> mqadmin.v1.PurgeGroupRequest
-	28, // 58: mqadmin.v1.GroupService.MoveJobs:input_type -> mqadmin.v1.MoveJobsRequest
-	30, // 59: mqadmin.v1.GroupService.ReleaseJobs:input_type -> mqadmin.v1.ReleaseJobsRequest
-	26, // 60: mqadmin.v1.GroupService.SearchDeadLetters:input_type -> mqadmin.v1.SearchDeadLettersRequest
-	20, // 61: mqadmin.v1.GroupService.ShowDeadLetters:input_type -> mqadmin.v1.ShowDeadLettersRequest
-	22, // 62: mqadmin.v1.GroupService.ReplayDeadLetters:input_type -> mqadmin.v1.ReplayDeadLettersRequest
-	24, // 63: mqadmin.v1.GroupService.DeleteDeadLetters:input_type -> mqadmin.v1.DeleteDeadLettersRequest
-	9,  // 64: mqadmin.v1.GroupService.ShowGroups:output_type -> mqadmin.v1.ShowGroupsResponse
-	11, // 65: mqadmin.v1.GroupService.InspectGroup:output_type -> mqadmin.v1.InspectGroupResponse
-	13, // 66: mqadmin.v1.GroupService.AddGroup:output_type -> mqadmin.v1.AddGroupResponse
-	15, // 67: mqadmin.v1.GroupService.SetGroup:output_type -> mqadmin.v1.SetGroupResponse
-	17, // 68: mqadmin.v1.GroupService.DeleteGroup:output_type -> mqadmin.v1.DeleteGroupResponse
-	19, // 69: mqadmin.v1.GroupService.PurgeGroup:output_type -> mqadmin.v1.PurgeGroupResponse
-	29, // 70: mqadmin.v1.GroupService.MoveJobs:output_type -> mqadmin.v1.MoveJobsResponse
-	31, // 71: mqadmin.v1.GroupService.ReleaseJobs:output_type -> mqadmin.v1.ReleaseJobsResponse
-	27, // 72: mqadmin.v1.GroupService.SearchDeadLetters:output_type -> mqadmin.v1.SearchDeadLettersResponse
-	21, // 73: mqadmin.v1.GroupService.ShowDeadLetters:output_type -> mqadmin.v1.ShowDeadLettersResponse
-	23, // 74: mqadmin.v1.GroupService.ReplayDeadLetters:output_type -> mqadmin.v1.ReplayDeadLettersResponse
-	25, // 75: mqadmin.v1.GroupService.DeleteDeadLetters:output_type -> mqadmin.v1.DeleteDeadLettersResponse
-	64, // [64:76] is the sub-list for method output_type
-	52, // [52:64] is the sub-list for method input_type
-	52, // [52:52] is the sub-list for extension type_name
-	52, // [52:52] is the sub-list for extension extendee
-	0,  // [0:52] is the sub-list for field type_name
+	32, // 4: mqadmin.v1.GroupSettings.history:type_name -> google.protobuf.Duration
+	0,  // 5: mqadmin.v1.Group.settings:type_name -> mqadmin.v1.GroupSettings
+	4,  // 6: mqadmin.v1.Group.partitions:type_name -> mqadmin.v1.GroupPartition
+	5,  // 7: mqadmin.v1.Group.stalled_members:type_name -> mqadmin.v1.GroupMember
+	3,  // 8: mqadmin.v1.Group.verdict:type_name -> mqadmin.v1.GroupFinding
+	5,  // 9: mqadmin.v1.Group.qos0_members:type_name -> mqadmin.v1.GroupMember
+	2,  // 10: mqadmin.v1.Group.sink_runners:type_name -> mqadmin.v1.SinkRunner
+	5,  // 11: mqadmin.v1.Group.failing_members:type_name -> mqadmin.v1.GroupMember
+	33, // 12: mqadmin.v1.Group.history_gap:type_name -> mqadmin.v1.HistoryGap
+	34, // 13: mqadmin.v1.GroupPartition.waits:type_name -> mqadmin.v1.Wait
+	35, // 14: mqadmin.v1.GroupJob.accepted_at:type_name -> google.protobuf.Timestamp
+	35, // 15: mqadmin.v1.GroupJob.dead_at:type_name -> google.protobuf.Timestamp
+	35, // 16: mqadmin.v1.GroupJob.expires_at:type_name -> google.protobuf.Timestamp
+	36, // 17: mqadmin.v1.GroupJob.properties:type_name -> mqadmin.v1.MessageProperties
+	35, // 18: mqadmin.v1.GroupJob.due_at:type_name -> google.protobuf.Timestamp
+	1,  // 19: mqadmin.v1.ShowGroupsResponse.groups:type_name -> mqadmin.v1.Group
+	37, // 20: mqadmin.v1.ShowGroupsResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	1,  // 21: mqadmin.v1.InspectGroupResponse.group:type_name -> mqadmin.v1.Group
+	5,  // 22: mqadmin.v1.InspectGroupResponse.members:type_name -> mqadmin.v1.GroupMember
+	6,  // 23: mqadmin.v1.InspectGroupResponse.oldest_jobs:type_name -> mqadmin.v1.GroupJob
+	7,  // 24: mqadmin.v1.InspectGroupResponse.history:type_name -> mqadmin.v1.GroupSample
+	37, // 25: mqadmin.v1.InspectGroupResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	6,  // 26: mqadmin.v1.InspectGroupResponse.retrying_jobs:type_name -> mqadmin.v1.GroupJob
+	0,  // 27: mqadmin.v1.AddGroupRequest.settings:type_name -> mqadmin.v1.GroupSettings
+	38, // 28: mqadmin.v1.AddGroupResponse.effect:type_name -> mqadmin.v1.Effect
+	0,  // 29: mqadmin.v1.SetGroupRequest.settings:type_name -> mqadmin.v1.GroupSettings
+	38, // 30: mqadmin.v1.SetGroupResponse.effect:type_name -> mqadmin.v1.Effect
+	38, // 31: mqadmin.v1.DeleteGroupResponse.effect:type_name -> mqadmin.v1.Effect
+	38, // 32: mqadmin.v1.PurgeGroupResponse.effect:type_name -> mqadmin.v1.Effect
+	37, // 33: mqadmin.v1.PurgeGroupResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	35, // 34: mqadmin.v1.ShowDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	35, // 35: mqadmin.v1.ShowDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	6,  // 36: mqadmin.v1.ShowDeadLettersResponse.dead_letters:type_name -> mqadmin.v1.GroupJob
+	37, // 37: mqadmin.v1.ShowDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	35, // 38: mqadmin.v1.ReplayDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	35, // 39: mqadmin.v1.ReplayDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	38, // 40: mqadmin.v1.ReplayDeadLettersResponse.effect:type_name -> mqadmin.v1.Effect
+	37, // 41: mqadmin.v1.ReplayDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	35, // 42: mqadmin.v1.DeleteDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	35, // 43: mqadmin.v1.DeleteDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	38, // 44: mqadmin.v1.DeleteDeadLettersResponse.effect:type_name -> mqadmin.v1.Effect
+	37, // 45: mqadmin.v1.DeleteDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	35, // 46: mqadmin.v1.SearchDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	35, // 47: mqadmin.v1.SearchDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	6,  // 48: mqadmin.v1.SearchDeadLettersResponse.dead_letters:type_name -> mqadmin.v1.GroupJob
+	37, // 49: mqadmin.v1.SearchDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	38, // 50: mqadmin.v1.MoveJobsResponse.effect:type_name -> mqadmin.v1.Effect
+	37, // 51: mqadmin.v1.MoveJobsResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	38, // 52: mqadmin.v1.ReleaseJobsResponse.effect:type_name -> mqadmin.v1.Effect
+	37, // 53: mqadmin.v1.ReleaseJobsResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	8,  // 54: mqadmin.v1.GroupService.ShowGroups:input_type -> mqadmin.v1.ShowGroupsRequest
+	10, // 55: mqadmin.v1.GroupService.InspectGroup:input_type -> mqadmin.v1.InspectGroupRequest
+	12, // 56: mqadmin.v1.GroupService.AddGroup:input_type -> mqadmin.v1.AddGroupRequest
+	14, // 57: mqadmin.v1.GroupService.SetGroup:input_type -> mqadmin.v1.SetGroupRequest
+	16, // 58: mqadmin.v1.GroupService.DeleteGroup:input_type -> mqadmin.v1.DeleteGroupRequest
+	18, // 59: mqadmin.v1.GroupService.PurgeGroup:input_type -> mqadmin.v1.PurgeGroupRequest
+	28, // 60: mqadmin.v1.GroupService.MoveJobs:input_type -> mqadmin.v1.MoveJobsRequest
+	39, // 61: mqadmin.v1.GroupService.CopyHistory:input_type -> mqadmin.v1.CopyHistoryRequest
+	40, // 62: mqadmin.v1.GroupService.ReadHistory:input_type -> mqadmin.v1.ReadHistoryRequest
+	30, // 63: mqadmin.v1.GroupService.ReleaseJobs:input_type -> mqadmin.v1.ReleaseJobsRequest
+	26, // 64: mqadmin.v1.GroupService.SearchDeadLetters:input_type -> mqadmin.v1.SearchDeadLettersRequest
+	20, // 65: mqadmin.v1.GroupService.ShowDeadLetters:input_type -> mqadmin.v1.ShowDeadLettersRequest
+	22, // 66: mqadmin.v1.GroupService.ReplayDeadLetters:input_type -> mqadmin.v1.ReplayDeadLettersRequest
+	24, // 67: mqadmin.v1.GroupService.DeleteDeadLetters:input_type -> mqadmin.v1.DeleteDeadLettersRequest
+	9,  // 68: mqadmin.v1.GroupService.ShowGroups:output_type -> mqadmin.v1.ShowGroupsResponse
+	11, // 69: mqadmin.v1.GroupService.InspectGroup:output_type -> mqadmin.v1.InspectGroupResponse
+	13, // 70: mqadmin.v1.GroupService.AddGroup:output_type -> mqadmin.v1.AddGroupResponse
+	15, // 71: mqadmin.v1.GroupService.SetGroup:output_type -> mqadmin.v1.SetGroupResponse
+	17, // 72: mqadmin.v1.GroupService.DeleteGroup:output_type -> mqadmin.v1.DeleteGroupResponse
+	19, // 73: mqadmin.v1.GroupService.PurgeGroup:output_type -> mqadmin.v1.PurgeGroupResponse
+	29, // 74: mqadmin.v1.GroupService.MoveJobs:output_type -> mqadmin.v1.MoveJobsResponse
+	41, // 75: mqadmin.v1.GroupService.CopyHistory:output_type -> mqadmin.v1.CopyHistoryResponse
+	42, // 76: mqadmin.v1.GroupService.ReadHistory:output_type -> mqadmin.v1.ReadHistoryResponse
+	31, // 77: mqadmin.v1.GroupService.ReleaseJobs:output_type -> mqadmin.v1.ReleaseJobsResponse
+	27, // 78: mqadmin.v1.GroupService.SearchDeadLetters:output_type -> mqadmin.v1.SearchDeadLettersResponse
+	21, // 79: mqadmin.v1.GroupService.ShowDeadLetters:output_type -> mqadmin.v1.ShowDeadLettersResponse
+	23, // 80: mqadmin.v1.GroupService.ReplayDeadLetters:output_type -> mqadmin.v1.ReplayDeadLettersResponse
+	25, // 81: mqadmin.v1.GroupService.DeleteDeadLetters:output_type -> mqadmin.v1.DeleteDeadLettersResponse
+	68, // [68:82] is the sub-list for method output_type
+	54, // [54:68] is the sub-list for method input_type
+	54, // [54:54] is the sub-list for extension type_name
+	54, // [54:54] is the sub-list for extension extendee
+	0,  // [0:54] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_group_proto_init() }
@@ -4042,6 +4079,7 @@ func file_mqadmin_v1_group_proto_init() {
 		return
 	}
 	file_mqadmin_v1_effect_proto_init()
+	file_mqadmin_v1_history_proto_init()
 	file_mqadmin_v1_options_proto_init()
 	file_mqadmin_v1_query_proto_init()
 	file_mqadmin_v1_retain_proto_init()

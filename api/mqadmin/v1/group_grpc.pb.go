@@ -26,6 +26,8 @@ const (
 	GroupService_DeleteGroup_FullMethodName       = "/mqadmin.v1.GroupService/DeleteGroup"
 	GroupService_PurgeGroup_FullMethodName        = "/mqadmin.v1.GroupService/PurgeGroup"
 	GroupService_MoveJobs_FullMethodName          = "/mqadmin.v1.GroupService/MoveJobs"
+	GroupService_CopyHistory_FullMethodName       = "/mqadmin.v1.GroupService/CopyHistory"
+	GroupService_ReadHistory_FullMethodName       = "/mqadmin.v1.GroupService/ReadHistory"
 	GroupService_ReleaseJobs_FullMethodName       = "/mqadmin.v1.GroupService/ReleaseJobs"
 	GroupService_SearchDeadLetters_FullMethodName = "/mqadmin.v1.GroupService/SearchDeadLetters"
 	GroupService_ShowDeadLetters_FullMethodName   = "/mqadmin.v1.GroupService/ShowDeadLetters"
@@ -103,6 +105,26 @@ type GroupServiceClient interface {
 	//   - UNAVAILABLE, with the error reason NODE_DOWN
 	//   - FAILED_PRECONDITION, with the error reason VERSION_MISMATCH
 	MoveJobs(ctx context.Context, in *MoveJobsRequest, opts ...grpc.CallOption) (*MoveJobsResponse, error)
+	// CopyHistory adds messages of a history to another group in the same mountpoint, as new jobs with
+	// their original ids. The history stays as it is, so a repeated call adds the jobs again. The call
+	// skips messages that have expired, or whose topic does not match the other group's filter. It waits
+	// for room as long as that group has workers. It streams its progress, and then one result.
+	//
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - NOT_FOUND, with the error reason GROUP_UNKNOWN or NODE_UNKNOWN
+	//   - UNAVAILABLE, with the error reason NODE_DOWN
+	CopyHistory(ctx context.Context, in *CopyHistoryRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[CopyHistoryResponse], error)
+	// ReadHistory lists the messages of a history with their whole payloads, the oldest first.
+	//
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - NOT_FOUND, with the error reason GROUP_UNKNOWN
+	//   - UNAVAILABLE, with the error reason NODE_DOWN
+	//   - RESOURCE_EXHAUSTED, with the error reason LIMIT_REACHED
+	ReadHistory(ctx context.Context, in *ReadHistoryRequest, opts ...grpc.CallOption) (*ReadHistoryResponse, error)
 	// ReleaseJobs takes back all jobs of a group that one member holds, and closes that member's
 	// connection. A job that the member may have received with QoS 2 becomes a dead letter, and the
 	// others return to the group. If the client holds no job, the call changes nothing.
@@ -231,6 +253,35 @@ func (c *groupServiceClient) MoveJobs(ctx context.Context, in *MoveJobsRequest, 
 	return out, nil
 }
 
+func (c *groupServiceClient) CopyHistory(ctx context.Context, in *CopyHistoryRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[CopyHistoryResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &GroupService_ServiceDesc.Streams[0], GroupService_CopyHistory_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[CopyHistoryRequest, CopyHistoryResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type GroupService_CopyHistoryClient = grpc.ServerStreamingClient[CopyHistoryResponse]
+
+func (c *groupServiceClient) ReadHistory(ctx context.Context, in *ReadHistoryRequest, opts ...grpc.CallOption) (*ReadHistoryResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReadHistoryResponse)
+	err := c.cc.Invoke(ctx, GroupService_ReadHistory_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *groupServiceClient) ReleaseJobs(ctx context.Context, in *ReleaseJobsRequest, opts ...grpc.CallOption) (*ReleaseJobsResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ReleaseJobsResponse)
@@ -351,6 +402,26 @@ type GroupServiceServer interface {
 	//   - UNAVAILABLE, with the error reason NODE_DOWN
 	//   - FAILED_PRECONDITION, with the error reason VERSION_MISMATCH
 	MoveJobs(context.Context, *MoveJobsRequest) (*MoveJobsResponse, error)
+	// CopyHistory adds messages of a history to another group in the same mountpoint, as new jobs with
+	// their original ids. The history stays as it is, so a repeated call adds the jobs again. The call
+	// skips messages that have expired, or whose topic does not match the other group's filter. It waits
+	// for room as long as that group has workers. It streams its progress, and then one result.
+	//
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - NOT_FOUND, with the error reason GROUP_UNKNOWN or NODE_UNKNOWN
+	//   - UNAVAILABLE, with the error reason NODE_DOWN
+	CopyHistory(*CopyHistoryRequest, grpc.ServerStreamingServer[CopyHistoryResponse]) error
+	// ReadHistory lists the messages of a history with their whole payloads, the oldest first.
+	//
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - NOT_FOUND, with the error reason GROUP_UNKNOWN
+	//   - UNAVAILABLE, with the error reason NODE_DOWN
+	//   - RESOURCE_EXHAUSTED, with the error reason LIMIT_REACHED
+	ReadHistory(context.Context, *ReadHistoryRequest) (*ReadHistoryResponse, error)
 	// ReleaseJobs takes back all jobs of a group that one member holds, and closes that member's
 	// connection. A job that the member may have received with QoS 2 becomes a dead letter, and the
 	// others return to the group. If the client holds no job, the call changes nothing.
@@ -429,6 +500,12 @@ func (UnimplementedGroupServiceServer) PurgeGroup(context.Context, *PurgeGroupRe
 }
 func (UnimplementedGroupServiceServer) MoveJobs(context.Context, *MoveJobsRequest) (*MoveJobsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method MoveJobs not implemented")
+}
+func (UnimplementedGroupServiceServer) CopyHistory(*CopyHistoryRequest, grpc.ServerStreamingServer[CopyHistoryResponse]) error {
+	return status.Error(codes.Unimplemented, "method CopyHistory not implemented")
+}
+func (UnimplementedGroupServiceServer) ReadHistory(context.Context, *ReadHistoryRequest) (*ReadHistoryResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReadHistory not implemented")
 }
 func (UnimplementedGroupServiceServer) ReleaseJobs(context.Context, *ReleaseJobsRequest) (*ReleaseJobsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReleaseJobs not implemented")
@@ -592,6 +669,35 @@ func _GroupService_MoveJobs_Handler(srv interface{}, ctx context.Context, dec fu
 	return interceptor(ctx, in, info, handler)
 }
 
+func _GroupService_CopyHistory_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(CopyHistoryRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(GroupServiceServer).CopyHistory(m, &grpc.GenericServerStream[CopyHistoryRequest, CopyHistoryResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type GroupService_CopyHistoryServer = grpc.ServerStreamingServer[CopyHistoryResponse]
+
+func _GroupService_ReadHistory_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReadHistoryRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(GroupServiceServer).ReadHistory(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: GroupService_ReadHistory_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(GroupServiceServer).ReadHistory(ctx, req.(*ReadHistoryRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _GroupService_ReleaseJobs_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ReleaseJobsRequest)
 	if err := dec(in); err != nil {
@@ -718,6 +824,10 @@ var GroupService_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _GroupService_MoveJobs_Handler,
 		},
 		{
+			MethodName: "ReadHistory",
+			Handler:    _GroupService_ReadHistory_Handler,
+		},
+		{
 			MethodName: "ReleaseJobs",
 			Handler:    _GroupService_ReleaseJobs_Handler,
 		},
@@ -738,6 +848,12 @@ var GroupService_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _GroupService_DeleteDeadLetters_Handler,
 		},
 	},
-	Streams:  []grpc.StreamDesc{},
+	Streams: []grpc.StreamDesc{
+		{
+			StreamName:    "CopyHistory",
+			Handler:       _GroupService_CopyHistory_Handler,
+			ServerStreams: true,
+		},
+	},
 	Metadata: "mqadmin/v1/group.proto",
 }

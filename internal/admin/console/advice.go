@@ -73,6 +73,8 @@ var rewordings = []rewording{
 	{`run "mqadmin group add" with window=N, where N is`, "[declare the group](DECLARATION) with a window of N, which is"},
 	{"With unconfirmed=dead,", "If you [set unconfirmed to dead](DECLARATION),"},
 	{`add it again with "mqadmin sink add" or "mqadmin group add"`, "[add the sink](sink) or [declare the group](DECLARATION) again"},
+	{`Raise max-messages or max-bytes with "mqadmin group set"`, "[Raise its limit](DECLARATION)"},
+	{`set it with "mqadmin group set" and history=`, "[shorten the history](DECLARATION)"},
 
 	// Sinks.
 	{`correct the sink with "mqadmin sink set"`, "[test and correct the sink](SINK)"},

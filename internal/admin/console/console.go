@@ -89,6 +89,7 @@ func New(c Config) *Console {
 		"GET sink": s.sink, "POST sink/add": s.addSink, "POST sink/set": s.setSink, "POST sink/test": s.testSink, "POST sink/delete": s.deleteSink,
 		"GET groups": s.groups, "GET group": s.group, "POST group/pause": s.pauseGroup, "POST group/purge": s.purgeGroup,
 		"POST group/replay": s.replayDeadLetters, "POST group/discard": s.deleteDeadLetters, "POST group/move": s.moveJobs, "POST group/release": s.releaseJobs,
+		"POST group/copy": s.copyHistory,
 		"GET declaration": s.declaration, "POST group/add": s.addGroup, "POST group/set": s.setGroup, "POST group/delete": s.deleteGroup,
 		"POST nodes/drain": s.drainNode, "POST nodes/uncordon": s.uncordonNode,
 		"GET manual": s.manualIndex, "GET manual/{$}": s.manualIndex, "GET manual/{page}": s.manual,

@@ -272,7 +272,7 @@ func everyPage() []string {
 	return []string{
 		"", "?range=24h", "clients?q=x", "client?id=x", "topics", "topics?topic=x", "topics?show=busiest", "topics?show=retained", "messages", "nodes", "bridges",
 		"losses", "losses?by=client", "losses?by=topic", "events", "users", "user?name=x", "permissions?topic=x", "keys", "bans", "settings", "setting?key=x",
-		"groups", "group?name=x", "declaration", "declaration?name=x", "audit", "login", "nothing",
+		"groups", "group?name=x", "group?name=history", "declaration?history", "declaration", "declaration?name=x", "audit", "login", "nothing",
 		"trace-client", "trace-topic", "unmatched", "sink", "sink?type=http", "sink?type=kafka", "sink?name=postgres", "sink?name=http",
 	}
 }

@@ -16,6 +16,9 @@ import (
 // formerPrefix begins the name of the hidden field with the value that a setting had when the form was opened.
 const formerPrefix = "former_"
 
+// suggestedHistory is the time in the form for a new history.
+const suggestedHistory = "7d"
+
 // declarationPage is the form that declares a group, or changes the settings of a declared one.
 type declarationPage struct {
 	Name, Topic, Mountpoint string
@@ -33,10 +36,23 @@ type settingInput struct {
 	Options                   []option
 }
 
+// IsHistory reports whether the form is that of a history.
+func (p *declarationPage) IsHistory() bool { return p.entered.History != "" }
+
+func (p *declarationPage) hasInput(key string) bool {
+	if p.IsHistory() {
+		return groupspec.AppliesToHistory(key)
+	}
+	return key != "history"
+}
+
 // Inputs returns the settings in the order of the form.
 func (p *declarationPage) Inputs() (inputs []settingInput) {
 	former := p.former.Fields()
 	for i, f := range p.entered.Fields() {
+		if !p.hasInput(f.Key) {
+			continue
+		}
 		input := settingInput{Key: f.Key, Usage: sentence(f.Usage), Value: *f.Value, Former: *former[i].Value}
 		for _, word := range f.Words {
 			input.Options = append(input.Options, option{word, word, word == *f.Value})
@@ -88,6 +104,9 @@ func (s *Console) declaration(r *request) error {
 	}
 	p.former = *groupspec.FormatAll(settings)
 	p.entered = p.former
+	if q.Has("history") && !p.IsDeclared {
+		p.entered.History = suggestedHistory
+	}
 	s.renderDeclaration(r, http.StatusOK, p)
 	return nil
 }
@@ -96,6 +115,8 @@ func (s *Console) renderDeclaration(r *request, code int, p *declarationPage) {
 	title := "Declare a group"
 	if p.IsDeclared {
 		title = "Settings of " + name(p.Name)
+	} else if p.IsHistory() {
+		title = "Declare a history"
 	}
 	s.render(r, code, "declaration", title, p)
 }

@@ -84,7 +84,11 @@ func (s *Console) group(r *request) error {
 			return err
 		}
 	}
-	s.render(r, http.StatusOK, "group", name(req.GetName()), p)
+	page := "group"
+	if p.IsHistory() {
+		page = "group_history"
+	}
+	s.render(r, http.StatusOK, page, name(req.GetName()), p)
 	return nil
 }
 
@@ -198,6 +202,8 @@ func findGroupRemedy(f *pb.GroupFinding) string {
 		return remedy.JobDone
 	case groupstats.KindSinkUnavailable, groupstats.KindFailing:
 		return remedy.SinkOutage
+	case groupstats.KindHistoryShort:
+		return remedy.ShortHistory
 	case groupstats.KindRetired:
 		return remedy.RetiredGroup
 	case groupstats.KindHeld, groupstats.KindWaitsForNode:

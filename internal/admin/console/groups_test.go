@@ -22,7 +22,10 @@ func (a *api) ShowGroups(context.Context, *pb.ShowGroupsRequest) (*pb.ShowGroups
 	return &pb.ShowGroupsResponse{Groups: []*pb.Group{a.makeGroup()}}, nil
 }
 
-func (a *api) InspectGroup(context.Context, *pb.InspectGroupRequest) (*pb.InspectGroupResponse, error) {
+func (a *api) InspectGroup(_ context.Context, req *pb.InspectGroupRequest) (*pb.InspectGroupResponse, error) {
+	if req.GetName() == "history" {
+		return a.describeHistory(), nil
+	}
 	g := a.makeGroup()
 	g.StalledMembers = []*pb.GroupMember{{ClientId: a.id, InFlight: 1}}
 	part := &pb.InspectGroupResponse{Group: g, Members: g.StalledMembers, History: slices.Repeat([]*pb.GroupSample{{InRate: 1}}, 360)}

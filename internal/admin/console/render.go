@@ -51,7 +51,7 @@ func serveAsset(w http.ResponseWriter, r *http.Request) {
 var pages = parsePages(
 	"login", "error", "result", "overview", "clients", "client", "topics", "messages", "nodes", "bridges", "losses", "events",
 	"trace-client", "trace-topic", "unmatched", "sink",
-	"users", "user", "permissions", "keys", "bans", "settings", "setting", "audit", "groups", "group", "declaration", "manual",
+	"users", "user", "permissions", "keys", "bans", "settings", "setting", "audit", "groups", "group", "group_history", "declaration", "manual",
 )
 
 func parsePages(names ...string) map[string]func() *template.Template {

@@ -157,6 +157,8 @@ const (
 	GroupIdle            Kind = "group.idle"
 	GroupUnconfirmed     Kind = "group.unconfirmed"
 	GroupDeadLetters     Kind = "group.dead_letters"
+	GroupHistory         Kind = "group.history"
+	GroupHistoryShort    Kind = "group.history_short"
 )
 
 const (

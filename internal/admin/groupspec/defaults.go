@@ -16,6 +16,9 @@ const defaultRetryDelay = time.Second
 // former is the declaration that an entry of a manifest replaces, or nil. If it has an omitted setting turned off, that setting stays
 // off, because the exports of releases before 0.7 omit it.
 func FillDefaults(d *groupinfo.Declaration, given *pb.GroupSettings, former *groupinfo.Declaration) {
+	if d.IsHistory() {
+		return
+	}
 	if given.GetRetryDelay() == nil && (former == nil || former.RetryDelay > 0) {
 		d.RetryDelay = defaultRetryDelay
 		if d.MaxRetryDelay > 0 {

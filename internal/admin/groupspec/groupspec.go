@@ -37,6 +37,7 @@ const (
 type Text struct {
 	MaxMessages, MaxBytes, Overflow, DeliveryLimit, AckTimeout, MessageExpiry, Window, Policy string
 	RetryDelay, MaxRetryDelay, OnReject, Unconfirmed, DeadOverflow, UnconfirmedOverflow       string
+	History                                                                                   string
 }
 
 // Field describes one setting of a Text.
@@ -64,6 +65,7 @@ func (t *Text) Fields() []Field {
 		{"unconfirmed", "what becomes of a job that may not have been done", &t.Unconfirmed, []string{endComplete, endDead}},
 		{"dead_overflow", "action at the limit of dead letters, if overflow is refuse", &t.DeadOverflow, []string{deadStop, deadDropOld}},
 		{"unconfirmed_overflow", "action for interrupted jobs at the limit of dead letters", &t.UnconfirmedOverflow, []string{deadDropOld, deadInherit}},
+		{"history", "keep all messages for this time, such as 7d, instead of delivering them", &t.History, nil},
 	}
 }
 
@@ -102,6 +104,7 @@ func (t *Text) Parse() (s *pb.GroupSettings, err error) {
 		DeliveryLimit: count("delivery_limit", t.DeliveryLimit), Window: count("window", t.Window),
 		AckTimeout: duration("ack_timeout", t.AckTimeout), MessageExpiry: duration("message_expiry", t.MessageExpiry),
 		RetryDelay: duration("retry_delay", t.RetryDelay), MaxRetryDelay: duration("max_retry_delay", t.MaxRetryDelay),
+		History: duration("history", t.History),
 	}
 	if t.OnReject != "" {
 		s.OnReject = new(t.OnReject)
@@ -147,6 +150,9 @@ func Format(s *pb.GroupSettings) *Text {
 	for size > 0 && size%1024 == 0 && len(units) > 1 {
 		size, units = size/1024, units[1:]
 	}
+	if s.GetHistory() != nil {
+		return &Text{MaxMessages: count(s.GetMaxMessages()), MaxBytes: count(size) + units[0], History: FormatDays(s.GetHistory().AsDuration())}
+	}
 	return &Text{
 		MaxMessages: count(s.GetMaxMessages()), MaxBytes: count(size) + units[0], Overflow: s.GetOverflow(),
 		DeliveryLimit: strconv.FormatInt(s.GetDeliveryLimit(), 10), AckTimeout: duration(s.GetAckTimeout()),
@@ -159,13 +165,17 @@ func Format(s *pb.GroupSettings) *Text {
 	}
 }
 
-// FormatAll is Format with a value for every setting.
+// FormatAll is Format with a value for every setting that applies to the group.
 func FormatAll(s *pb.GroupSettings) *Text {
 	t := Format(s)
+	if t.History != "" {
+		t.MaxMessages, t.MaxBytes = cmp.Or(t.MaxMessages, "0"), cmp.Or(t.MaxBytes, "0")
+		return t
+	}
 	t.Policy, t.OnReject, t.Unconfirmed = cmp.Or(t.Policy, defaultPolicy), cmp.Or(t.OnReject, endDead), cmp.Or(t.Unconfirmed, endComplete)
 	t.DeadOverflow, t.UnconfirmedOverflow = cmp.Or(t.DeadOverflow, deadStop), cmp.Or(t.UnconfirmedOverflow, deadInherit)
 	for _, f := range t.Fields() {
-		if f.Words == nil {
+		if f.Words == nil && f.Value != &t.History {
 			*f.Value = cmp.Or(*f.Value, "0")
 		}
 	}
@@ -188,17 +198,24 @@ func ToProto(d *groupinfo.Declaration) *pb.GroupSettings {
 	if d.DropsOldUnconfirmed {
 		unconfirmedOverflow = deadDropOld
 	}
+	var history *durationpb.Duration
+	if d.IsHistory() {
+		history = durationpb.New(d.History)
+	}
 	return &pb.GroupSettings{
 		MaxMessages: new(d.MaxMessages), MaxBytes: new(d.MaxBytes), Overflow: new(string(d.Overflow)), DeliveryLimit: new(int64(d.DeliveryLimit)),
 		AckTimeout: durationpb.New(d.AckTimeout), MessageExpiry: durationpb.New(d.MessageExpiry), Window: new(int64(d.Window)),
 		Policy: new(d.Policy), Paused: new(d.Paused),
 		RetryDelay: durationpb.New(d.RetryDelay), MaxRetryDelay: durationpb.New(d.MaxRetryDelay), OnReject: &onReject, Unconfirmed: &unconfirmed,
-		DeadOverflow: &deadOverflow, UnconfirmedOverflow: &unconfirmedOverflow,
+		DeadOverflow: &deadOverflow, UnconfirmedOverflow: &unconfirmedOverflow, History: history,
 	}
 }
 
 // Apply returns d with the settings that are present in changes, or a *groupinfo.FieldError.
 func Apply(d groupinfo.Declaration, changes *pb.GroupSettings) (groupinfo.Declaration, error) {
+	if d.IsHistory() || changes.GetHistory() != nil {
+		return applyToHistory(d, changes)
+	}
 	s := ToProto(&d)
 	proto.Merge(s, changes)
 	d = groupinfo.Declaration{

@@ -71,6 +71,9 @@ func (m *Monitor) describeGroup(g *group, now time.Time) *pb.Group {
 	if g.declaration.IsSink() {
 		m.describeSink(out, g.declaration, now)
 	}
+	if g.declaration.IsHistory() {
+		m.describeHistory(out, g.Gap, now)
+	}
 	if g.Retrying > 0 {
 		out.NextRetrySeconds = new(secondsUntil(g.NextRetry, now))
 	}

@@ -19,6 +19,7 @@ type gauges struct {
 	waiting, waitingBytes, retrying, retryingBytes, held, inFlight, deadLetters, deadLetterBytes int64
 	online, stalled, failing, qos0, silent, oldest, fill                                         int64
 	paused, deadLettersFull, lookAheadFull                                                       int64
+	historyMessages, historyBytes, historyShort                                                  int64
 }
 
 type point struct {
@@ -61,6 +62,9 @@ func (s *series) listMetrics() []metric {
 		{"group_oldest_job_seconds", "Age of the oldest waiting job of a shared group.", nil, &g.oldest},
 		{"group_fill_percent", "The used share of a shared group's limit on this node, or 0 without a limit.", nil, &g.fill},
 		{"group_paused", "1 if a shared group is paused.", nil, &g.paused},
+		{"group_history_messages", "Messages in a history. They do not count as waiting jobs.", nil, &g.historyMessages},
+		{"group_history_bytes", "Size of the messages in a history.", nil, &g.historyBytes},
+		{"group_history_short", "1 if a history reaches back less far than it should, because it has dropped messages early.", nil, &g.historyShort},
 	}
 }
 
@@ -154,6 +158,14 @@ func (m *Monitor) addUnmonitored(g *group, now time.Time) {
 }
 
 func (s *gauges) add(g *group, failing int, now time.Time) {
+	if g.declaration.IsHistory() { // the other gauges would raise alerts, and make autoscalers start workers
+		s.historyMessages += g.Waiting
+		s.historyBytes += g.WaitingBytes
+		if !g.Gap.Accepted.IsZero() {
+			s.historyShort = 1
+		}
+		return
+	}
 	s.failing += int64(failing)
 	s.waiting += g.Waiting
 	s.waitingBytes += g.WaitingBytes

@@ -59,6 +59,7 @@ func addFigures(g, part *pb.Group) {
 	g.StalledMembers = rankMembers(append(g.StalledMembers, part.GetStalledMembers()...), maxNamed)
 	g.Qos0Members = rankMembers(append(g.Qos0Members, part.GetQos0Members()...), maxNamed)
 	g.FailingMembers = rankMembers(append(g.FailingMembers, part.GetFailingMembers()...), maxNamed)
+	g.HistoryGap = findLatestGap(g.GetHistoryGap(), part.GetHistoryGap())
 	g.LastDeadSeconds = earlier(g.LastDeadSeconds, part.LastDeadSeconds)
 	g.Qos0MemberCount += part.GetQos0MemberCount()
 	g.PublishingMembers += part.GetPublishingMembers()
@@ -118,8 +119,14 @@ func Rank(groups []*pb.Group) {
 		}
 		return n
 	}
+	countJobs := func(g *pb.Group) int64 {
+		if IsHistory(g) {
+			return 0
+		}
+		return CountBacklog(g) + g.GetInFlight()
+	}
 	slices.SortStableFunc(groups, func(a, b *pb.Group) int {
-		return cmp.Or(countProblems(b)-countProblems(a), cmp.Compare(CountBacklog(b)+b.GetInFlight(), CountBacklog(a)+a.GetInFlight()),
+		return cmp.Or(countProblems(b)-countProblems(a), cmp.Compare(countJobs(b), countJobs(a)),
 			cmp.Compare(b.GetInRate(), a.GetInRate()))
 	})
 }

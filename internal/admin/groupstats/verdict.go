@@ -84,6 +84,9 @@ func addForecast(g *pb.Group) {
 
 // judgeGroup returns the verdict, which has at least one finding.
 func judgeGroup(g *pb.Group, isPartial bool) []*pb.GroupFinding {
+	if IsHistory(g) {
+		return []*pb.GroupFinding{judgeHistory(g)}
+	}
 	findings := []*pb.GroupFinding{judgeRetirement(g), judgePause(g), judgeSink(g), judgeFailing(g), judgeSinkAttempts(g)}
 	waiting, remarks := judgeWaits(g) // the first finding names the state, so the remarks follow the trend
 	findings = append(findings, waiting...)
@@ -227,6 +230,9 @@ func FormatSeconds(s float64) string { return waitreport.FormatSeconds(s) }
 func Summarize(g *pb.Group) string {
 	if len(g.GetVerdict()) == 0 {
 		return ""
+	}
+	if IsHistory(g) {
+		return summarizeHistory(g)
 	}
 	if hung := len(g.GetStalledMembers()); hung > 0 && isKeepingUp(g) {
 		return describeState(g) + ", " + plural.Count(hung, "hung member")

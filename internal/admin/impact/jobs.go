@@ -17,6 +17,8 @@ type Groups interface {
 	CountJobs(ctx context.Context, k groupinfo.Key) JobLoss
 	// CheckNewTopic returns the reason why the group k cannot get another filter without repeating jobs, or nil.
 	CheckNewTopic(ctx context.Context, k groupinfo.Key, filter string) error
+	// CheckNewHistory returns the reason why the group k cannot become a history, or nil.
+	CheckNewHistory(ctx context.Context, k groupinfo.Key) error
 	// PreviewChange is for a declaration that replaces former, which is nil for a new one.
 	PreviewChange(ctx context.Context, former, d *groupinfo.Declaration) JobLoss
 	// PreviewDisconnects returns a warning if undeclared groups lose their jobs when some of the clients that a search finds are
@@ -32,7 +34,7 @@ type JobLoss struct {
 
 // DescribeNewTopic returns the warnings for a group or sink that gets another filter.
 func DescribeNewTopic(former *groupinfo.Declaration, filter string) (warnings []string) {
-	if !former.IsSink() {
+	if !former.IsSink() && !former.IsHistory() {
 		warnings = append(warnings, fmt.Sprintf("the MQTT workers of %.200q must subscribe to %.200q instead",
 			former.Key, groupinfo.Key{Name: former.Name, Filter: filter}))
 	}

@@ -58,6 +58,9 @@ func (a *applier) planGroups(ctx context.Context) error {
 		if err := keys.add(listedGroup(d.Key), e.Line); err != nil {
 			return err
 		}
+		if err := a.checkHistory(ctx, &d, e.Line); err != nil {
+			return err
+		}
 		former := a.findFormer(d.Key)
 		if former.IsSink() {
 			return invalidFile(manifestFile, e.Line, `this group belongs to a sink; list it in the section sinks, or first use "sink delete --keep-jobs"`)
@@ -77,6 +80,18 @@ func (a *applier) planGroups(ctx context.Context) error {
 		a.report.Warnings = append(a.report.Warnings, "a deleted group loses its jobs and dead letters as soon as it has no members")
 	}
 	return nil
+}
+
+// checkHistory refuses an entry that would make a history of a group, or a group of a history.
+func (a *applier) checkHistory(ctx context.Context, d *groupinfo.Declaration, line int) error {
+	former := a.view.Declaration(d.Key)
+	if err := cmp.Or(groupinfo.CheckReplacement(former, d), groupinfo.CheckReplacement(a.predecessors[d.Key], d)); err != nil {
+		return invalidFile(manifestFile, line, err.Error())
+	}
+	if !d.IsHistory() || former != nil || a.service.groups == nil {
+		return nil
+	}
+	return a.service.groups.CheckNewHistory(ctx, d.Key)
 }
 
 // checkGroupLimit counts groups and sinks together.

@@ -55,6 +55,9 @@ func (a *applier) planSinks(ctx context.Context) error {
 		if err != nil {
 			return invalidFile(manifestFile, e.Line, err.Error())
 		}
+		if err := a.checkHistory(ctx, &d, e.Line); err != nil {
+			return err
+		}
 		d.Paused = former.Paused
 		if former.Key == d.Key && !former.IsSink() {
 			a.report.Warnings = append(a.report.Warnings, fmt.Sprintf("a sink takes over the declared group %.200q, whose workers then get no more jobs", d.Key))

@@ -38,6 +38,7 @@ const (
 	RetiredGroup     = "docs/guides/users.md#pruned-groups-and-new-topics"
 	HungWorker       = "docs/guides/work-queues.md#hung-workers-and-poison-jobs"
 	JobDone          = "docs/guides/work-queues.md#when-a-job-counts-as-done"
+	ShortHistory     = "docs/guides/history.md#how-far-a-history-reaches-back"
 	SinkOutage       = "docs/guides/sinks.md#outages"
 	Probes           = "docs/guides/monitor.md#test-messages-and-clocks"
 	Settings         = "docs/guides/scripting.md#apply-a-changed-configuration-file"

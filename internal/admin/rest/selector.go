@@ -19,6 +19,8 @@ func listOptionalSelectors(call protoreflect.MethodDescriptor) []string {
 		return []string{"topic"}
 	case "MoveJobs":
 		return []string{"topic", "to_topic"}
+	case "CopyHistory":
+		return []string{"topic", "to_topic", "from_node"}
 	case "StartBridge":
 		return []string{"name"}
 	case "SetSettings":

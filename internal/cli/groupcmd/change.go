@@ -51,9 +51,12 @@ func newAdd(f *command.Factory) *cobra.Command {
 			"a worker rejects with an error code becomes a dead letter, unless you set on-reject=retry.\n\n" +
 			"A job that may not have been done becomes a dead letter too: its QoS 2 worker was interrupted, or its\n" +
 			"worker has subscribed with QoS 0. At max_dead_letters, the oldest of these are deleted. If you give\n" +
-			"unconfirmed=dead or unconfirmed-overflow=inherit, interrupted jobs count like other dead letters.",
+			"unconfirmed=dead or unconfirmed-overflow=inherit, interrupted jobs count like other dead letters.\n\n" +
+			"With history=, the group has no workers. It keeps the messages for that time, as far as the disks\n" +
+			"have room, for \"group copy\" and \"group read\". Only max-messages and max-bytes apply to it.",
 		Example: "  mqadmin group add name=billing topic=jobs/#\n  mqadmin group add name=mail topic=mail/+ max-bytes=500MB ack-timeout=5m delivery-limit=3\n" +
-			"  mqadmin group add name=sync topic=sync/# retry-delay=5s max-retry-delay=10m on-reject=retry",
+			"  mqadmin group add name=sync topic=sync/# retry-delay=5s max-retry-delay=10m on-reject=retry\n" +
+			"  mqadmin group add name=history topic=jobs/# history=7d",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			settings, err := parseSettings(&text)
 			if err != nil {

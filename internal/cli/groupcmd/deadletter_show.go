@@ -109,8 +109,12 @@ func formatUserProperties(j *pb.GroupJob) string {
 	if j.GetPropertiesOmitted() {
 		return "(the properties are too large for a list; use id=)"
 	}
+	return joinUserProperties(j.GetProperties())
+}
+
+func joinUserProperties(p *pb.MessageProperties) string {
 	var pairs []string
-	for _, u := range j.GetProperties().GetUserProperties() {
+	for _, u := range p.GetUserProperties() {
 		pairs = append(pairs, u.GetName()+"="+u.GetValue())
 	}
 	return strings.Join(pairs, ", ")

@@ -11,6 +11,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
+	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
@@ -78,6 +79,10 @@ func writeFigures(w io.Writer, g *pb.Group) {
 		settings = groupspec.Format(g.GetSettings()).String()
 	}
 	fmt.Fprintf(w, "Group     %s\nSettings  %s\n", output.Escape(groupspec.KeyOf(g).String()), settings)
+	if groupstats.IsHistory(g) {
+		fmt.Fprintf(w, "Messages  %d, with %d bytes\nRate      %.1f/s accepted\n\n", g.GetWaiting(), g.GetWaitingBytes(), g.GetInRate())
+		return
+	}
 	fmt.Fprintf(w, "Jobs      %s\n", describeJobs(g))
 	fmt.Fprintf(w, "Rates     %.1f/s accepted, %.1f/s completed\n", g.GetInRate(), g.GetOutRate())
 	fmt.Fprintf(w, "Totals    %d accepted, %d completed, %d dead, %d dropped, %d refused\n",
@@ -123,6 +128,11 @@ func listSections(resp *pb.InspectGroupResponse) []output.Section {
 	}
 	for _, j := range resp.GetOldestJobs() {
 		jobs.Rows = append(jobs.Rows, []any{output.Time(j.GetAcceptedAt()), j.GetNode(), j.GetAttempts(), j.GetTopic(), shortenPayload(j.GetPayload())})
+	}
+	if groupstats.IsHistory(resp.GetGroup()) {
+		partitions.Title, partitions.Hidden = "Messages by node", []string{"retrying", "in_flight", "dead_letters"}
+		jobs.Title, jobs.Hidden = "Oldest messages", []string{"attempts"}
+		return []output.Section{partitions, jobs}
 	}
 	return []output.Section{members, partitions, jobs}
 }

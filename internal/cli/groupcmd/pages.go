@@ -46,6 +46,8 @@ type listing[Resp page, Row proto.Message] struct {
 	cellsOf     func(Row) []any
 	// isNeeded has the columns that the human format shows only with --wide, or if a row needs them.
 	isNeeded map[string]func(Row) bool
+	// isLong: the rows may not fit into memory, so the formats that allow it print each page as it arrives.
+	isLong bool
 	// writeDetails adds text for a row below the table of the human format. It may be nil.
 	writeDetails func(w io.Writer, row Row)
 }
@@ -60,11 +62,20 @@ func (l listing[Resp, Row]) printPages(cmd *cobra.Command, f *command.Factory, p
 	case p.all:
 		p.limit = math.MaxUint32
 	}
-	rows, failures, err := l.fetchRows(&p)
-	if err != nil {
+	var rows []Row
+	t, messages := f.Table(l.columns...), []command.Message{}
+	failures, err := l.fetchRows(&p, func(row Row) error {
+		if l.isLong && f.OutputFormat() != output.Human && !f.IsAPIFormat() {
+			return t.Row(l.cellsOf(row)...)
+		}
+		rows = append(rows, row)
+		return nil
+	})
+	if err != nil && t.Rows() > 0 {
+		return cmp.Or(t.Flush(), err) // the output then ends with a whole row
+	} else if err != nil {
 		return err
 	}
-	t, messages := f.Table(l.columns...), []command.Message{}
 	f.HideColumns(t, l.listUnneeded(rows)...)
 	for _, row := range rows {
 		messages = append(messages, command.Message{Message: row})
@@ -97,21 +108,26 @@ func (l listing[Resp, Row]) listUnneeded(rows []Row) (columns []string) {
 	return columns
 }
 
-// fetchRows leaves the token of the next page in p.
-func (l listing[Resp, Row]) fetchRows(p *paging) (rows []Row, failures []*pb.NodeFailure, _ error) {
-	for {
-		resp, err := l.fetch(p.limit-uint32(len(rows)), p.token)
+// fetchRows calls add for each row, and leaves the token of the next page in p.
+func (l listing[Resp, Row]) fetchRows(p *paging, add func(Row) error) (failures []*pb.NodeFailure, _ error) {
+	for count := uint32(0); ; {
+		resp, err := l.fetch(p.limit-count, p.token)
 		if err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		for _, n := range resp.GetFailures() {
 			if !slices.ContainsFunc(failures, func(o *pb.NodeFailure) bool { return o.GetNode() == n.GetNode() }) {
 				failures = append(failures, n)
 			}
 		}
-		rows, p.token = append(rows, l.rowsOf(resp)...), resp.GetNextPageToken()
-		if p.token == "" || uint32(len(rows)) >= p.limit {
-			return rows, failures, nil
+		for _, row := range l.rowsOf(resp) {
+			if err := add(row); err != nil {
+				return nil, err
+			}
+			count++
+		}
+		if p.token = resp.GetNextPageToken(); p.token == "" || count >= p.limit {
+			return failures, nil
 		}
 	}
 }

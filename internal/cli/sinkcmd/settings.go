@@ -63,6 +63,7 @@ func (s *settings) listArgs() (args []kv.Arg) {
 	for _, field := range s.group.Fields() {
 		switch field.Value {
 		case &s.group.AckTimeout, &s.group.OnReject, &s.group.Unconfirmed, &s.group.UnconfirmedOverflow: // they concern only MQTT clients
+		case &s.group.History:
 		default:
 			add(field)
 		}

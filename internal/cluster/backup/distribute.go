@@ -86,6 +86,8 @@ type distributor struct {
 	clients map[message.NodeID]*loadClient
 	seed    maphash.Seed
 	groups  map[group.Key]bool // those with a restored member
+	// origins numbers the nodes that have accepted messages of histories.
+	origins map[message.NodeID]int
 }
 
 func (s *Service) distributeUpload(ctx context.Context, first *clusterpb.LoadRequest) error {
@@ -99,7 +101,7 @@ func (s *Service) distributeUpload(ctx context.Context, first *clusterpb.LoadReq
 	view := s.cfg.Meta.View()
 	d := &distributor{
 		s: s, restore: first.GetRestore(), view: view, members: view.DataNodes(), clients: map[message.NodeID]*loadClient{}, seed: maphash.MakeSeed(),
-		groups: map[group.Key]bool{},
+		groups: map[group.Key]bool{}, origins: map[message.NodeID]int{},
 	}
 	first.Index = view.Index()
 	for _, m := range d.members {
@@ -177,7 +179,9 @@ func (d *distributor) sendSession(s backupfile.Session) error {
 // sendQueued returns a job to its group, whichever member had it. All jobs of a group go to one node, which keeps their order.
 func (d *distributor) sendQueued(q backupfile.Queued) error {
 	c := d.findOwner(q.Session)
-	if k := groupOf(q); q.WithoutSession || d.groups[k] {
+	if q.Entry.Job.GetIsHistory() {
+		c = d.findHistoryNode(q.Message.ID.Origin)
+	} else if k := groupOf(q); q.WithoutSession || d.groups[k] {
 		m := d.members[maphash.Comparable(d.seed, k)%uint64(len(d.members))]
 		c, q.WithoutSession = d.clients[m.ID], true
 	}
@@ -186,6 +190,14 @@ func (d *distributor) sendQueued(q backupfile.Queued) error {
 	}
 	q.Message = d.renewID(q.Message)
 	return c.file.AddQueued(q)
+}
+
+// findHistoryNode spreads a history over the nodes as it was before. On a single node, its limits would drop a part of it.
+func (d *distributor) findHistoryNode(origin message.NodeID) *loadClient {
+	if _, isKnown := d.origins[origin]; !isKnown {
+		d.origins[origin] = len(d.origins)
+	}
+	return d.clients[d.members[d.origins[origin]%len(d.members)].ID]
 }
 
 // findOwner returns the call to the node that gets a session, or nil if the session is skipped.

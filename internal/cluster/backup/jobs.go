@@ -43,6 +43,9 @@ type groupMembers struct {
 // members, so that older versions can restore the file.
 func (w *saver) saveJob(s *msgstore.Stored) error {
 	q := backupfile.Queued{Message: s.Message, Entry: encodeEntry(&s.Entry)}
+	if s.Entry.Job.IsHistory && !w.cut.view.Declaration(groupOf(q)).IsHistory() { // the history has been deleted
+		return nil
+	}
 	g, needsNoMember := w.findGroup(groupOf(q)), q.IsDelayed() || w.cut.view.Declaration(groupOf(q)) != nil
 	if g == nil && !needsNoMember {
 		w.file.CountOmitted()
@@ -90,7 +93,7 @@ func encodeEntry(e *msgstore.Entry) backupfile.Entry {
 	saved := backupfile.Entry{QoS: e.QoS, Retain: e.Retain, SubscriptionIDs: e.SubscriptionIDs, Group: e.Group, Filter: e.Filter}
 	if j := &e.Job; j.Since != 0 {
 		saved.Job = &clusterpb.BackupJob{Since: uint64(j.Since), Policy: j.Policy, Failures: uint32(j.Failures), Due: uint64(j.Due), WasRefused: j.WasRefused}
-		saved.Job.ReceivedAt = uint64(j.ReceivedAt)
+		saved.Job.ReceivedAt, saved.Job.IsHistory = uint64(j.ReceivedAt), j.IsHistory
 		if d := j.Death; d != nil {
 			saved.Job.DeathError = d.Error
 			saved.Job.DeathReason = d.Reason
@@ -112,7 +115,7 @@ func (l *loader) decodeJob(saved *clusterpb.BackupJob) msgstore.Job {
 		j.Death = &msgstore.Death{Reason: saved.GetDeathReason(), Member: saved.GetDeathMember(), At: ticket.Time(saved.GetDeathTime())}
 	}
 	j.Due, j.WasRefused = ticket.Time(saved.GetDue()), saved.GetWasRefused()
-	j.ReceivedAt = ticket.Time(saved.GetReceivedAt())
+	j.ReceivedAt, j.IsHistory = ticket.Time(saved.GetReceivedAt()), saved.GetIsHistory()
 	if j.Death != nil {
 		j.Death.Code, j.Death.Error = byte(saved.GetDeathCode()), saved.GetDeathError()
 	}

@@ -1039,8 +1039,10 @@ type BackupJob struct {
 	Due        uint64 `protobuf:"varint,8,opt,name=due,proto3" json:"due,omitempty"`
 	WasRefused bool   `protobuf:"varint,9,opt,name=was_refused,json=wasRefused,proto3" json:"was_refused,omitempty"`
 	// Set if it differs from since. It is not converted between clocks.
-	ReceivedAt    uint64 `protobuf:"varint,10,opt,name=received_at,json=receivedAt,proto3" json:"received_at,omitempty"`
-	DeathError    string `protobuf:"bytes,11,opt,name=death_error,json=deathError,proto3" json:"death_error,omitempty"`
+	ReceivedAt uint64 `protobuf:"varint,10,opt,name=received_at,json=receivedAt,proto3" json:"received_at,omitempty"`
+	DeathError string `protobuf:"bytes,11,opt,name=death_error,json=deathError,proto3" json:"death_error,omitempty"`
+	// Set in a message of a history.
+	IsHistory     bool `protobuf:"varint,70,opt,name=is_history,json=isHistory,proto3" json:"is_history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1150,6 +1152,13 @@ func (x *BackupJob) GetDeathError() string {
 		return x.DeathError
 	}
 	return ""
+}
+
+func (x *BackupJob) GetIsHistory() bool {
+	if x != nil {
+		return x.IsHistory
+	}
+	return false
 }
 
 type BackupTrailer struct {
@@ -1275,7 +1284,7 @@ const file_backup_proto_rawDesc = "" +
 	"\x06filter\x18\a \x01(\tR\x06filter\x12/\n" +
 	"\x03job\x18\b \x01(\v2\x1d.mqadmin.cluster.v1.BackupJobR\x03job\x12'\n" +
 	"\x0fwithout_session\x18\t \x01(\bR\x0ewithoutSessionB\x06\n" +
-	"\x04body\"\xce\x02\n" +
+	"\x04body\"\xed\x02\n" +
 	"\tBackupJob\x12\x14\n" +
 	"\x05since\x18\x01 \x01(\x04R\x05since\x12\x16\n" +
 	"\x06policy\x18\x02 \x01(\tR\x06policy\x12\x1a\n" +
@@ -1293,7 +1302,9 @@ const file_backup_proto_rawDesc = "" +
 	" \x01(\x04R\n" +
 	"receivedAt\x12\x1f\n" +
 	"\vdeath_error\x18\v \x01(\tR\n" +
-	"deathError\":\n" +
+	"deathError\x12\x1d\n" +
+	"\n" +
+	"is_history\x18F \x01(\bR\tisHistory\":\n" +
 	"\rBackupTrailer\x12)\n" +
 	"\x10omitted_messages\x18\x01 \x01(\x04R\x0fomittedMessages*\xf2\x01\n" +
 	"\fSnapshotStep\x12\x1d\n" +

@@ -80,6 +80,7 @@ type Sessions interface {
 type Groups interface {
 	CountWaiting() int64
 	CountDelayed() int64
+	HasHistory() bool
 }
 
 // Registry keeps the connections and queues of this node in line with the metadata. Implemented by cluster.Cluster.

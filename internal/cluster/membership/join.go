@@ -284,7 +284,7 @@ func (j *Joiner) tryAbort() error {
 // yieldClock lets a node that joins take the time of the cluster, unless that could end something of its own early. The caller has to call
 // confirm when the join has ended.
 func (j *Joiner) yieldClock() (confirm func()) {
-	v, hasTimes := j.node.Meta.View(), j.cfg.Groups.CountWaiting()+j.cfg.Groups.CountDelayed() > 0
+	v, hasTimes := j.node.Meta.View(), j.cfg.Groups.CountWaiting()+j.cfg.Groups.CountDelayed() > 0 || j.cfg.Groups.HasHistory()
 	v.Sessions(message.SessionID{}, func(*state.Session) bool {
 		hasTimes = true
 		return false

@@ -15,6 +15,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 	"github.com/mqadmin/mqadmin/internal/observe/tap"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
@@ -37,7 +38,7 @@ func (r *Router) routeMessage(m *message.Message, o *session.PublishOptions, p *
 	defer r.matches.Put(recent)
 	a := acceptance{r: r, m: m, o: *o, p: p}
 	a.scratch = r.findDestinations(recent, m, forAll)
-	a.m = r.recordSender(m, o.Sender, a.groups[:a.declared])
+	a.m = r.recordSender(m, o.Sender, a.scratch)
 	a.isQueued = m.QoS > 0 || o.Inbound != nil
 	if err := a.checkQueues(); err != nil {
 		return err
@@ -56,6 +57,9 @@ func (r *Router) routeMessage(m *message.Message, o *session.PublishOptions, p *
 		if err := a.commit(); err != nil {
 			return err
 		}
+	}
+	if len(a.histories) > 0 && !a.isInHistories {
+		a.commitHistories()
 	}
 	p.isAccepted = true
 	if a.isEmpty() {
@@ -89,6 +93,9 @@ type acceptance struct {
 	// These say which destinations get the message in the transaction: durable sessions, groups, and the clean sessions of other nodes.
 	isQueued, spoolsClean bool
 	jobs                  []*roster // the first of scratch.groups
+	// These are used only if the message goes to a history. receivedAt is group.Arrival.ReceivedAt.
+	receivedAt    ticket.Time
+	isInHistories bool
 }
 
 // commit checks all limits, and then adds the message to all queues in one transaction.
@@ -116,6 +123,9 @@ func (a *acceptance) commit() error {
 			a.addToOutbox(tx, outbox.Target{Kind: outbox.ToCleanSessions, Node: n.id}, msgstore.Entry{To: msgstore.Address{Selector: msgstore.SelectByIndex(a.index)}})
 		}
 	}
+	if len(a.histories) > 0 {
+		a.receivedAt = a.r.groups.IssueReceipt(tx)
+	}
 	for i := range a.jobs {
 		if a.r.hasReceived(a.m, message.SessionID{}, a.groups[i].key) {
 			a.p.matched++
@@ -125,6 +135,9 @@ func (a *acceptance) commit() error {
 		if a.r.groups.Accept(tx, new(a.arrivalAt(a.groups[i]))) {
 			a.p.matched++
 		}
+	}
+	if len(a.histories) > 0 && tx.HasWrites() {
+		a.addToHistories(tx)
 	}
 	return nil
 }
@@ -161,7 +174,7 @@ func (a *acceptance) policy() dispatch.Policy {
 
 func (a *acceptance) arrivalAt(g *roster) group.Arrival {
 	return group.Arrival{
-		Key: g.key, Roster: g, Message: a.m, Policy: a.policy(), MustStore: a.o.Inbound != nil, Done: a.p.finishFunc,
+		Key: g.key, Roster: g, Message: a.m, Policy: a.policy(), MustStore: a.o.Inbound != nil, Done: a.p.finishFunc, ReceivedAt: a.receivedAt,
 		MayRefuse: a.mayRefuse(), WillRetry: a.o.Full != nil, MayOverdraw: a.o.MayOverdraw, IsOwned: a.isOwned(a.m, a.o.Waker),
 	}
 }

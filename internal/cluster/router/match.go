@@ -102,9 +102,13 @@ func (r *Router) collectRemote(s *scratch, t *table, m *message.Message) {
 	}
 	var retired []*roster
 	t.groups.Match(m.Topic, func(_ group.Key, g *roster) {
-		if g.Declaration().IsRetired() {
+		switch d := g.Declaration(); {
+		case d.IsHistory() && d.IsRetired():
+		case d.IsHistory():
+			s.histories = append(s.histories, g)
+		case d.IsRetired():
 			retired = append(retired, g)
-		} else if !g.isEmpty() && !g.Declaration().Skips(m.Topic) {
+		case !g.isEmpty() && !d.Skips(m.Topic):
 			s.addGroup(g)
 		}
 	})
@@ -202,6 +206,8 @@ type scratch struct {
 	declared int        // the number of declared groups, which come first
 	input    matchInput // for which hits, nodes and groups were collected
 	index    uint64     // of the tables at input.edition
+	// histories are not in groups.
+	histories []*roster
 	// hasNoLocal: the result depends on the publisher.
 	hasNoLocal bool
 	// separate creates one hit per subscription (Config.SeparateOverlapping).
@@ -213,7 +219,7 @@ func (s *scratch) isEmpty() bool { return len(s.hits)+len(s.durable)+len(s.nodes
 
 // isOwned reports whether only the destination of m refers to m after the reader's turn, to which w belongs.
 func (s *scratch) isOwned(m *message.Message, w wake.Waker) bool {
-	return w.IsBatched() && len(s.hits)+len(s.nodes)+len(s.groups) == 1 && len(s.durable) == 0 && !m.Retain
+	return w.IsBatched() && len(s.hits)+len(s.nodes)+len(s.groups) == 1 && len(s.durable)+len(s.histories) == 0 && !m.Retain
 }
 
 // isResultOf reports whether s has the result for m in an edition of the tables.
@@ -294,6 +300,8 @@ func (s *scratch) reset() {
 	s.hits = s.hits[:0]
 	s.nodes = s.nodes[:0]
 	s.groups = s.groups[:0]
+	clear(s.histories)
+	s.histories = s.histories[:0]
 	s.input = matchInput{}
 	s.hasNoLocal = false
 	s.declared = 0

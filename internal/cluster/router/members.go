@@ -56,14 +56,20 @@ func (t *tables) setDeclaration(k group.Key, d *groupinfo.Declaration) {
 	t.deleteIfEmpty(g)
 }
 
-// IsForSink implements session.Config.IsForSink.
-func (r *Router) IsForSink(mountpoint, filter string) bool {
+// ExplainClosedGroup implements session.Config.ExplainClosedGroup.
+func (r *Router) ExplainClosedGroup(id message.SessionID, filter string) string {
 	name, inner, isShared := topic.SplitShare(filter)
 	if !isShared {
-		return false
+		return ""
 	}
-	g := r.FindRoster(group.Key{Mountpoint: mountpoint, Name: name, Filter: inner})
-	return g != nil && g.Declaration().IsSink()
+	switch g := r.FindRoster(group.Key{Mountpoint: id.Mountpoint, Name: name, Filter: inner}); {
+	case g == nil:
+	case g.Declaration().IsHistory():
+		return "the group is a history"
+	case g.Declaration().IsSink() && !id.IsWorker():
+		return "the group belongs to a sink"
+	}
+	return ""
 }
 
 // setMember adds a session to a group, replaces its options there, or removes it.

@@ -8,13 +8,14 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
-// recordSender returns a copy of m that names its sender, if the statement of a sink could use that. Otherwise it returns m.
-func (r *Router) recordSender(m *message.Message, sender message.Sender, declared []*roster) *message.Message {
+// recordSender returns a copy of m that names its sender, if the statement of a sink could use that, now or after a copy from a
+// history. Otherwise it returns m.
+func (r *Router) recordSender(m *message.Message, sender message.Sender, to *scratch) *message.Message {
 	hasStatement := func(g *roster) bool {
 		d := g.Declaration()
 		return d != nil && d.Sink.SQL != ""
 	}
-	if m.Origin != nil || !slices.ContainsFunc(declared, hasStatement) {
+	if m.Origin != nil || len(to.histories) == 0 && !slices.ContainsFunc(to.groups[:to.declared], hasStatement) {
 		return m
 	}
 	return r.withOrigin(m, message.Origin{Sender: sender})

@@ -43,7 +43,7 @@ func (g *roster) setDeclaration(d *groupinfo.Declaration) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	former := g.declaration.Swap(d)
-	if former.IsSink() != d.IsSink() { // other members are now listed
+	if former.IsSink() != d.IsSink() || former.IsHistory() != d.IsHistory() { // other members are now listed
 		g.version.Add(1)
 		g.changes = nil
 	}
@@ -101,7 +101,7 @@ const minTracked = 16
 func (g *roster) addChange(c dispatch.Change) {
 	g.version.Add(1)
 	switch n := g.members.Len(); {
-	case n < minTracked, g.Declaration().IsSink():
+	case n < minTracked, g.Declaration().IsSink(), g.Declaration().IsHistory():
 		g.changes = nil
 	case len(g.changes) >= n:
 		g.changes = append(slices.Clone(g.changes[len(g.changes)-n/2:]), c)
@@ -137,8 +137,11 @@ func (g *roster) Members() []dispatch.Member {
 }
 
 // listMembers is Members for callers that hold mu. The jobs of a sink are only for its built-in members, but a client may have
-// subscribed before the sink was added, or on the other side of a netsplit.
+// subscribed before the sink was added, or on the other side of a netsplit. A history lists no member at all.
 func (g *roster) listMembers() []dispatch.Member {
+	if g.Declaration().IsHistory() {
+		return nil
+	}
 	list := make([]dispatch.Member, 0, g.members.Len())
 	isSink := g.Declaration().IsSink()
 	for p, m := range g.members.All() {

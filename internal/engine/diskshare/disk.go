@@ -23,6 +23,8 @@ type Room struct {
 	// Left is negative once a part of the reserve is in use.
 	Left    int64
 	reserve int64
+	// isOnlyForHistories: no reserve is configured, so the automatic one limits the histories, and other backlogs have no limit.
+	isOnlyForHistories bool
 }
 
 func (d Disk) findRoom(reserve int64) Room {

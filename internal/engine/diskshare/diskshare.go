@@ -2,7 +2,7 @@
 //
 // Backlogs have no limit until only the reserve is left, on the node's own disk or on that of its second copy. From then on, the
 // large ones cannot grow, and the reserve serves the short ones. Queues, groups and outboxes apply the Limits, and a Monitor
-// updates them.
+// updates them. Histories shrink before that happens.
 package diskshare
 
 import (

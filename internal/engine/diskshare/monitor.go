@@ -1,6 +1,7 @@
 package diskshare
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"log/slog"
@@ -42,8 +43,10 @@ type Config struct {
 	// ChooseReserve returns the reserve for a disk of some size. With 0 there are no limits.
 	ChooseReserve func(size int64) int64
 	Backlogs      []iter.Seq[Backlog]
-	Metrics       *metrics.Registry
-	Logger        *slog.Logger
+	// Histories may be nil.
+	Histories Histories
+	Metrics   *metrics.Registry
+	Logger    *slog.Logger
 }
 
 // Status is the result of a measurement.
@@ -64,6 +67,9 @@ type Monitor struct {
 
 // NewMonitor returns a Monitor that has measured nothing yet.
 func NewMonitor(cfg Config) *Monitor {
+	if cfg.Histories == nil {
+		cfg.Histories = noHistories{}
+	}
 	m := &Monitor{cfg: cfg}
 	m.status.Store(&Status{})
 	cfg.Metrics.Gauge("backlog_room_used_percent", "How much of the disk space for backlogs is used, on this node or on the holder of its second copy. "+
@@ -81,7 +87,7 @@ func (m *Monitor) Run(ctx context.Context) {
 		room := m.measureRoom(ctx)
 		rest := time.Duration(m.update(room)) * restPerBacklog
 		interval, pause := idleInterval, min(time.Duration(room.Left)*timePerByte, shortInterval)
-		if room.reserve == 0 {
+		if room.reserve == 0 || room.isOnlyForHistories && !m.cfg.Histories.Exist() {
 			pause = shortInterval
 		} else if room.Left < room.reserve {
 			interval = shortInterval
@@ -97,21 +103,36 @@ func (m *Monitor) Run(ctx context.Context) {
 
 func (m *Monitor) measureRoom(ctx context.Context) Room {
 	own := m.cfg.MeasureOwn()
-	room := own.findRoom(m.cfg.ChooseReserve(own.Size))
-	hasReserve := own.Size > 0 && room.reserve > 0
-	m.cfg.Store.SetTight(hasReserve && room.Left < room.reserve/2) // garbage has to go before it stops a backlog
-	if !hasReserve {
+	if own.Size == 0 {
+		m.cfg.Store.SetTight(false)
 		return Room{}
 	}
-	holder := m.cfg.MeasureHolder(ctx)
-	if other := holder.findRoom(m.cfg.ChooseReserve(holder.Size)); holder.Size > 0 && other.Left < room.Left {
-		return other
+	room, hasHistory := m.findRoom(own), m.cfg.Histories.Exist()
+	// Garbage has to go before it stops a backlog, or takes much of the room of a history.
+	mayStopBacklog := !room.isOnlyForHistories && room.Left < room.reserve/2
+	m.cfg.Store.SetTight(mayStopBacklog || hasHistory && room.Percent() >= warningPercent)
+	if room.isOnlyForHistories && !hasHistory {
+		return room
 	}
+	if holder := m.cfg.MeasureHolder(ctx); holder.Size > 0 && m.findRoom(holder).Left < room.Left {
+		return m.findRoom(holder)
+	}
+	return room
+}
+
+func (m *Monitor) findRoom(d Disk) Room {
+	reserve := m.cfg.ChooseReserve(d.Size)
+	room := d.findRoom(cmp.Or(reserve, AutoReserve(d.Size)))
+	room.isOnlyForHistories = reserve == 0
 	return room
 }
 
 // update sets the limits and the status, and returns the number of backlogs that it has looked at.
 func (m *Monitor) update(room Room) (count int) {
+	inHistories := m.cfg.Histories.Limit(room.findHistorySize())
+	if room.isOnlyForHistories {
+		room = Room{}
+	}
 	var largest [classCount]Backlog
 	if room.Percent() >= warningPercent {
 		largest = m.collectSizes()
@@ -122,10 +143,10 @@ func (m *Monitor) update(room Room) (count int) {
 	for c, b := range largest {
 		count += len(m.sizes[c])
 		limit := FindLimit(m.sizes[c], room.findShare())
-		if b.Bytes >= limit && b.Bytes > status.Largest.Bytes {
+		if b.Bytes >= max(limit, inHistories) && b.Bytes > status.Largest.Bytes {
 			status.Largest = b
 		}
-		if room.Left >= 0 {
+		if room.Left >= 0 || inHistories > 0 {
 			limit = 0
 		}
 		m.cfg.Limits.Set(Class(c), limit)

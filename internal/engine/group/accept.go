@@ -30,6 +30,9 @@ type Arrival struct {
 	IsImported bool
 	// IsOwned: the group is the only destination; see queue.Delivery.Owned.
 	IsOwned bool
+	// ReceivedAt is 0 unless the message also goes to a history. All its groups then get the same result of IssueReceipt, so that a copy
+	// has the ID of each original job.
+	ReceivedAt ticket.Time
 	// Done is called when the job is on disk or with a member.
 	Done txn.Done
 }
@@ -64,6 +67,9 @@ func (m *Manager) Accept(tx *txn.Tx, a *Arrival) bool {
 	it.Message = a.Message
 	it.Entry.Group, it.Entry.Filter = a.Key.Name, a.Key.Filter
 	it.Entry.Job = p.newJob(tx, string(a.Policy))
+	if a.ReceivedAt != 0 {
+		setReceived(&it.Entry.Job, a.ReceivedAt)
+	}
 	if a.Message.QoS == 0 && p.needsDisk() && m.cfg.Txns.Admit() != nil { // a refusal would reach nobody, and fail all other subscribers
 		p.drop(tx, &it, loss.PublishFailed)
 		return true

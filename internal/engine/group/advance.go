@@ -36,6 +36,9 @@ func (p *partition) advance(tx *txn.Tx) {
 		mayDispatch = p.advanceClass(tx, classReturned, mayDispatch)
 		p.advanceClass(tx, classNew, mayDispatch)
 		p.advanceClass(tx, classDead, false)
+		if p.hasHistory() {
+			p.trimHistory(tx)
+		}
 	}
 	if p.isOrdered {
 		p.advanceTopics(tx)

@@ -116,7 +116,7 @@ func (s *Summary) IsLeft(name message.SessionID, job *msgstore.Stored) bool {
 type Restorer struct {
 	m  *Manager
 	id ticket.ID
-	// sorted has the segments for jobs with the policy by_topic. Only transactions use it.
+	// sorted has the segments for histories, and for jobs with the policy by_topic. Only transactions use it.
 	sorted map[Key][]*sortedSegment
 }
 
@@ -137,7 +137,7 @@ func (m *Manager) BeginRestore(ctx context.Context, file uint64, anyFile bool) (
 		suffix = "0"
 	}
 	return r, m.moveJobs(ctx, func(s *segment) bool { return s.isOwn() && strings.HasSuffix(s.id(), suffix) }, func(tx *txn.Tx, s *segment, _ *disklist.Item) {
-		s.p.count(tx).Dropped += fields.Flag(s.hasJobs())
+		s.p.count(tx).Dropped += fields.Flag(s.isCounted())
 	}, m.cfg.Txns.Flush)
 }
 
@@ -170,6 +170,9 @@ func (r *Restorer) Restore(page []msgstore.Stored, done func(error)) {
 }
 
 func (r *Restorer) chooseSegment(tx *txn.Tx, p *partition, c class, j *msgstore.Job) *segment {
+	if j.IsHistory {
+		return p.findSegment(r.nameSortedSegment(tx, p.key, classHistory, j.Since))
+	}
 	if c == classNew && j.Due > tx.Time() {
 		return p.openRetrySegment(tx, j.Due, r.id.Run)
 	}
@@ -179,7 +182,7 @@ func (r *Restorer) chooseSegment(tx *txn.Tx, p *partition, c class, j *msgstore.
 	}
 	p.updateMembers(tx, r.m.cfg.Cluster.FindRoster(p.key)) // for the policy
 	if c == classNew && p.isByTopic(j) {
-		return p.findSegment(r.nameSortedSegment(tx, p.key, j.Since))
+		return p.findSegment(r.nameSortedSegment(tx, p.key, c, j.Since))
 	}
 	return p.findSegment(nameSegment(p.key, c, r.id))
 }
@@ -187,14 +190,14 @@ func (r *Restorer) chooseSegment(tx *txn.Tx, p *partition, c class, j *msgstore.
 // nameSortedSegment returns a segment in which no job is younger than since. The topic index needs fresh jobs sorted by age, but a
 // backup has the jobs of one member or node after the other. maxSortedSegments does not apply, because the jobs beyond that limit
 // would lose their order.
-func (r *Restorer) nameSortedSegment(tx *txn.Tx, k Key, since ticket.Time) message.SessionID {
+func (r *Restorer) nameSortedSegment(tx *txn.Tx, k Key, c class, since ticket.Time) message.SessionID {
 	for _, s := range r.sorted[k] {
-		if s.lastSince <= since {
+		if s.lastSince <= since && classOf(s.name) == c {
 			s.lastSince = since
 			return s.name
 		}
 	}
-	name := nameSegment(k, classNew, ticket.ID{Run: r.id.Run, Time: tx.NewID().Time})
+	name := nameSegment(k, c, ticket.ID{Run: r.id.Run, Time: tx.NewID().Time})
 	r.sorted[k] = append(r.sorted[k], &sortedSegment{name, since})
 	return name
 }

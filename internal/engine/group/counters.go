@@ -109,6 +109,8 @@ func (p *partition) clearCounters(tx *txn.Tx) {
 	p.counters, p.inherited = groupinfo.Counters{}, nil
 	p.downgraded, p.unstoredAtSave = 0, 0
 	p.isUnsaved, p.isStored = false, false
+	p.gap = gap{}
+	p.saveGap(tx)
 }
 
 // sumCounters includes the nodes for which this one answers.

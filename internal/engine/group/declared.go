@@ -91,7 +91,7 @@ func (p *partition) forgetIfEnded(tx *txn.Tx) bool {
 	if p.endedAt.IsZero() {
 		p.endedAt = tx.Now()
 	}
-	if p.measure((*segment).hasJobs).count > 0 || !p.isForgettable(tx) {
+	if p.measure((*segment).isCounted).count > 0 || !p.isForgettable(tx) {
 		return false
 	}
 	p.clearCounters(tx)

@@ -92,8 +92,10 @@ type Manager struct {
 	// linkEdition changes when the members on another node become reachable or unreachable.
 	linkEdition atomic.Uint64
 	hasAccounts atomic.Bool
-	// needsWorkers is as old as the last tick.
-	needsWorkers atomic.Bool
+	// needsWorkers and hasHistory are as old as the last tick.
+	needsWorkers, hasHistory atomic.Bool
+	// historyLimit is the size that the disks allow each history.
+	historyLimit atomic.Int64
 
 	// Guarded by the transaction lock.
 	partitions map[Key]*partition
@@ -110,6 +112,8 @@ type Manager struct {
 	peers      *peers
 	readBytes  int // see mayRead
 	isRunning  bool
+	// lastReceipt is explained at IssueReceipt.
+	lastReceipt ticket.Time
 
 	// The work for the end of the transaction.
 	duePartitions       []*partition
@@ -134,6 +138,7 @@ func New(cfg Config) (*Manager, error) {
 		memory: disklist.NewSegmentMemory(cfg.Txns, cfg.Budget), failover: standalone{}, standIns: standalone{}, former: newFormerMembers(),
 	}
 	m.registerMetrics(cfg.Metrics)
+	m.historyLimit.Store(unlimitedHistory)
 	m.wheel, m.peers = newWheel(m), newPeers(m)
 	m.indexShare = &cmp.Or(cfg.Budget, budget.New(budget.Unlimited)).TopicIndexes
 	if err := m.restore(); err != nil {
@@ -199,13 +204,15 @@ func (m *Manager) Run(ctx context.Context) {
 }
 
 func (m *Manager) tickPartitions() {
-	needsWorkers := false
+	needsWorkers, hasHistory := false, false
 	m.cfg.Txns.Do(func(*txn.Tx) { m.readBytes = 0 })
 	m.visit(func(p *partition, tx *txn.Tx) {
 		p.tick(tx)
 		needsWorkers = needsWorkers || !p.isPaused() && p.measure((*segment).hasJobs).count > 0
+		hasHistory = hasHistory || p.hasHistory()
 	})
 	m.needsWorkers.Store(needsWorkers)
+	m.hasHistory.Store(hasHistory)
 }
 
 // NeedsWorkers reports whether jobs wait on this node in a group that is not paused. It may be a second late, and does not block.

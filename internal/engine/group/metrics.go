@@ -5,9 +5,9 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// isBacklog reports whether an entry of a segment is a job, and neither a dead letter nor a delayed message.
+// isBacklog reports whether an entry of a segment is a job, and not a dead letter, a delayed message or a message of a history.
 func isBacklog(s *msgstore.Stored) bool {
-	return s.Entry.Job.Death == nil && !groupinfo.IsDelayedGroup(s.Entry.Group, s.Entry.Filter)
+	return s.Entry.Job.Death == nil && !s.Entry.Job.IsHistory && !groupinfo.IsDelayedGroup(s.Entry.Group, s.Entry.Filter)
 }
 
 // countArrival adds an entry from another node or from a backup to the metrics of the queues.

@@ -113,6 +113,7 @@ func (m *Manager) Stop() {
 // Save stores everything that is only in memory.
 func (m *Manager) Save() {
 	m.visit((*partition).save)
+	m.visit((*partition).saveGap)
 	m.cfg.Txns.Do(func(tx *txn.Tx) {
 		for s := range m.ownSegments {
 			s.SecureAll(tx)

@@ -72,27 +72,38 @@ func (m *Manager) Purge(ctx context.Context, k Key, filter string) (n int, err e
 		}
 		return nil
 	})
-	return n, err
+	if err != nil {
+		return n, err
+	}
+	inHistory, err := m.purgeHistory(ctx, k, filter)
+	return n + inHistory, err
 }
 
 // changeJobs calls change for the retrying jobs, and then for the waiting ones, which a retrying job may have joined meanwhile.
 func (m *Manager) changeJobs(ctx context.Context, k Key, change func(*txn.Tx, *segment, *disklist.Item) error) error {
 	for _, isSelected := range []func(*segment) bool{(*segment).isRetrying, (*segment).isWaiting} {
-		cursors, err := m.selectReadable(ctx, k, isSelected, "")
-		if err == nil {
-			_, err = m.changeEach(ctx, cursors, change)
-		}
-		if err != nil {
+		if err := m.changeSegments(ctx, k, isSelected, change); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
+func (m *Manager) changeSegments(ctx context.Context, k Key, isSelected func(*segment) bool, change func(*txn.Tx, *segment, *disklist.Item) error) error {
+	cursors, err := m.selectReadable(ctx, k, isSelected, "")
+	if err == nil {
+		_, err = m.changeEach(ctx, cursors, change)
+	}
+	return err
+}
+
 // Move implements groupinfo.Engine.
 func (m *Manager) Move(ctx context.Context, from, to Key) (n groupinfo.Transfer, err error) {
 	if from == to || from.Mountpoint != to.Mountpoint {
 		return n, errors.New("jobs can move only to another group in the same mountpoint")
+	}
+	if m.findDeclaration(to).IsHistory() {
+		return m.moveHistory(ctx, from, to)
 	}
 	countYield := sync.OnceFunc(func() { m.yields.Count(disorder.Operator) })
 	err = m.changeJobs(ctx, from, func(tx *txn.Tx, s *segment, it *disklist.Item) error {

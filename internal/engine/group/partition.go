@@ -44,6 +44,8 @@ type partition struct {
 	recheck                   txn.Alarm // see startTimer
 	// downgraded counts the jobs that this process has sent at QoS 0.
 	downgraded uint64
+	// gap is zero unless the group is a history. savedGap is its version in the store.
+	gap, savedGap gap
 	// These keep the log short; see logWarnings.
 	unlogged        unlogged
 	hasLoggedNoRoom bool
@@ -239,6 +241,7 @@ func (p *partition) tick(tx *txn.Tx) {
 	p.topics.Trim()
 	p.unloadIdleSegments()
 	p.save(tx)
+	p.saveGap(tx)
 	p.schedule(tx)
 }
 

@@ -87,7 +87,7 @@ func (s *survey) listMembers() map[message.SessionID]bool {
 
 func (s *survey) addPartition(tx *txn.Tx, p *partition) {
 	p.updateMembers(tx, s.m.cfg.Cluster.FindRoster(p.key))
-	waiting, retrying, dead := p.measure((*segment).isWaiting), p.measure((*segment).isRetrying), p.measure((*segment).isDead)
+	waiting, retrying, dead := p.measure((*segment).isReportedAsWaiting), p.measure((*segment).isRetrying), p.measure((*segment).isDead)
 	if waiting.count+retrying.count+dead.count == 0 && s.reports[p.key] == nil && p.hasEnded() {
 		return
 	}
@@ -97,7 +97,7 @@ func (s *survey) addPartition(tx *txn.Tx, p *partition) {
 	r.Waiting, r.WaitingBytes = waiting.count, waiting.bytes
 	r.Retrying, r.RetryingBytes = retrying.count, retrying.bytes
 	r.DeadLetters, r.DeadLetterBytes = dead.count, dead.bytes
-	r.Held = p.countHeld()
+	r.Held, r.Gap = p.countHeld(), p.describeGap(tx)
 	r.HasNoRoomForDead, r.IsLookAheadFull = p.hasNoRoomForDead(), p.isLookAheadFull()
 	maxMessages, maxBytes := p.findLimits()
 	r.MaxMessages, r.MaxBytes = max(maxMessages, 0), max(maxBytes, 0)
@@ -114,6 +114,8 @@ func (s *survey) addPartition(tx *txn.Tx, p *partition) {
 		}
 	}
 }
+
+func (s *segment) isReportedAsWaiting() bool { return s.isWaiting() || s.isHistory() }
 
 // earlier ignores a if it is zero.
 func earlier(a, b time.Time) time.Time {
@@ -147,7 +149,7 @@ func (s *survey) describeMember(k Key, r *groupinfo.MemberReport) {
 
 // OldestJobs implements groupinfo.Reader.
 func (m *Manager) OldestJobs(k Key, limit int) ([]groupinfo.Job, error) {
-	return m.listFirstJobs(k, limit, (*segment).isWaiting, func(a, b groupinfo.Job) int { return a.Accepted.Compare(b.Accepted) })
+	return m.listFirstJobs(k, limit, (*segment).isReportedAsWaiting, func(a, b groupinfo.Job) int { return a.Accepted.Compare(b.Accepted) })
 }
 
 // NextRetries implements groupinfo.Reader.
@@ -174,6 +176,6 @@ func (m *Manager) listFirstJobs(k Key, limit int, isSelected func(*segment) bool
 // EachJob implements groupinfo.Reader.
 func (m *Manager) EachJob(k Key, visit func(groupinfo.Job) bool) error {
 	var cursors []cursor
-	m.cfg.Txns.Do(func(*txn.Tx) { cursors = m.selectSegments(k, (*segment).hasJobs, "") })
+	m.cfg.Txns.Do(func(*txn.Tx) { cursors = m.selectSegments(k, (*segment).isCounted, "") })
 	return visitSegments(cursors, (*segment).describe, visit)
 }

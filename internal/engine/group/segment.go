@@ -59,15 +59,19 @@ const (
 	classRetry    class = '3'
 	classDelayed  class = '4'
 	classBlocked  class = '5'
+	classHistory  class = '6'
 )
 
 func classOf(segment message.SessionID) class { return class(segment.ClientID[len(prefixSegment)]) }
 
 func (s *segment) isOwn() bool      { return s.taken == nil }
 func (s *segment) isDead() bool     { return s.class == classDead }
-func (s *segment) hasJobs() bool    { return s.class != classDead && !s.isDelayed() }
+func (s *segment) hasJobs() bool    { return s.isWaiting() || s.isRetrying() }
 func (s *segment) isRetrying() bool { return s.class == classRetry }
 func (s *segment) isWaiting() bool  { return s.class == classReturned || s.class == classNew }
+
+// isCounted reports whether the counters of the group have its entries as accepted and not yet ended.
+func (s *segment) isCounted() bool { return s.hasJobs() || s.isHistory() }
 
 // isLimited excludes the jobs of a node that is down, because they were accepted under that node's limits.
 func (s *segment) isLimited() bool { return s.isOwn() && s.hasJobs() }
@@ -86,7 +90,7 @@ func (p *partition) addSegment(store disklist.Store, name message.SessionID, on 
 	return s
 }
 
-// add appends a job. A dead letter, and a job whose time has not come, go to segments of their own classes instead of c.
+// add appends a job. A dead letter, a message of a history, and a job whose time has not come go to segments of their own classes instead of c.
 func (p *partition) add(tx *txn.Tx, c class, it *disklist.Item) {
 	e := &it.Entry
 	cluster := cmp.Or(e.To.Cluster, p.m.cfg.Cluster.ClusterID()) // see findDropReason
@@ -116,6 +120,8 @@ func (p *partition) add(tx *txn.Tx, c class, it *disklist.Item) {
 
 func (p *partition) chooseSegment(tx *txn.Tx, c class, j *msgstore.Job) *segment {
 	switch {
+	case j.IsHistory:
+		return p.openHistorySegment(tx, j.Since)
 	case j.Death != nil:
 		c = classDead
 	case j.Due > tx.Time():

@@ -16,6 +16,7 @@ import (
 const (
 	prefixSegment  = "\x00lane"   // class, id, group: a list of jobs
 	prefixCounters = "\x00group"  // group: a note with its counters
+	prefixGap      = "\x00gap"    // group: a note with the gap of a history
 	prefixTaken    = "\x00taken"  // name of a segment: a note with takenJobs
 	nameIntake     = "\x00intake" // a note with intake.settled
 	nameFormer     = "\x00former" // a note for each formerMember
@@ -79,6 +80,10 @@ func (m *Manager) restoreNote(name message.SessionID, r *fields.Reader) {
 		p.isStored = true
 		p.counters, p.inherited = readCounters(r), readTallies(r)
 		p.acceptedAtStart = p.counters.Accepted
+	} else if k, ok := parseName(prefixGap, name); ok {
+		p := m.findPartition(k)
+		p.gap = readGap(r)
+		p.savedGap = p.gap
 	} else if name.ClientID == nameFormer {
 		m.former.add(readFormerMember(r))
 	} else if name.ClientID == nameIntake {

@@ -65,12 +65,14 @@ func (t *takenJobs) save(tx *txn.Tx, segment message.SessionID) {
 // AdoptReplica dispatches the jobs in the replica of a node, until DropReplica. isDown is called inside the transaction, so that no job
 // is taken after the node has asked. mayBeSplitBrain says that the node may be dispatching its jobs too.
 func (m *Manager) AdoptReplica(node message.NodeID, store disklist.Store, mayBeSplitBrain bool, isDown func() bool) error {
-	counters := map[Key]tallies{}
+	counters, gaps := map[Key]tallies{}, map[Key]gap{}
 	segments, err := readStore(store, func(name message.SessionID, r *fields.Reader) {
 		if k, ok := parseName(prefixCounters, name); ok {
 			own, t := readCounters(r), readTallies(r)
 			t.set(ownTally, addCounters(t[ownTally], own))
 			counters[k] = t
+		} else if k, ok := parseName(prefixGap, name); ok {
+			gaps[k] = readGap(r)
 		}
 	})
 	maps.DeleteFunc(segments, func(_ message.SessionID, on msgstore.QueueInfo) bool { return on.Messages == 0 })
@@ -85,6 +87,9 @@ func (m *Manager) AdoptReplica(node message.NodeID, store disklist.Store, mayBeS
 		m.peers.recordAdoption(tx, node)
 		for k, c := range counters {
 			m.findPartition(k).adopted[node] = c
+		}
+		for k, g := range gaps {
+			m.findPartition(k).gap.extend(g)
 		}
 		for name, on := range segments {
 			k, _ := ParseSegment(name)

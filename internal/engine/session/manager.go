@@ -125,8 +125,8 @@ type Config struct {
 	Banned func(id message.SessionID, user string, address netip.Addr) string
 	// ExplainUnavailable returns why this node refuses all clients before their login, or "". It may be nil.
 	ExplainUnavailable func() string
-	// IsForSink reports whether a subscription would join the group of a sink, which clients may not do. It may be nil.
-	IsForSink func(mountpoint, filter string) bool
+	// ExplainClosedGroup returns why a session may not join the group of a filter, or "". It may be nil.
+	ExplainClosedGroup func(id message.SessionID, filter string) string
 	// SupportsWideFilters is false while the cluster may have a node that would deliver their messages unchecked. It may be nil.
 	SupportsWideFilters func() bool
 	// SupportsOrigin is false while the cluster may have a node that would let publishers forge the origin properties. It may be nil.

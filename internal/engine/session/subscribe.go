@@ -102,16 +102,14 @@ func (c *conn) authorizeSubscribe(list []requestedFilter, h *hook.Subscribe) (_ 
 			// The connection stays open, because the client would reconnect with the same filters again and again.
 			f.reason = packet.TopicFilterInvalid
 			c.m.count.invalidTopic[c.versionIndex()].Inc()
-		case c.wouldJoinSink(sub.Filter):
-			f.reason, f.cause = packet.NotAuthorized, "the group belongs to a sink"
+		case c.m.cfg.ExplainClosedGroup != nil:
+			if cause := c.m.cfg.ExplainClosedGroup(c.client.ID, sub.Filter); cause != "" {
+				f.reason, f.cause = packet.NotAuthorized, cause
+			}
 		}
 		list = append(list, f)
 	}
 	return list, text
-}
-
-func (c *conn) wouldJoinSink(filter string) bool {
-	return c.m.cfg.IsForSink != nil && !c.client.ID.IsWorker() && c.m.cfg.IsForSink(c.client.ID.Mountpoint, filter)
 }
 
 // enterSubscriptions adds the granted subscriptions to the router and sets their results.

@@ -34,7 +34,7 @@ type Message struct {
 	Expires int64
 	// Properties are nil when the publisher set none.
 	Properties *Properties
-	// Origin is nil unless the message is delayed, or goes to a sink with a statement.
+	// Origin is nil unless the message is delayed, or goes to a history or to a sink with a statement.
 	Origin *Origin
 
 	block *block // its memory, if Release may be called; else nil

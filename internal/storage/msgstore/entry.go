@@ -39,6 +39,8 @@ type Job struct {
 	LeavesRoom bool
 	// IsUncounted: no node has the job in its count of accepted jobs yet.
 	IsUncounted bool
+	// IsHistory: the message belongs to a history, so no member ever gets it.
+	IsHistory bool
 	// Request says whether the member has asked for a retry or a dead letter during the present attempt.
 	Request Request
 	// Death is set in a dead letter.
@@ -77,6 +79,7 @@ const (
 	jobRequest // this bit and the next one
 	_
 	jobUncounted
+	jobHistory
 )
 
 func (j *Job) appendFate(b []byte) []byte {
@@ -87,6 +90,7 @@ func (j *Job) appendFate(b []byte) []byte {
 		fields.Flag(j.ShowsAttempt)*jobShowsAttempt |
 		fields.Flag(j.LeavesRoom)*jobLeavesRoom |
 		fields.Flag(j.IsUncounted)*jobUncounted |
+		fields.Flag(j.IsHistory)*jobHistory |
 		fields.Flag(j.Due != 0)*jobDue |
 		fields.Flag(j.Death != nil && j.Death.Code != 0)*jobCode |
 		fields.Flag(j.ReceivedAt != 0)*jobReceivedAt |
@@ -120,6 +124,7 @@ func (j *Job) readFate(r *fields.Reader) {
 	j.ShowsAttempt = flags&jobShowsAttempt != 0
 	j.LeavesRoom = flags&jobLeavesRoom != 0
 	j.IsUncounted = flags&jobUncounted != 0
+	j.IsHistory = flags&jobHistory != 0
 	j.Request = Request(flags / jobRequest % 4)
 	if flags&jobDue != 0 {
 		j.Due = ticket.Time(r.Number())

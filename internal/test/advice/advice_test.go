@@ -45,6 +45,7 @@ func listRows() []row {
 		listWitnessRows(),
 		listWeaknessRows(),
 		listGroupRows(),
+		listHistoryRows(),
 		listWaitRows(),
 		listSinkRows(),
 		listNoteRows(),

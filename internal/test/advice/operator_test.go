@@ -155,7 +155,11 @@ func (o *operator) askDoctor() (found []advice, err error) {
 }
 
 func (o *operator) inspectGroup() (*pb.Group, error) {
-	r, resp := o.try("mqadmin group inspect name=billing --format api"), &pb.InspectGroupResponse{}
+	name := "billing"
+	if o.kind == finding.GroupHistory {
+		name = "history"
+	}
+	r, resp := o.try("mqadmin group inspect --format api name="+name), &pb.InspectGroupResponse{}
 	if err := protojson.Unmarshal([]byte(r.stdout), resp); err != nil || resp.GetGroup() == nil {
 		return nil, fmt.Errorf("group inspect: %+v", r)
 	}
@@ -165,7 +169,8 @@ func (o *operator) inspectGroup() (*pb.Group, error) {
 // listFindings asks the command that reports the row's kind.
 func (o *operator) listFindings() (found []advice, err error) {
 	// The group billing has no sink or shell worker, and a retired group ends with its finding.
-	if !o.kind.IsOfGroup() || slices.Contains([]finding.Kind{finding.GroupSinkUnavailable, finding.GroupFailing, finding.GroupRetired}, o.kind) {
+	ofOtherGroups := []finding.Kind{finding.GroupSinkUnavailable, finding.GroupFailing, finding.GroupRetired, finding.GroupHistoryShort}
+	if !o.kind.IsOfGroup() || slices.Contains(ofOtherGroups, o.kind) {
 		return o.askDoctor()
 	}
 	g, err := o.inspectGroup()

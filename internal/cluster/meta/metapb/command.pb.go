@@ -3701,8 +3701,10 @@ type Group struct {
 	DropsOldDead bool   `protobuf:"varint,32,opt,name=drops_old_dead,json=dropsOldDead,proto3" json:"drops_old_dead,omitempty"`
 	// Since level 21.
 	DropsOldUnconfirmed bool `protobuf:"varint,33,opt,name=drops_old_unconfirmed,json=dropsOldUnconfirmed,proto3" json:"drops_old_unconfirmed,omitempty"`
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
+	// Since level 22. In milliseconds, or 0 unless the group is a history.
+	History       int64 `protobuf:"varint,70,opt,name=history,proto3" json:"history,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Group) Reset() {
@@ -3880,6 +3882,13 @@ func (x *Group) GetDropsOldUnconfirmed() bool {
 		return x.DropsOldUnconfirmed
 	}
 	return false
+}
+
+func (x *Group) GetHistory() int64 {
+	if x != nil {
+		return x.History
+	}
+	return 0
 }
 
 // Sink is the target of a group's jobs. See groupinfo.Sink for the fields. Times are in milliseconds.
@@ -5630,7 +5639,7 @@ const file_command_proto_rawDesc = "" +
 	"dropGroups\x12\"\n" +
 	"\n" +
 	"if_objects\x18\x1e \x01(\x04H\x00R\tifObjects\x88\x01\x01B\r\n" +
-	"\v_if_objects\"\xc4\x05\n" +
+	"\v_if_objects\"\xde\x05\n" +
 	"\x05Group\x12\x1e\n" +
 	"\n" +
 	"mountpoint\x18\x01 \x01(\tR\n" +
@@ -5658,7 +5667,8 @@ const file_command_proto_rawDesc = "" +
 	"\n" +
 	"new_filter\x18\x1f \x01(\tR\tnewFilter\x12$\n" +
 	"\x0edrops_old_dead\x18  \x01(\bR\fdropsOldDead\x122\n" +
-	"\x15drops_old_unconfirmed\x18! \x01(\bR\x13dropsOldUnconfirmed\"\xd1\x03\n" +
+	"\x15drops_old_unconfirmed\x18! \x01(\bR\x13dropsOldUnconfirmed\x12\x18\n" +
+	"\ahistory\x18F \x01(\x03R\ahistory\"\xd1\x03\n" +
 	"\x04Sink\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x15\n" +
 	"\x03url\x18\x02 \x01(\tB\x03\x80\x01\x01R\x03url\x12\x17\n" +

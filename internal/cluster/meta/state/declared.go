@@ -92,6 +92,9 @@ func FeatureOfGroup(g *metapb.Group) feature.Feature {
 	if g.GetSink().GetType() == groupinfo.KafkaSink {
 		return feature.KafkaSinks
 	}
+	if g.GetHistory() != 0 {
+		return feature.Histories
+	}
 	if g.GetDropsOldUnconfirmed() {
 		return feature.UnconfirmedOverflow
 	}
@@ -133,7 +136,7 @@ func DeclarationToPB(d *groupinfo.Declaration) *metapb.Group {
 		RetryDelay: d.RetryDelay.Milliseconds(), MaxRetryDelay: d.MaxRetryDelay.Milliseconds(),
 		RetriesRejected: d.RetriesRejected, BuriesUnconfirmed: d.BuriesUnconfirmed, Sink: sinkToPB(d.Sink),
 		Retired: d.Retirement.IsRetired, NewFilter: d.Retirement.NewFilter, DropsOldDead: d.DropsOldDead,
-		DropsOldUnconfirmed: d.DropsOldUnconfirmed,
+		DropsOldUnconfirmed: d.DropsOldUnconfirmed, History: d.History.Milliseconds(),
 	}
 }
 
@@ -147,7 +150,7 @@ func DeclarationFromPB(p *metapb.Group) *groupinfo.Declaration {
 		RetryDelay: groupinfo.FromMillis(p.GetRetryDelay()), MaxRetryDelay: groupinfo.FromMillis(p.GetMaxRetryDelay()),
 		RetriesRejected: p.GetRetriesRejected(), BuriesUnconfirmed: p.GetBuriesUnconfirmed(), Sink: sinkFromPB(p.GetSink()),
 		Retirement: groupinfo.Retirement{IsRetired: p.GetRetired(), NewFilter: p.GetNewFilter()}, DropsOldDead: p.GetDropsOldDead(),
-		DropsOldUnconfirmed: p.GetDropsOldUnconfirmed(),
+		DropsOldUnconfirmed: p.GetDropsOldUnconfirmed(), History: groupinfo.FromMillis(p.GetHistory()),
 	}
 }
 

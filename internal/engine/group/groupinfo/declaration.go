@@ -84,6 +84,8 @@ type Declaration struct {
 	DropsOldDead bool
 	// DropsOldUnconfirmed (unconfirmed-overflow=drop_old): the dead letters of interrupted jobs use only the room that others leave.
 	DropsOldUnconfirmed bool
+	// History is the time for which a history keeps its messages, and 0 for any other group.
+	History time.Duration
 	// Sink is the zero value unless the broker delivers the jobs itself.
 	Sink Sink
 	// Retirement is the zero value unless the group was pruned or has got another topic.
@@ -157,6 +159,8 @@ func (d Declaration) Validate() error {
 		// An outage of the target would otherwise use up the attempts of the jobs.
 		{d.AckTimeout == 0 || !d.IsSink(), "ack_timeout", "must be 0 for a sink, whose own timeout limits each write"},
 		{isTime(d.MessageExpiry), "message_expiry", timeRule},
+		{isTime(d.History), "history", timeRule},
+		{!d.IsHistory() || !d.IsSink(), "history", "does not apply to a sink"},
 		{isTime(d.RetryDelay), "retry_delay", timeRule},
 		{isTime(d.MaxRetryDelay), "max_retry_delay", timeRule},
 		{d.MaxRetryDelay == 0 || d.MaxRetryDelay >= d.RetryDelay, "max_retry_delay", "must not be shorter than the retry delay"},

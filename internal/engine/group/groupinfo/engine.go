@@ -71,10 +71,12 @@ type Reader interface {
 // error too. An unknown group or ID gives 0 and no error.
 type Engine interface {
 	Reader
-	// Purge drops the jobs that are waiting or retrying now, and whose topic matches a filter. An empty filter selects all.
+	Histories
+	// Purge drops the jobs that are waiting, retrying or in a history now, and whose topic matches a filter. An empty filter selects all.
 	Purge(ctx context.Context, k Key, filter string) (n int, err error)
 	// Move moves the jobs that are waiting or retrying now to another group in the same mountpoint. It skips those whose topic does not
 	// match that group's filter. It waits for room while that group has workers, and otherwise stops with ErrFull.
+	// A history gets only the messages of another history.
 	Move(ctx context.Context, from, to Key) (Transfer, error)
 	// ReplayDeadLetters turns dead letters into new jobs of their group. It skips those that have expired, and waits as Move does.
 	ReplayDeadLetters(ctx context.Context, k Key, s Selection) (Transfer, error)

@@ -33,7 +33,7 @@ type Report struct {
 	Own Counters
 	// Downgraded is the part of Own.Unconfirmed that this process has sent at QoS 0.
 	Downgraded uint64
-	// Waiting and WaitingBytes describe the jobs that wait for a member.
+	// Waiting and WaitingBytes describe the jobs that wait for a member, or the messages of a history.
 	Waiting, WaitingBytes int64
 	// Retrying and RetryingBytes describe the jobs that wait for the time of their next attempt. They count against the limits too.
 	Retrying, RetryingBytes int64
@@ -56,6 +56,8 @@ type Report struct {
 	Oldest time.Time
 	// MaxMessages and MaxBytes are the limits that apply to the partition now, also in an undeclared group. 0 is no limit.
 	MaxMessages, MaxBytes int64
+	// Gap is zero unless the group is a history that reaches back less far than it should.
+	Gap Gap
 	// Members are the members whose sessions are on this node, including offline ones.
 	Members []MemberReport
 }

@@ -1,0 +1,283 @@
+package group
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/engine/disklist"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
+	"github.com/mqadmin/mqadmin/internal/observe/disorder"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// historyReader merges the segments of a history by age. It is used outside of transactions.
+type historyReader struct {
+	// ranges are in the order of their segments' IDs, which decides between messages of equal age.
+	ranges []*historyRange
+	missed int
+}
+
+// historyRange is the selected part of one segment. It reads a page only when that may have the oldest message, so only segments
+// whose times overlap are in memory together.
+type historyRange struct {
+	cursor
+	page []msgstore.Stored
+	// notBefore is no later than the time of the next message.
+	notBefore ticket.Time
+}
+
+// historyEntry is a message that has been read from a segment.
+type historyEntry struct {
+	msgstore.Stored
+	segment *segment
+}
+
+func (s *segment) formatPosition(e *msgstore.Stored) string {
+	return fmt.Sprintf("%014x-%s-%012x", e.Entry.Job.Since, s.id(), e.Seq)
+}
+
+// openHistory selects the durable messages of a history from a position on.
+func (m *Manager) openHistory(k Key, period groupinfo.Period, from string) (*historyReader, error) {
+	if !m.failover.AcceptsOffers() {
+		return nil, groupinfo.ErrStarting
+	}
+	var cursors []cursor
+	m.cfg.Txns.Do(func(*txn.Tx) {
+		// A node that has returned answers for its segments, although it may not have asked for them back yet.
+		cursors = m.selectSegments(k, func(s *segment) bool {
+			return s.isHistory() && (s.isOwn() || !m.cfg.Cluster.CanDispatchTo(s.taken.node))
+		}, "")
+	})
+	r := &historyReader{}
+	for _, c := range cursors {
+		var err error
+		part := &historyRange{cursor: c}
+		m.cfg.Txns.Do(func(*txn.Tx) { err = part.narrow(period, from) })
+		if err != nil {
+			return nil, err
+		}
+		if !part.isAtEnd() {
+			r.ranges = append(r.ranges, part)
+		}
+	}
+	return r, nil
+}
+
+// narrow limits the range to a period, and to the positions from a given one on.
+func (r *historyRange) narrow(period groupinfo.Period, from string) (err error) {
+	s, toWall := r.segment, r.segment.p.m.toWall
+	head, err := s.Head()
+	if head == nil {
+		r.last = r.after
+		return err
+	}
+	r.after = min(head.Seq-1, r.last)
+	r.last, err = s.findLast(r.after, r.last, func(it *disklist.Item) bool {
+		return period.Until.IsZero() || toWall(it.Entry.Job.Since).Before(period.Until)
+	})
+	if err != nil {
+		return err
+	}
+	r.notBefore = head.Entry.Job.Since
+	r.after, err = s.findLast(r.after, r.last, func(it *disklist.Item) bool {
+		return toWall(it.Entry.Job.Since).Before(period.Since) || s.formatPosition(&it.Stored) < from
+	})
+	return err
+}
+
+// findLast returns the sequence number of the last message in (low, high] for which isEarly holds, or low if there is none. isEarly
+// must hold for all messages before such a one. The search begins at the end and doubles its steps, so older messages cost nothing.
+func (s *segment) findLast(low, high uint64, isEarly func(*disklist.Item) bool) (uint64, error) {
+	for step := uint64(1); low < high; step = min(2*step, high-low) {
+		probe := high - min(step, (high-low+1)/2)
+		next, err := s.PeekEntries(probe, 1)
+		if err != nil {
+			return 0, err
+		}
+		if len(next) > 0 && next[0].Seq <= high && isEarly(next[0]) {
+			low = next[0].Seq
+		} else {
+			high = probe
+		}
+	}
+	return low, nil
+}
+
+func (r *historyRange) isAtEnd() bool { return r.countLeft() == 0 }
+
+// countLeft also counts the messages that a purge has deleted between others.
+func (r *historyRange) countLeft() int { return len(r.page) + int(r.last-r.after) }
+
+// readPage fills r.page. It returns the number of messages that have left the segment before they were read.
+func (r *historyRange) readPage() (missed int, err error) {
+	r.withPage(func(*txn.Tx) {
+		removed := r.after
+		if head := r.segment.findHead(); head != nil {
+			removed = min(max(head.Seq-1, r.after), r.last)
+		} else if r.segment.Len() == 0 {
+			removed = r.last
+		}
+		missed, r.after = int(removed-r.after), removed
+		err = r.visitPage(func(it *disklist.Item) error {
+			r.page = append(r.page, it.Stored)
+			return nil
+		})
+	})
+	r.after = min(r.after, r.last)
+	return missed, err
+}
+
+func (r *historyRange) findNextTime() ticket.Time {
+	if len(r.page) > 0 {
+		return r.page[0].Entry.Job.Since
+	}
+	return r.notBefore
+}
+
+func (r *historyReader) countLeft() (n int) {
+	for _, part := range r.ranges {
+		n += part.countLeft()
+	}
+	return n
+}
+
+// readNext returns the next messages, up to about a page. They are valid after an error too.
+func (r *historyReader) readNext() (entries []historyEntry, err error) {
+	for count, bytes := 0, 0; len(r.ranges) > 0 && count < disklist.PageSize && bytes < msgstore.PageBytes; count++ {
+		oldest := slices.MinFunc(r.ranges, func(a, b *historyRange) int { return cmp.Compare(a.findNextTime(), b.findNextTime()) })
+		if len(oldest.page) == 0 {
+			missed, err := oldest.readPage()
+			if err != nil {
+				return entries, err
+			}
+			r.missed += missed
+		} else {
+			next := oldest.page[0]
+			oldest.page, oldest.notBefore = oldest.page[1:], next.Entry.Job.Since
+			bytes += next.Message.Size()
+			entries = append(entries, historyEntry{next, oldest.segment})
+		}
+		r.ranges = slices.DeleteFunc(r.ranges, (*historyRange).isAtEnd)
+	}
+	return entries, nil
+}
+
+// ReadHistory implements groupinfo.Histories.
+func (m *Manager) ReadHistory(ctx context.Context, k Key, period groupinfo.Period, from string, visit func(groupinfo.HistoryMessage) bool) error {
+	r, err := m.openHistory(k, period, from)
+	for err == nil && r.countLeft() > 0 {
+		var entries []historyEntry
+		entries, err = r.readNext()
+		for _, e := range entries {
+			j := &e.Entry.Job
+			if !visit(groupinfo.HistoryMessage{
+				Position: e.segment.formatPosition(&e.Stored), Message: e.Message, Accepted: m.toWall(j.Since), ReceivedAt: j.FirstReceived(),
+			}) {
+				return nil
+			}
+		}
+		err = cmp.Or(err, ctx.Err())
+	}
+	return err
+}
+
+// CopyHistory implements groupinfo.Histories.
+func (m *Manager) CopyHistory(ctx context.Context, c groupinfo.Copy) (groupinfo.CopyCounts, error) {
+	if c.From.Mountpoint != c.To.Mountpoint || m.findDeclaration(c.To).IsHistory() {
+		return groupinfo.CopyCounts{}, errors.New("messages can be copied only to a group in the same mountpoint that is not a history")
+	}
+	r, err := m.openHistory(c.From, c.Period, "")
+	if err != nil {
+		return groupinfo.CopyCounts{}, err
+	}
+	cp := copier{m: m, Copy: c, countYield: sync.OnceFunc(func() { m.yields.Count(disorder.Operator) })}
+	cp.counts.Total, cp.counts.Left = r.countLeft(), r.countLeft()
+	c.OnProgress(cp.counts)
+	for err == nil && cp.counts.Left > 0 {
+		entries, readErr := r.readNext()
+		entries, err = cp.addAll(ctx, slices.DeleteFunc(entries, cp.omit))
+		err = cmp.Or(err, readErr, ctx.Err())
+		cp.counts.Left, cp.counts.Missed = r.countLeft()+len(entries), r.missed
+		c.OnProgress(cp.counts)
+	}
+	return cp.counts, err
+}
+
+// copier adds the messages of a Copy to their group.
+type copier struct {
+	groupinfo.Copy
+	m          *Manager
+	counts     groupinfo.CopyCounts
+	countYield func()
+}
+
+// omit reports whether a message is not copied, and counts it if it was selected.
+func (c *copier) omit(e historyEntry) bool {
+	switch {
+	case c.Topic != "" && !topic.Match(c.Topic, e.Message.Topic):
+	case !topic.Match(c.To.Filter, e.Message.Topic): // see Move
+		c.counts.Skipped++
+	case e.Message.Expired(c.m.cfg.Txns.Clock().Millis()):
+		c.counts.Expired++
+	default:
+		return false
+	}
+	return true
+}
+
+// addAll returns when the jobs are on disk. After an error it returns those that were not added.
+func (c *copier) addAll(ctx context.Context, entries []historyEntry) (left []historyEntry, err error) {
+	if c.IsDryRun || len(entries) == 0 {
+		c.counts.Copied += len(entries)
+		return nil, nil
+	}
+	for err == nil && len(entries) > 0 {
+		c.m.cfg.Txns.Do(func(tx *txn.Tx) { entries, err = c.addWhileRoom(tx, entries) })
+		if errors.Is(err, errNoRoomYet) {
+			cadence.Pause(ctx, movePoll)
+			err = ctx.Err()
+		}
+	}
+	return entries, cmp.Or(err, c.m.cfg.Txns.Flush(ctx))
+}
+
+func (c *copier) addWhileRoom(tx *txn.Tx, entries []historyEntry) (left []historyEntry, err error) {
+	p := c.m.findPartition(c.To)
+	for i, e := range entries {
+		if err := p.checkRoomForCopy(tx); err != nil {
+			return entries[i:], err
+		}
+		job := p.newJob(tx, e.Entry.Job.Policy)
+		setReceived(&job, e.Entry.Job.FirstReceived())
+		if p.isByTopic(&job) {
+			c.countYield()
+		}
+		p.count(tx).Accepted++
+		c.m.cfg.Queues.CountJobIn()
+		p.addStored(tx, classNew, &msgstore.Stored{Message: e.Message, Entry: msgstore.Entry{Group: c.To.Name, Filter: c.To.Filter, Job: job}})
+		c.counts.Copied++
+	}
+	return nil, nil
+}
+
+// checkRoomForCopy leaves half of the limits to the publishers, which a copy would otherwise keep waiting or have refused.
+func (p *partition) checkRoomForCopy(tx *txn.Tx) error {
+	if err := p.checkTransfer(tx, true); err != nil {
+		return err
+	}
+	switch load := p.measure((*segment).isLimited); {
+	case !p.isFull(2*load.count, 2*load.bytes):
+		return nil
+	case p.pool.Online > 0 && !p.isPaused():
+		return errNoRoomYet
+	}
+	return groupinfo.ErrHalfFull
+}
