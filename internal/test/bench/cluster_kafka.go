@@ -106,8 +106,10 @@ func producePlainly(ctx context.Context, b sinkBacklog) (float64, error) {
 	for i := range records {
 		topic := []byte(b.chooseTopic(i))
 		records[i] = &kgo.Record{Topic: kafkaTopic, Key: topic, Value: b.newPayload(), Headers: []kgo.RecordHeader{
-			{Key: "mqtt-id", Value: fmt.Appendf(nil, "%32s", rand.Text())}, {Key: "mqtt-topic", Value: topic},
-			{Key: "mqtt-client-id", Value: []byte("sensor")}, {Key: "mqtt-qos", Value: []byte("1")},
+			{Key: "mqtt-id", Value: fmt.Appendf(nil, "%32s", rand.Text())},
+			{Key: "mqtt-topic", Value: topic},
+			{Key: "mqtt-client-id", Value: []byte("sensor")},
+			{Key: "mqtt-qos", Value: []byte("1")},
 		}}
 	}
 	began := time.Now()
