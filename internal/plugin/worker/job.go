@@ -61,3 +61,11 @@ func formatID(digest uint64, receivedAt time.Time) string {
 	binary.BigEndian.PutUint64(b[8:], digest)
 	return hex.EncodeToString(b[:])
 }
+
+// WithoutOrigin returns a copy that lacks the properties of the setting origin_properties. The broker has added them, so a target
+// must not refuse a job that is too large only because of them.
+func (j *Job) WithoutOrigin() *Job {
+	plain := *j
+	plain.Properties = *j.Properties.WithoutOrigin()
+	return &plain
+}

@@ -41,7 +41,11 @@ func (d *definition) encodeJob(job *sink.Job) (*kgo.Record, error) {
 	if r.Value == nil { // a null value would delete its key from a compacted topic
 		r.Value = []byte{}
 	}
-	if size := measureRecord(r); size > d.MaxRecordBytes {
+	size := measureRecord(r)
+	if size > d.MaxRecordBytes && job.Properties.HasOrigin() {
+		return d.encodeJob(job.WithoutOrigin())
+	}
+	if size > d.MaxRecordBytes {
 		return nil, fmt.Errorf("the record needs %d bytes, and the limit is %d: raise the sink's max-record-bytes and the topic's max.message.bytes",
 			size, d.MaxRecordBytes)
 	}

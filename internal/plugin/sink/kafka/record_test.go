@@ -147,6 +147,20 @@ func TestLimitOfARecordIsASetting(t *testing.T) {
 	checkWrite(t.Context(), t, openTarget(t, d), jobs, "SSS", "")
 }
 
+func TestOriginPropertiesCostNoRecord(t *testing.T) {
+	d, job := &definition{Sink: newDefinition("kafka://k1")}, &newJobs(1)[0]
+	plain, err := d.encodeJob(job)
+	must(t, err)
+	job.Properties = *job.Properties.WithOrigin("oven", "ann", time.Now())
+	for limit, headers := range map[int]int{maxRecordLimit: len(plain.Headers) + 3, measureRecord(plain): len(plain.Headers)} {
+		d.MaxRecordBytes = limit
+		r, err := d.encodeJob(job)
+		if must(t, err); len(r.Headers) != headers {
+			t.Errorf("with the limit %d, the record has the headers %v", limit, r.Headers)
+		}
+	}
+}
+
 func TestAllInSyncReplicasMustConfirm(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t)

@@ -80,10 +80,8 @@ func describeInHeaders(job *sink.Job) (http.Header, error) {
 	for _, values := range header {
 		size += len(values[0])
 	}
-	if size > maxMetadataSize && job.Properties.HasOrigin() { // the broker has added them, and they must not cost the job
-		plain := *job
-		plain.Properties = *job.Properties.WithoutOrigin()
-		return describeInHeaders(&plain)
+	if size > maxMetadataSize && job.Properties.HasOrigin() {
+		return describeInHeaders(job.WithoutOrigin())
 	}
 	if size > maxMetadataSize {
 		return nil, fmt.Errorf("the topic and the properties need %d bytes of headers, and the limit is %d: set body=json for the sink", size, maxMetadataSize)
