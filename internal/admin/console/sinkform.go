@@ -57,7 +57,8 @@ func splitUsage(usage string) (types []string, text string) {
 // Inputs returns the settings that apply to the type of the sink.
 func (f sinkForm) Inputs() (inputs []sinkInput) {
 	urls := map[string]string{
-		sinkspec.Postgres: "postgres://user:password@host/database", sinkspec.HTTP: "https://host/path", sinkspec.Kafka: "kafkas://user:password@host:9093",
+		sinkspec.Postgres: "postgres://user:password@host/database", sinkspec.HTTP: "https://host/path",
+		sinkspec.Kafka: "kafkas://user:password@host:9093?sasl=scram-sha-512",
 	}
 	former := f.former.Fields()
 	for i, field := range f.entered.Fields() {
