@@ -152,7 +152,8 @@ func TestContainerConsole(t *testing.T) {
 			env: []string{"BROKER_LISTENER__WS__DEFAULT=0.0.0.0:8890"}, listeners: withoutConsole + " ws=0.0.0.0:8890",
 		},
 		"listener of the same name": {
-			env: []string{"BROKER_LISTENER__HTTP__CONSOLE=127.0.0.1:81"}, listeners: "http=127.0.0.1:81 " + withoutConsole, values: map[string]string{modules: ""},
+			env: []string{"BROKER_LISTENER__HTTP__CONSOLE=127.0.0.1:81"}, listeners: "http=127.0.0.1:81 " + withoutConsole,
+			values: map[string]string{modules: ""},
 		},
 		"options without a listener": {
 			env: []string{"BROKER_LISTENER__HTTP__CONSOLE__HTTP_MODULES=[vmq_status_http]"}, listeners: withoutConsole, warning: "has no effect",
@@ -167,7 +168,7 @@ func TestContainerConsole(t *testing.T) {
 }
 
 func TestUsersFromVariables(t *testing.T) {
-	environ := []string{"MQADMIN_USER_ANN=a=b", "DOCKER_VERNEMQ_USER_ann=old", "DOCKER_VERNEMQ_USER_BOB=c", "MQADMIN_USER_=d", "BROKER_USER_QUOTA__MAX_SESSIONS=5"}
+	environ := []string{"MQADMIN_USER_ANN=a=b", "DOCKER_VERNEMQ_USER_ann=old", "DOCKER_VERNEMQ_USER_BOB=c", "MQADMIN_USER_=d", "BROKER_USER_QUOTA__X=5"}
 	if d := cmp.Diff(map[string]string{"ann": "a=b", "bob": "c"}, DockerUsers(environ)); d != "" {
 		t.Error(d)
 	}
@@ -227,7 +228,8 @@ func TestContainerFiles(t *testing.T) {
 				"listener.tcp.default = 127.0.0.1:1883\nlistener.vmq.clustering = 0.0.0.0:44053\n" +
 				"########## Start ##########\nallow_anonymous=on\nlistener.ws.default = 10.0.0.99:8080\n########## End ##########\n"},
 			values:    map[string]string{"nodename": "VerneMQ@10.0.0.7", "allow_anonymous": "off", "log.console": "console", "vmq_acl.acl_file": "/vernemq/etc/a.acl"},
-			listeners: "http=0.0.0.0:8890 http=127.0.0.1:8888 http=10.0.0.7:8888 tcp=0.0.0.0:1883 vmq=127.0.0.1:44053 ws=10.0.0.7:8080", warning: "only an environment variable",
+			listeners: "http=0.0.0.0:8890 http=127.0.0.1:8888 http=10.0.0.7:8888 tcp=0.0.0.0:1883 vmq=127.0.0.1:44053 ws=10.0.0.7:8080",
+			warning:   "only an environment variable",
 		},
 		"local file": {
 			env:    []string{"DOCKER_VERNEMQ_ALLOW_ANONYMOUS=on"},

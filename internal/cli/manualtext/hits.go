@@ -26,7 +26,8 @@ func FormatHits(hits []manual.Hit, total int, program string, room int) string {
 	case total == 0:
 		paragraphs = append(paragraphs, output.Fill("", "No section of the manual contains all of these words.", "", room))
 	case total > len(hits):
-		paragraphs = append(paragraphs, output.Fill("", fmt.Sprintf("These are the best %d of %d sections. Add a word to find fewer.", len(hits), total), "", room))
+		note := fmt.Sprintf("These are the best %d of %d sections. Add a word to find fewer.", len(hits), total)
+		paragraphs = append(paragraphs, output.Fill("", note, "", room))
 	}
 	return strings.Join(paragraphs, "\n\n") + "\n"
 }

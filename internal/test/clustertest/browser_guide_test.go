@@ -65,7 +65,8 @@ func TestSystemBrowserGuide(t *testing.T) {
 
 	logIn := func(password, state string) {
 		b.Open("", "#login")
-		b.Do("logging in", browser.Type("#user", "ann"), browser.Type("#password", password+browser.Enter), browser.WaitVisible(`//p[contains(., "`+state+`")]`))
+		b.Do("logging in", browser.Type("#user", "ann"), browser.Type("#password", password+browser.Enter),
+			browser.WaitVisible(`//p[contains(., "`+state+`")]`))
 	}
 	logIn("wrong", "Bad User Name or Password")
 	logIn("secret", "Subscribed")
