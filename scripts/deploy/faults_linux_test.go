@@ -47,6 +47,9 @@ func injectFaults(t *testing.T, image string, newCluster func(*sandbox) *project
 			p := newCluster(newSandbox(t, first))
 			for _, v := range p.file.Services {
 				v.MemoryLimit = fault.memoryLimit
+				if password, ok := v.Environment["MQADMIN_USER_ALICE"]; ok && fault.startsOld { // that image knows only VerneMQ's variable
+					v.Environment["DOCKER_VERNEMQ_USER_ALICE"] = password
+				}
 			}
 			p.runCompose("up", "-d")
 			p.awaitCopies()
