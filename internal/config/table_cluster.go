@@ -74,7 +74,7 @@ func clusterSettings() []Setting {
 		{
 			Key: "cluster.zone",
 			Doc: "The name of the rack, room or availability zone of this node. The second copy of the node's messages is kept on a node " +
-				"in a different zone, if there is one.",
+				"in a different zone, if there is one. The votes are spread so that no zone has a majority, if that is possible.",
 		},
 		{
 			Key: "remote_enqueue_timeout", Type: TypeDuration, Words: []string{infinity}, Default: "5000", Runtime: true,

@@ -165,13 +165,13 @@ func (l *leadership) updateMembers() {
 	}
 	l.mu.Unlock()
 	if l.adding.TryAcquire(1) {
-		if l.demoteSilentVoter(servers) {
-			servers = l.node.servers()
-		}
-		members, voters := l.store.committed(), len(l.node.voters())
+		members := l.store.committed()
 		for _, sv := range servers {
-			if l.updateServer(sv, members, voters < MaxVoters) {
-				voters++
+			l.updateServer(sv, members)
+		}
+		for range 2 * MaxVoters { // enough to replace every voter
+			if hasChanged := l.changeSeat(members); !hasChanged {
+				break
 			}
 		}
 		l.adding.Release(1)
@@ -182,48 +182,78 @@ func (l *leadership) updateMembers() {
 	l.mu.Unlock()
 }
 
-// demoteSilentVoter takes the vote from a silent member if all seats are taken and a non-voter is ready
-// for one. updateServer then promotes the non-voter. In this order there are never more than MaxVoters, even
-// if the leader fails in between.
-func (l *leadership) demoteSilentVoter(servers []server) (demoted bool) {
-	var silent *server
-	voters, hasCandidate, now := 0, false, time.Now()
-	l.mu.Lock()
-	for _, sv := range servers {
-		pr := l.progress[sv.node]
-		if sv.Suffrage != raft.Voter {
-			hasCandidate = hasCandidate || l.isCaughtUp(pr, now)
-			continue
-		}
-		voters++
-		if pr != nil && now.Sub(pr.reportedAt) > replaceVoterAfter {
-			silent = &sv
-		}
-	}
-	l.mu.Unlock()
-	if voters < MaxVoters || silent == nil || !hasCandidate {
+// changeSeat promotes or demotes one member if the seating asks for that.
+func (l *leadership) changeSeat(members *state.View) (hasChanged bool) {
+	change := l.describeSeats(members).planChange()
+	if change.reason == keepSeats {
 		return false
 	}
-	if err := l.node.awaitFuture(l.node.raft.DemoteVoter(silent.ID, 0, barrierLimit)); err != nil {
-		l.store.log.Warn("could not replace an unresponsive voter", "member", silent.node, "error", err)
+	sv, ok := l.node.server(change.id)
+	if !ok {
+		return false
+	}
+	var err error
+	if change.isPromotion() {
+		err = l.node.setServer(sv.ID, sv.Address, true)
+	} else {
+		err = l.node.awaitFuture(l.node.raft.DemoteVoter(sv.ID, 0, barrierLimit))
+	}
+	log := l.store.log.With("member", change.id)
+	if err != nil {
+		log.Warn("could not change a member's voting status in the Raft configuration", "voter", change.isPromotion(), "error", err)
 		return false
 	}
 	l.node.raft.Barrier(0) // see updateServer
-	l.store.log.Warn("a voting member does not respond, so a non-voting member replaces it as a voter", "member", silent.node)
+	switch change.reason {
+	case replaceSilent:
+		log.Warn("a voting member does not respond, so a non-voting member replaces it as a voter")
+	case balanceZones:
+		log.Info("member promoted to voter, because another zone has a majority of the votes")
+	case endSurplus:
+		log.Info("member no longer votes, because a member in another zone has taken its place")
+	default:
+		log.Info("member promoted to voter")
+	}
 	return true
 }
 
-// isCaughtUp reports whether a member may become a voter. pr is nil for this node. The caller holds mu.
-func (l *leadership) isCaughtUp(pr *memberProgress, now time.Time) bool {
-	// In a busy cluster a distant witness is always some entries behind. Its request shows that it has caught up with this leader once.
-	isNear := pr != nil && (pr.applied >= l.caughtUpIndex || pr.isWitness)
-	return isNear && pr.requested && now.Sub(pr.followedAt) < memberLease
+func (l *leadership) describeSeats(members *state.View) (seats seating) {
+	servers, now := l.node.servers(), time.Now()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, sv := range servers {
+		s := seat{id: sv.node, contact: lagging, isVoter: sv.Suffrage == raft.Voter, isLeader: sv.node == l.store.self()}
+		if m, ok := members.Member(sv.node); ok {
+			s.zone = m.Zone
+		}
+		if pr := l.progress[sv.node]; pr != nil {
+			s.contact = l.judgeContact(pr, now)
+		} else if s.isLeader {
+			s.contact = caughtUp
+		}
+		seats = append(seats, s)
+	}
+	return seats
 }
 
-// updateServer corrects the address of one member, and promotes it if it may and has caught up. It removes a
+// judgeContact is for another member. The caller holds mu.
+func (l *leadership) judgeContact(pr *memberProgress, now time.Time) contact {
+	switch {
+	case now.Sub(pr.reportedAt) > replaceVoterAfter:
+		return silent
+	case !pr.requested || now.Sub(pr.followedAt) >= memberLease:
+		return lagging
+	case pr.applied < l.caughtUpIndex && !pr.isWitness:
+		return inContact
+	}
+	// In a busy cluster a distant witness is always some entries behind. Its request shows that it has caught up with this leader once.
+	return caughtUp
+}
+
+// updateServer corrects the address of one member. It removes a
 // node whose join was not completed: the node has proposed no command, and has been silent for
 // Config.JoinTimeout. After a restart such a node is in its former cluster.
-func (l *leadership) updateServer(sv server, members *state.View, mayVote bool) (promoted bool) {
+func (l *leadership) updateServer(sv server, members *state.View) {
 	id, addr, now := sv.node, sv.Address, time.Now()
 	m, isMember := members.Member(id)
 	if id == l.store.self() {
@@ -237,32 +267,26 @@ func (l *leadership) updateServer(sv server, members *state.View, mayVote bool) 
 	}
 	l.mu.Lock()
 	pr := l.progress[id] // nil for this node
-	caughtUp := l.isCaughtUp(pr, now)
 	isSilent := pr != nil && now.Sub(pr.reportedAt) > l.store.cfg.JoinTimeout
 	l.mu.Unlock()
 	// A joining node sends no report until it has caught up, which can take long on a slow line.
 	isSilent = isSilent && now.Sub(l.node.trans.findLastAnswer(sv.ID)) > l.store.cfg.JoinTimeout
 	isJoining := !isMember || m.Joining
-	promote := sv.Suffrage != raft.Voter && caughtUp && mayVote
 	switch {
 	case isSilent && sv.Suffrage != raft.Voter && isJoining:
 		l.store.log.Warn("a node did not finish joining the cluster; removing that node", "node", id, "address", sv.Address)
 		if _, err := l.removeMember(l.ctx, id); err != nil && !errors.Is(err, state.ErrNoMember) {
 			l.store.log.Warn("could not remove a node that did not finish joining the cluster", "node", id, "error", err)
 		}
-		return false
-	case !promote && addr == sv.Address:
-		return false
+		return
+	case addr == sv.Address:
+		return
 	}
-	if err := l.node.setServer(sv.ID, addr, promote || sv.Suffrage == raft.Voter); err != nil {
-		l.store.log.Warn("could not update a member's address or voting status in the Raft configuration", "member", id, "voter", promote, "error", err)
-		return false
+	if err := l.node.setServer(sv.ID, addr, sv.Suffrage == raft.Voter); err != nil {
+		l.store.log.Warn("could not update a member's address in the Raft configuration", "member", id, "error", err)
+		return
 	}
 	l.node.raft.Barrier(0) // Raft takes no snapshot while the last applied entry is a configuration
-	if promote {
-		l.store.log.Info("member promoted to voter", "member", id)
-	}
-	return promote
 }
 
 // onReport records the report of a member and returns whether it holds a lease. A member that has

@@ -40,7 +40,7 @@ const (
 	// snapshotRate is the number of bytes per second, before compression, at which a snapshot is
 	// written. It takes a fifth of a core; a higher rate would delay the commands that are applied.
 	snapshotRate = 10 << 20
-	// MaxVoters bounds the members that vote; the others are non-voters.
+	// MaxVoters is the number of members that vote in a large cluster. There is one more while a vote moves to another zone.
 	MaxVoters = 5
 )
 
