@@ -17,6 +17,9 @@ func weaknessProblems(view *pb.ShowClusterResponse) (out []problem) {
 		if w.Weight == readiness.Remark {
 			p.severity = noted
 		}
+		if w.Kind == finding.ZoneIndispensable {
+			p.Manual = remedy.Zones
+		}
 		out = append(out, p)
 	}
 	return out

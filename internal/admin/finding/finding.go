@@ -41,6 +41,8 @@ const (
 	VoterLagging Kind = "voter_lagging"
 	VoterDistant Kind = "voter_distant"
 	VotersEven   Kind = "voters_even"
+	// ZoneIndispensable is about a zone without which the other voters are not a majority.
+	ZoneIndispensable Kind = "zone_indispensable"
 )
 
 // Findings about members that are running, and whose link is down.

@@ -40,7 +40,7 @@ type Weakness struct {
 
 func listWeaknessKinds() []finding.Kind {
 	return []finding.Kind{
-		finding.VoterLagging, finding.VoterDistant, finding.VotersEven,
+		finding.VoterLagging, finding.VoterDistant, finding.VotersEven, finding.ZoneIndispensable,
 		finding.WitnessUnreachable, finding.WitnessWithoutPair, finding.WitnessSharesZone, finding.WitnessMemorySmall,
 	}
 }
@@ -54,7 +54,10 @@ func FindWeaknesses(view *pb.ShowClusterResponse) []Weakness {
 			found = slices.Concat(found, judgeWitnessPlace(view, m), judgeWitnessMemory(view, m))
 		}
 	}
-	return found
+	if slices.ContainsFunc(found, func(w Weakness) bool { return w.Kind == finding.WitnessSharesZone }) { // it names the zone already
+		return found
+	}
+	return append(found, judgeZones(view)...)
 }
 
 // ListWarnings returns the texts of the weaknesses that are more than remarks.

@@ -10,6 +10,7 @@ const (
 	Diverged         = "docs/guides/recovery.md#if-both-sides-were-recovered"
 	FailedLink       = "docs/guides/clustering.md#when-one-link-fails"
 	Cookie           = "docs/guides/clustering.md#the-cookie"
+	Zones            = "docs/guides/clustering.md#zones"
 	LinkCertificates = "docs/guides/tls.md#certificates-between-nodes"
 	NewDisk          = "docs/guides/recovery.md#replace-a-lost-disk"
 	OldRelease       = "docs/guides/upgrade.md#from-an-older-release"

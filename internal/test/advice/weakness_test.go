@@ -53,6 +53,20 @@ func listWeaknessRows() []row {
 				a.runCommand()
 			},
 		},
+		{
+			kind: finding.ZoneIndispensable, nodes: 3,
+			prepare: func(s *site) {
+				s.n1.Settings["cluster.zone"], s.n2.Settings["cluster.zone"], s.n3.Settings["cluster.zone"] = "east", "west", "west"
+			},
+			run: func(s *site) {
+				a := s.findWeakness()
+				s.expectAnswerLater("mqadmin node safe-to-stop", `warning: The cluster cannot lose the zone "west"`)
+				a.do("in other zones", func() {
+					s.n3.Settings["cluster.zone"] = "north"
+					s.restart(s.n3)
+				})
+			},
+		},
 		withWitness(row{kind: finding.ConnectionsRefused, way: "in an outage", run: func(s *site) {
 			s.isolate(s.n1)
 			time.Sleep(15 * time.Second)
