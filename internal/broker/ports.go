@@ -58,7 +58,7 @@ func (b *Broker) openClusterPort() error {
 	b.consoleSecret = b.newConsoleSecret()
 	port, err := peer.New(peer.Config{
 		Identity: peer.Identity{Node: b.id.node, Name: b.name, Incarnation: b.id.incarnation, Version: version.String(), Address: b.address},
-		Secret:   b.sys.Secret(b.cfg.String(config.CookieKey)), TLS: certs, Offset: b.sys.Offset,
+		Secret:   b.sys.Secret(b.cfg.String(config.CookieKey)), TLS: certs, Offset: b.sys.Offset, Sources: sourceFile{b},
 		Dial: func(ctx context.Context, address string) (net.Conn, error) {
 			return b.sys.Dial(ctx, "tcp", address)
 		},

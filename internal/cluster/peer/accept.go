@@ -100,7 +100,7 @@ func (p *Port) acceptHandshake(raw net.Conn) *conn {
 	if st == statusOK && p.withholds(Kind(h.kind), h.id.Node) {
 		st = statusWithdrawn
 		if l != nil { // the old address may be the reason
-			l.updateAddress(h.id.Address)
+			l.recordDialer(h.id.Address, raw.RemoteAddr())
 		}
 	}
 	var cause error
@@ -131,7 +131,7 @@ func (p *Port) acceptHandshake(raw net.Conn) *conn {
 	raw.SetDeadline(time.Time{})
 	c := p.newConn(t, below, s, Kind(h.kind), own, h, false)
 	if c != nil && l != nil && h.id.Cluster == own.Cluster {
-		l.updateAddress(h.id.Address)
+		l.recordDialer(h.id.Address, raw.RemoteAddr())
 	}
 	if mayBeNewLeader { // this node has to call the leader before it reads the new members
 		p.AllowCalls(Member{ID: h.id.Node, Address: h.id.Address})

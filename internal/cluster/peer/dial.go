@@ -26,8 +26,8 @@ func (p *Port) dialNode(ctx context.Context, kind Kind, address string, expect m
 
 // dialWith is dialNode with other proofs than those in use.
 func (p *Port) dialWith(ctx context.Context, with proofs, kind Kind, address string, expect message.NodeID, anyCluster bool) (*conn, error) {
-	own := hello{kind: byte(kind), anyCluster: anyCluster, versions: p.versions, target: expect, id: p.Identity(), process: p.start}
-	c, err := p.dialAs(ctx, with, own, address)
+	own := p.newHello(kind, expect, anyCluster)
+	c, err := p.dialRoute(ctx, with, own, address)
 	if err != nil {
 		return nil, fmt.Errorf("connecting to %s: %w", address, err)
 	}
@@ -35,6 +35,10 @@ func (p *Port) dialWith(ctx context.Context, with proofs, kind Kind, address str
 		l.updateAddress(c.peer.Address)
 	}
 	return c, nil
+}
+
+func (p *Port) newHello(kind Kind, expect message.NodeID, anyCluster bool) hello {
+	return hello{kind: byte(kind), anyCluster: anyCluster, versions: p.versions, target: expect, id: p.Identity(), process: p.start}
 }
 
 // Greet makes a handshake with the node at an address, and returns its identity. If it is a member, each side learns the address of the
@@ -97,7 +101,7 @@ func (p *Port) dialAs(ctx context.Context, with proofs, own hello, address strin
 		return nil, err
 	}
 	if l := p.link(own.target); l != nil {
-		l.dialState.Store(dialWorks)
+		l.recordReached(raw.RemoteAddr())
 	}
 	cut := context.AfterFunc(ctx, func() { raw.SetDeadline(time.Unix(1, 0)) })
 	below := &netio.BelowTLS{Conn: raw}

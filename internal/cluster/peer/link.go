@@ -36,6 +36,8 @@ type link struct {
 	ctx      context.Context // ends when the member is removed or the port closed
 	cancel   context.CancelFunc
 	retryNow chan struct{} // the member may be reachable again
+	// checkSource wakes followSource.
+	checkSource chan struct{}
 
 	writer       currentWriter
 	lastReceived lastData    // from the member
@@ -50,11 +52,11 @@ type link struct {
 	lastFailure      atomic.Pointer[error] // see Port.ExplainLink
 	isConnected      atomic.Bool           // changed with mu held; routing reads it for each message
 
-	mu      sync.Mutex
-	member  Member // as in the metadata
-	address string // of the member: the one in the metadata, or that of a later handshake
-	bytes   int
-	sent    sentPayloads // on the current connection
+	mu     sync.Mutex
+	member Member // as in the metadata
+	route  route
+	bytes  int
+	sent   sentPayloads // on the current connection
 	// buffer holds frames until they are acknowledged. Those before cursor were written to the
 	// current connection.
 	buffer          fifo.Queue[queuedFrame]
@@ -75,7 +77,9 @@ type link struct {
 }
 
 func newLink(p *Port, m Member, next uint64) *link {
-	l := &link{p: p, node: m.ID, member: m, address: m.Address, nextSeq: next, writtenSeq: next - 1, retryNow: make(chan struct{}, 1)}
+	l := &link{p: p, node: m.ID, member: m, route: route{address: m.Address, source: p.savedSources[m.ID]}, nextSeq: next, writtenSeq: next - 1}
+	l.retryNow, l.checkSource = make(chan struct{}, 1), make(chan struct{}, 1)
+	l.route.renew()
 	l.ctx, l.cancel = context.WithCancel(p.ctx)
 	return l
 }
@@ -86,8 +90,7 @@ func (l *link) setMember(m Member) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if m.Address != l.member.Address {
-		l.address = m.Address
-		latch.Signal(l.retryNow)
+		l.setAddress(m.Address)
 	}
 	l.member = m
 }
@@ -98,18 +101,13 @@ func (l *link) setMember(m Member) {
 func (l *link) updateAddress(address string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if address != "" && address != l.address {
-		l.p.log.Info("a member has a new address", "node", l.member.Name, "from", l.address, "to", address)
-		l.address = address
-		latch.Signal(l.retryNow)
+	if address != "" && address != l.route.address {
+		l.p.log.Info("a member has a new address", "node", l.member.Name, "from", l.route.address, "to", address)
+		l.setAddress(address)
 	}
 }
 
-func (l *link) dialAddress() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.address
-}
+func (l *link) dialAddress() string { return l.readRoute().address }
 
 // retire closes the link of a removed member and returns its next sequence.
 func (l *link) retire() uint64 {
@@ -234,9 +232,12 @@ func (l *link) waitToRetry(d time.Duration) {
 // connect dials the member, exchanges hello and welcome, and marks the link as up.
 func (l *link) connect() (*conn, *frameReader, error) {
 	l.mu.Lock()
-	address, confirmed := l.address, l.ackedSeq
+	r, confirmed := l.route, l.ackedSeq
 	l.mu.Unlock()
-	c, err := l.p.dialNode(l.ctx, KindLink, address, l.node, false)
+	if r.findSourceAddress() != "" {
+		latch.Signal(l.checkSource)
+	}
+	c, err := l.p.dialNode(l.ctx, KindLink, r.address, l.node, false)
 	if err != nil {
 		return nil, nil, err
 	}

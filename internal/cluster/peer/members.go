@@ -75,6 +75,7 @@ func (p *Port) startLink(m Member) *link {
 	p.cfg.Metrics.Gauge(bufferedBytes, "Bytes that are buffered in memory for another node. "+
 		"The buffer holds both unsent data and data that has already been sent.", l.buffered, l.label)
 	p.wg.Go(l.run)
+	p.wg.Go(l.followSource)
 	return l
 }
 
@@ -130,7 +131,7 @@ func (p *Port) Address(node message.NodeID) (string, bool) {
 func (p *Port) resolveTarget(target string) (string, message.NodeID) {
 	for id, l := range *p.links.Load() {
 		l.mu.Lock()
-		address, isTarget := l.address, target == id.String() || target == l.member.Address
+		address, isTarget := l.route.address, target == id.String() || target == l.member.Address
 		l.mu.Unlock()
 		if isTarget {
 			return address, id

@@ -7,6 +7,7 @@
 // Each node has one Port (port.go), which learns the other members from SetMembers:
 //
 //	connections    handshake.go, dial.go, accept.go    Run accepts and authenticates them
+//	addresses      route.go                            a member is found although its name is outdated
 //	cookie         secret.go, keyring.go               AcceptSecret, UseSecret and RetireSecrets change it
 //	messages       link.go, inbound.go                 Forward and TrySend on one node, Receiver on the other
 //	calls          grpc.go                             Conn reaches a member, DialAddress any node with the cookie
@@ -50,6 +51,8 @@ type Config struct {
 	TLS *TLS
 	// Dial opens a connection to host:port.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
+	// Sources may be nil.
+	Sources Sources
 	// OnLink is called when a link goes up or down, also because the member was removed, in order and
 	// from one goroutine.
 	OnLink func(node message.NodeID, up bool)

@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"log/slog"
 	"math/rand/v2"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -54,6 +55,9 @@ type Port struct {
 	// links has the link to each other member. SetMembers replaces the map, so that sending needs no lock.
 	links         atomic.Pointer[map[message.NodeID]*link]
 	formerMembers sync.Map // the addresses of AllowCalls, by node id
+	// savedSources are those of the previous process. sourcesChanged wakes saveSources.
+	savedSources   map[message.NodeID]netip.Addr
+	sourcesChanged chan struct{}
 
 	mu       sync.Mutex // guards the fields below
 	id       Identity
@@ -103,6 +107,11 @@ func New(c Config) (*Port, error) {
 	p.links.Store(&map[message.NodeID]*link{})
 	p.ctx, p.cancel = context.WithCancel(c.Offset.Attach(context.Background()))
 	p.callbacks.Start(func(run func()) { p.spawn(run) })
+	p.sourcesChanged = make(chan struct{}, 1)
+	if c.Sources != nil {
+		p.savedSources = c.Sources.Load()
+		p.spawn(p.saveSources)
+	}
 	return p, nil
 }
 

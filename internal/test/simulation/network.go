@@ -49,6 +49,8 @@ type direction struct {
 // endpoint is a host from its start to its end.
 type endpoint struct {
 	host string
+	// ip is the source address of its connections, or nil for 127.0.0.1.
+	ip   net.IP
 	dead atomic.Bool
 	// hasLostDisk is set a moment after dead. Until then the writes of the process can still reach the next one.
 	hasLostDisk atomic.Bool
@@ -396,7 +398,11 @@ func (n *Network) connect(e *endpoint, l *socket, route string) (*Conn, error) {
 	}
 	n.port++
 	n.opened[route]++
-	a, b := n.pair(fmt.Sprint(route, " #", n.opened[route]), e, l.host, &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: n.port}, l.addr)
+	source := &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: n.port}
+	if e.ip != nil {
+		source.IP = e.ip
+	}
+	a, b := n.pair(fmt.Sprint(route, " #", n.opened[route]), e, l.host, source, l.addr)
 	select {
 	case l.queue <- b:
 	default:

@@ -32,6 +32,8 @@ type Node struct {
 	HasSeeds bool
 	// IsWitness gives the node that role at its next start.
 	IsWitness bool
+	// IP is the address of the cluster port, and the source of the node's connections, from the next start on. Nil stands for 127.0.0.1.
+	IP net.IP
 	// Settings override those of the cluster from the next start on.
 	Settings map[string]string
 	// LoadTime is how long the node's next starts take to read the disk, in which it does not talk to other nodes.
@@ -85,6 +87,9 @@ func (n *Node) ClientAddress() string { return fmt.Sprintf("127.0.0.1:%d", 18830
 
 // port is where other nodes connect.
 func (n *Node) port() string {
+	if n.IP != nil {
+		return net.JoinHostPort(n.IP.String(), "44053")
+	}
 	return fmt.Sprintf("127.0.0.1:%d", 44100+n.number+100*int(n.renumbered.Load()))
 }
 
@@ -189,7 +194,7 @@ func (n *Node) startOnce() error {
 	if err != nil {
 		return err
 	}
-	n.host = &endpoint{host: n.Name}
+	n.host = &endpoint{host: n.Name, ip: n.IP}
 	log.Logger = slog.New(logs{h: n.c.History, host: n.host, level: n.c.o.Level.Level()})
 	n.c.Net.booted(n.host)
 	n.c.History.Add(n.Name, "start")
