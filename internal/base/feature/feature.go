@@ -46,5 +46,7 @@ const (
 	KafkaSinks       Feature = "sinks of the type kafka"
 	Histories        Feature = "groups with history"
 	OriginProperties Feature = "origin_properties"
+	MovingCopies     Feature = "a second copy that stays current while it moves"
+	PartialGrants    Feature = "requests for grants that are repeated to one node only"
 	BackupsV08       Feature = "backups with keys of workers, Kafka sinks, histories or origin_properties"
 )

@@ -32,6 +32,8 @@ func LevelOfFeature(f feature.Feature) uint32 {
 	case feature.SplitPayloads, feature.WideFilters, feature.WorkerKeys, feature.KafkaSinks, feature.Histories, feature.OriginProperties,
 		feature.BackupsV08:
 		return LevelV08
+	case feature.MovingCopies, feature.PartialGrants:
+		return LevelV08
 	}
 	return Level
 }
