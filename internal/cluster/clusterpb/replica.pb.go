@@ -475,7 +475,9 @@ func (x *FetchTailResponse) GetTail() []byte {
 }
 
 type DescribeHolderRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The node answers when it has applied this index of the metadata.
+	Applied       uint64 `protobuf:"varint,110,opt,name=applied,proto3" json:"applied,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -508,6 +510,13 @@ func (x *DescribeHolderRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use DescribeHolderRequest.ProtoReflect.Descriptor instead.
 func (*DescribeHolderRequest) Descriptor() ([]byte, []int) {
 	return file_replica_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *DescribeHolderRequest) GetApplied() uint64 {
+	if x != nil {
+		return x.Applied
+	}
+	return 0
 }
 
 type DescribeHolderResponse struct {
@@ -962,8 +971,9 @@ const file_replica_proto_rawDesc = "" +
 	"\x10FetchTailRequest\x12/\n" +
 	"\x05fence\x18\x01 \x01(\v2\x19.mqadmin.cluster.v1.FenceR\x05fence\"'\n" +
 	"\x11FetchTailResponse\x12\x12\n" +
-	"\x04tail\x18\x01 \x01(\fR\x04tail\"\x17\n" +
-	"\x15DescribeHolderRequest\",\n" +
+	"\x04tail\x18\x01 \x01(\fR\x04tail\"1\n" +
+	"\x15DescribeHolderRequest\x12\x18\n" +
+	"\aapplied\x18n \x01(\x04R\aapplied\",\n" +
 	"\x16DescribeHolderResponse\x12\x12\n" +
 	"\x04zone\x18\x01 \x01(\tR\x04zone\"\xc9\x02\n" +
 	"\vHoldRequest\x12\x14\n" +

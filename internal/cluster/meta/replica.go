@@ -73,3 +73,10 @@ func (s *Store) CopySource(ctx context.Context, id message.SessionID, stay messa
 	_, err := s.propose(ctx, state.NewCopySource(id, stay, q), Options{WithoutQuorum: true})
 	return err
 }
+
+// IsMovingReplica reports whether the replica of another member is moving to its next holder.
+func (s *Store) IsMovingReplica() bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.activeState().IsMovingReplica(s.self())
+}

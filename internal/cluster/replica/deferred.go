@@ -17,7 +17,7 @@ func (g *gate) Defer(c msgstore.Changes) bool {
 	g.mu.Lock()
 	s, limit := g.stream, g.timeout
 	isInStep := s != nil && !g.isOpen && g.accepted == c.Previous()
-	mayDefer := g.canDefer && isInStep && !g.isStopping
+	mayDefer := g.canDefer && isInStep && !g.isStopping && g.next == nil
 	g.mu.Unlock()
 	if !mayDefer || len(c) > maxLoanBytes || !s.trySendDeferred(c, time.Now().Add(limit)) {
 		return false

@@ -27,6 +27,8 @@ type gate struct {
 
 	mu       sync.Mutex        // guards the fields below
 	stream   *stream           // receives the changes; nil between two logs
+	next     *stream           // also receives them while the replica moves; otherwise nil
+	isJoint  bool              // groups wait for next too
 	appended msgstore.Position // of the last group
 	accepted msgstore.Position // the holder has the groups up to it
 	deferred msgstore.Changes  // follows appended; nil if there is no deferred group
@@ -55,14 +57,15 @@ func (g *gate) Append(c msgstore.Changes) {
 	g.mu.Lock()
 	deferred := g.deferred
 	g.appended, g.deferred = c.Position(), nil
-	s, isOpen, limit := g.stream, g.isOpen, g.timeout
+	s, next, isOpen, limit := g.stream, g.next, g.isOpen, g.timeout
 	g.mu.Unlock()
 	began := time.Now()
+	if next != nil {
+		next.appendBoth(deferred, c)
+		latch.Signal(next.appended)
+	}
 	if s != nil {
-		if deferred != nil && deferred.Position() == c.Previous() { // otherwise the store has failed since
-			s.append(deferred)
-		}
-		s.append(c)
+		s.appendBoth(deferred, c)
 		if isOpen || !s.trySend(began.Add(limit)) { // a group does not wait at an open gate, not even for a socket
 			latch.Signal(s.appended)
 		}
@@ -148,18 +151,34 @@ func (g *gate) isObstructing() bool {
 	return g.isLate
 }
 
-// accept records that the holder has the groups up to p.
-func (g *gate) accept(p msgstore.Position) { g.update(func() { g.accepted = max(g.accepted, p) }) }
+// accept records that the holder of a stream has the groups up to p.
+func (g *gate) accept(s *stream, p msgstore.Position) {
+	g.update(func() {
+		s.accepted = max(s.accepted, p)
+		g.updateAccepted()
+	})
+}
+
+// updateAccepted derives accepted from the streams. mu is held.
+func (g *gate) updateAccepted() {
+	switch {
+	case g.stream == nil:
+	case g.isJoint:
+		g.accepted = max(g.accepted, min(g.stream.accepted, g.next.accepted))
+	default:
+		g.accepted = max(g.accepted, g.stream.accepted)
+	}
+}
 
 // gateState is a gate at one moment.
 type gateState struct {
 	appended, accepted msgstore.Position
 	isOpen, isLate     bool
-	stream             *stream
+	stream, next       *stream
 }
 
 func (g *gate) state() gateState {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return gateState{g.appended, g.accepted, g.isOpen, g.isLate, g.stream}
+	return gateState{g.appended, g.accepted, g.isOpen, g.isLate, g.stream, g.next}
 }

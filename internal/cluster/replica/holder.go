@@ -153,7 +153,7 @@ func (h *Holder) isUnused(replica *held) bool {
 	record, ok := h.cfg.Metadata.Replica(replica.node)
 	switch {
 	case ok:
-		return record.Holder != h.cfg.Self && !record.Behind
+		return record.Holder != h.cfg.Self && record.NextHolder != h.cfg.Self && !record.Behind
 	case h.cfg.Metadata.WasMember(replica.node):
 		return true
 	}
@@ -171,7 +171,10 @@ type service struct {
 	h *Holder
 }
 
-func (s service) DescribeHolder(context.Context, *clusterpb.DescribeHolderRequest) (*clusterpb.DescribeHolderResponse, error) {
+func (s service) DescribeHolder(ctx context.Context, req *clusterpb.DescribeHolderRequest) (*clusterpb.DescribeHolderResponse, error) {
+	if err := s.h.cfg.Metadata.WaitApplied(ctx, req.GetApplied()); err != nil {
+		return nil, status.Error(codes.Unavailable, "the node has not caught up with the metadata")
+	}
 	return &clusterpb.DescribeHolderResponse{Zone: s.h.cfg.Zone}, nil
 }
 
@@ -188,7 +191,9 @@ func (s service) Hold(ctx context.Context, req *clusterpb.HoldRequest) (*cluster
 	}
 	isRecorded := func() bool {
 		r, _ := h.cfg.Metadata.Replica(h.node)
-		return req.GetLog() == 0 || r.Holder == h.cfg.Self && r.Log == req.GetLog()
+		isHolder := r.Holder == h.cfg.Self && r.Log == req.GetLog()
+		isNextHolder := r.NextHolder == h.cfg.Self && r.NextHolderLog == req.GetLog()
+		return req.GetLog() == 0 || isHolder || isNextHolder
 	}
 	if !h.cfg.Metadata.Changes().Await(ctx, isRecorded) {
 		return nil, status.Error(codes.Unavailable, "the node has not caught up with the metadata")

@@ -96,7 +96,7 @@ func (s *stream) recordAnswer(l *loan, answer error) (hasAll bool) {
 		return false
 	}
 	hasAll = s.log.trim(end.index)
-	s.primary.gate.accept(end.position)
+	s.primary.gate.accept(s, end.position)
 	return hasAll
 }
 

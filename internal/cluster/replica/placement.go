@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/backoff"
-	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -19,9 +18,11 @@ type placement struct {
 	// zones are those of the members, as they have reported them since their last start.
 	zones     map[message.NodeID]memberZone
 	zoneLimit backoff.Limit
-	// failingSince is when failing, which was the holder then, stopped following the log.
-	failing      message.NodeID
-	failingSince time.Time
+	// failure is that of the holder, and nextFailure that of the next holder.
+	failure, nextFailure failure
+	// moveAt is the earliest time for a move, after a pause of movePause. It is zero until a better holder is seen.
+	moveAt    time.Time
+	movePause time.Duration
 	// firstAsked is when this node began to look for its first holder.
 	firstAsked time.Time
 }
@@ -39,7 +40,8 @@ type candidate struct {
 }
 
 // chooseHolder returns the node that should hold the replica, or 0 if it cannot be chosen yet. The present holder stays unless it has left the cluster,
-// has failed for Settings.ReplaceAfter, or is in the zone of this node while another member is not. s may be nil.
+// or has failed for Settings.ReplaceAfter. A replica that cannot move is also replaced if it is in the zone of this node while another
+// member is not. s may be nil.
 func (p *placement) chooseHolder(ctx context.Context, present message.NodeID, s *stream) message.NodeID {
 	if present == 0 && p.isAwaitingLinks() {
 		return 0
@@ -47,8 +49,8 @@ func (p *placement) chooseHolder(ctx context.Context, present message.NodeID, s 
 	if !p.cfg.Metadata.IsMember(present) {
 		present = 0
 	}
-	mustChange := present == 0 || p.hasFailed(present, s)
-	if !mustChange && p.cfg.Zone == "" {
+	mustChange := present == 0 || p.failure.hasLasted(p.cfg, present, s)
+	if !mustChange && (p.cfg.Zone == "" || p.canMove()) {
 		return present
 	}
 	list := p.listCandidates(ctx)
@@ -58,10 +60,7 @@ func (p *placement) chooseHolder(ctx context.Context, present message.NodeID, s 
 	if len(list) == 0 {
 		return cmp.Or(present, p.findAnyMember())
 	}
-	// Among equals each node takes the next id after its own, so nodes that choose at the same time choose different holders.
-	best := slices.MinFunc(list, func(a, b candidate) int {
-		return cmp.Or(cmp.Compare(fields.Flag(a.isSameZone), fields.Flag(b.isSameZone)), cmp.Compare(a.replicas, b.replicas), cmp.Compare(a.id-p.cfg.Self, b.id-p.cfg.Self))
-	})
+	best := findBest(list, p.cfg.Self)
 	if mustChange || isSameZone && !best.isSameZone {
 		return best.id
 	}
@@ -85,16 +84,22 @@ func (p *placement) isAwaitingLinks() bool {
 	return false
 }
 
-// hasFailed reports whether the holder has not followed the log for Settings.ReplaceAfter.
-func (p *placement) hasFailed(holder message.NodeID, s *stream) bool {
-	if p.cfg.Port.IsUp(holder) && (s == nil || s.failure.Load() == nil) {
-		p.failing = 0
+// failure says since when a node has not followed its log.
+type failure struct {
+	node  message.NodeID
+	since time.Time
+}
+
+// hasLasted reports whether a holder has not followed the log for Settings.ReplaceAfter. s may be nil.
+func (f *failure) hasLasted(cfg *Config, holder message.NodeID, s *stream) bool {
+	if cfg.Port.IsUp(holder) && (s == nil || s.failure.Load() == nil) {
+		*f = failure{}
 		return false
 	}
-	if p.failing != holder {
-		p.failing, p.failingSince = holder, time.Now()
+	if f.node != holder {
+		*f = failure{holder, time.Now()}
 	}
-	return time.Since(p.failingSince) >= p.cfg.Host.Settings().ReplaceAfter
+	return time.Since(f.since) >= cfg.Host.Settings().ReplaceAfter
 }
 
 // listCandidates returns the other data nodes that can be reached.
@@ -119,13 +124,7 @@ func (p *placement) findZone(ctx context.Context, m *state.Member) (string, erro
 	if z, ok := p.zones[m.ID]; p.cfg.Zone == "" || ok && z.incarnation == m.Incarnation {
 		return z.name, nil
 	}
-	ctx, end := p.zoneLimit.Begin(ctx, callTimeout)
-	defer end()
-	conn, err := p.cfg.Port.Conn(ctx, m.ID)
-	if err != nil {
-		return "", err
-	}
-	resp, err := clusterpb.NewReplicaServiceClient(conn).DescribeHolder(ctx, &clusterpb.DescribeHolderRequest{})
+	resp, err := p.describeHolder(ctx, m.ID, &clusterpb.DescribeHolderRequest{})
 	if err != nil {
 		return "", err
 	}
@@ -134,6 +133,16 @@ func (p *placement) findZone(ctx context.Context, m *state.Member) (string, erro
 	}
 	p.zones[m.ID] = memberZone{m.Incarnation, resp.GetZone()}
 	return resp.GetZone(), nil
+}
+
+func (p *placement) describeHolder(ctx context.Context, node message.NodeID, req *clusterpb.DescribeHolderRequest) (*clusterpb.DescribeHolderResponse, error) {
+	ctx, end := p.zoneLimit.Begin(ctx, callTimeout)
+	defer end()
+	conn, err := p.cfg.Port.Conn(ctx, node)
+	if err != nil {
+		return nil, err
+	}
+	return clusterpb.NewReplicaServiceClient(conn).DescribeHolder(ctx, req)
 }
 
 // findAnyMember returns another data node, so that the metadata shows that a copy is missing.

@@ -47,7 +47,8 @@ type Primary struct {
 	exposure          exposure
 
 	// The fields below belong to Run.
-	stream *stream
+	// next is the stream to the next holder, or nil.
+	stream, next *stream
 	// mayHaveHiddenTakeover: the record has permitted a takeover that is not in the metadata.
 	mayHaveHiddenTakeover bool
 	// failure is the first reason in this round for which the holder does not follow.
@@ -103,8 +104,8 @@ func (p *Primary) wake() { latch.Signal(p.woken) }
 func (p *Primary) IsCurrent() bool {
 	r, ok := p.cfg.Metadata.Replica(p.cfg.Self)
 	g := p.gate.state()
-	isOwnLog := g.stream != nil && g.stream.recorded.IsClosed() && g.stream.id == r.Log // a previous process may have gone on alone
-	return ok && !r.Behind && !g.isOpen && isOwnLog && g.accepted != 0
+	isOwnLog := func(s *stream) bool { return s != nil && s.recorded.IsClosed() && s.id == r.Log } // a previous process may have gone on alone
+	return ok && !r.Behind && !g.isOpen && (isOwnLog(g.stream) || isOwnLog(g.next)) && g.accepted != 0
 }
 
 // ExpectClients says that the start has succeeded. Until then a store whose replica is current answers no batch without it, so a start
@@ -230,6 +231,7 @@ func (p *Primary) await(ctx context.Context, holds func() bool) bool {
 func (p *Primary) Close() {
 	p.gate.stop()
 	p.stopStream()
+	p.stopNextStream()
 }
 
 // ownMetadata is the part of the metadata on which a Primary depends.

@@ -37,7 +37,7 @@ func (p *Primary) readView() protocol.PrimaryView {
 		// Of two members, neither has a majority without the other.
 		MayGoAlone: cfg.Host.Settings().ServesAlone || m.members <= 2 || cfg.Metadata.Stage().IsGivenUp(),
 		Store:      cfg.Store.Lineage(), NeedsRepair: cfg.Store.NeedsRepair(), IsSealed: p.isSealed.Load(),
-		Appended: g.appended, Accepted: g.accepted, IsLate: g.isLate, Stream: p.readStream(g),
+		Appended: g.appended, Accepted: g.accepted, IsLate: g.isLate, Stream: p.readStream(g), NextStream: p.readNextStream(),
 		UnusedLog: rand.Uint64() | 1, Stalls: cfg.Stalls.Count(), IsIsolated: p.wasIsolated,
 	}
 	p.mayHaveHiddenTakeover = p.mayHaveHiddenTakeover || v.MayGoAlone || v.Record.MayGoAlone
@@ -85,7 +85,7 @@ func (p *Primary) perform(ctx context.Context, action protocol.PrimaryAction) pr
 	case protocol.Compare:
 		return p.compareStore(ctx, a.Holder)
 	case protocol.ChooseHolder:
-		return protocol.HolderChosen{Holder: p.placement.chooseHolder(ctx, a.Present, p.stream)}
+		return protocol.HolderChosen{Holder: p.placement.chooseHolder(ctx, a.Present, p.stream), Next: p.chooseNextHolder(ctx)}
 	case protocol.LeaveLog:
 		return finish(p.leaveLog(ctx, a))
 	case protocol.WriteInStep:
@@ -98,6 +98,8 @@ func (p *Primary) perform(ctx context.Context, action protocol.PrimaryAction) pr
 		return protocol.GateClosed{Last: p.gate.close()}
 	case protocol.AwaitHolder:
 		return protocol.Finished{Action: a, HasSucceeded: p.awaitAccepted(ctx, a.Position)}
+	case protocol.JoinNextLog:
+		return protocol.Finished{Action: a, HasSucceeded: p.joinNextStream(ctx)}
 	case protocol.PutRecord:
 		return finish(p.putRecord(ctx, a))
 	case protocol.DropRecord:
@@ -137,6 +139,12 @@ func (p *Primary) apply(action protocol.PrimaryAction) {
 		p.writeEmptyGroup()
 	case protocol.StopLog:
 		p.stopStream()
+	case protocol.StartNextLog:
+		p.startNextStream(a)
+	case protocol.StopNextLog:
+		p.stopNextStream()
+	case protocol.SwitchLog:
+		p.switchStream()
 	case protocol.DeleteAlone:
 		_ = p.deleteFile(p.alonePath())
 	case protocol.Suspend:
@@ -194,6 +202,10 @@ func (p *Primary) putRecord(ctx context.Context, a protocol.PutRecord) error {
 			"or are refused if message_store.without_copy says so", "holder", holder, "reason", p.failure)
 	case protocol.ReasonCaughtUp, protocol.ReasonResumed:
 		p.cfg.Logger.Info("the second copy of the message store is current", "holder", holder)
+	case protocol.ReasonMoveBegun:
+		p.cfg.Logger.Info("copying the message store to a more suitable holder", "holder", holder, "next", p.cfg.Metadata.NameOf(a.Record.NextHolder))
+	case protocol.ReasonMoveEnded:
+		p.cfg.Logger.Info("the second copy of the message store stays with its holder for now", "holder", holder)
 	default: // the other changes are no news to an operator
 	}
 	return nil

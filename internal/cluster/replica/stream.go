@@ -51,6 +51,9 @@ type stream struct {
 	// needsSnapshot: the next attempt replaces the replica, even if the log could continue it. Only run uses it.
 	needsSnapshot bool
 
+	// accepted is the last group that the holder has. gate.mu guards it.
+	accepted msgstore.Position
+
 	// last is the position of the last changes. Only the committer uses it.
 	last msgstore.Position
 	// begun is closed with the first changes. No snapshot is taken before, because the store may not have a position.
@@ -65,8 +68,8 @@ type stream struct {
 	isRefused atomic.Bool
 }
 
-// startStream begins a log, and connects it to the gate.
-func (p *Primary) startStream(a protocol.StartLog) {
+// newStream returns a stream, and the context for its run.
+func (p *Primary) newStream(a protocol.StartLog) (*stream, context.Context) {
 	cfg := &p.cfg
 	s := &stream{primary: p, id: a.Log, holder: a.Holder, seal: a.After, last: a.After, sentLog: a.SentLog, log: changeLog{
 		fs: cfg.FS, path: temporaryPath(cfg, "log"), maxBytes: p.findLogLimit, logger: cfg.Logger,
@@ -75,6 +78,12 @@ func (p *Primary) startStream(a protocol.StartLog) {
 	ctx, stop := context.WithCancel(context.Background())
 	s.appended, s.lent = make(chan struct{}, 1), make(chan *loan, 1)
 	s.stop = stop
+	return s, ctx
+}
+
+// startStream begins a log, and connects it to the gate.
+func (p *Primary) startStream(a protocol.StartLog) {
+	s, ctx := p.newStream(a)
 	p.stream = s
 	p.gate.update(func() {
 		p.gate.stream = s
@@ -90,11 +99,24 @@ func (p *Primary) startStream(a protocol.StartLog) {
 func (p *Primary) stopStream() {
 	if s := p.stream; s != nil {
 		p.gate.update(func() { p.gate.stream = nil })
-		s.stop()
-		<-s.stopped.Done()
-		s.log.restart() // deletes the file
+		s.close()
 		p.stream = nil
 	}
+}
+
+// close follows the removal of a stream from the gate.
+func (s *stream) close() {
+	s.stop()
+	<-s.stopped.Done()
+	s.log.restart() // deletes the file
+}
+
+// appendBoth adds a group, and the deferred one before it. That may be nil.
+func (s *stream) appendBoth(deferred, c msgstore.Changes) {
+	if deferred != nil && deferred.Position() == c.Previous() { // otherwise the store has failed since
+		s.append(deferred)
+	}
+	s.append(c)
 }
 
 // append adds the changes of a group to the log. The caller has them sent.
@@ -259,7 +281,7 @@ func (s *stream) sendSnapshot(ctx context.Context, to *frameSender) error {
 // recordAccepted records that the holder follows the log, and has the groups up to a position.
 func (s *stream) recordAccepted(position msgstore.Position) {
 	s.pause = 0
-	s.primary.gate.accept(position)
+	s.primary.gate.accept(s, position)
 	if !s.hasSnapshot.Swap(true) || s.failure.Load() != nil {
 		s.setFailure(nil)
 	}

@@ -64,6 +64,7 @@ func beginChangeOfHolder(c *simulation.Cluster) *failover {
 func TestFormerHolderCountsDuringChange(t *testing.T) {
 	t.Parallel()
 	o := simulation.Options{Seed: 62, Nodes: 2, Spare: 1, Settings: map[string]string{"cluster.zone": "east", "message_store.copy_rate": "100KB"}}
+	o.Settings["allow_publish_during_netsplit"] = "on" // otherwise the copy stays current during the change
 	t.Run("the node loses its store", func(t *testing.T) {
 		bubble(t, o, func(c *simulation.Cluster) {
 			f := beginChangeOfHolder(c)

@@ -4836,6 +4836,8 @@ type Replica struct {
 	FormerHolder  uint64                 `protobuf:"fixed64,12,opt,name=former_holder,json=formerHolder,proto3" json:"former_holder,omitempty"`
 	Fenced        uint64                 `protobuf:"varint,13,opt,name=fenced,proto3" json:"fenced,omitempty"`
 	FetchedJobs   []byte                 `protobuf:"bytes,14,opt,name=fetched_jobs,json=fetchedJobs,proto3" json:"fetched_jobs,omitempty"`
+	NextHolder    uint64                 `protobuf:"fixed64,110,opt,name=next_holder,json=nextHolder,proto3" json:"next_holder,omitempty"`
+	NextHolderLog uint64                 `protobuf:"fixed64,111,opt,name=next_holder_log,json=nextHolderLog,proto3" json:"next_holder_log,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4938,6 +4940,20 @@ func (x *Replica) GetFetchedJobs() []byte {
 		return x.FetchedJobs
 	}
 	return nil
+}
+
+func (x *Replica) GetNextHolder() uint64 {
+	if x != nil {
+		return x.NextHolder
+	}
+	return 0
+}
+
+func (x *Replica) GetNextHolderLog() uint64 {
+	if x != nil {
+		return x.NextHolderLog
+	}
+	return 0
 }
 
 // PutReplica replaces the record of the proposing node.
@@ -5766,7 +5782,7 @@ const file_command_proto_rawDesc = "" +
 	"\rreset_pending\x18\x1f \x01(\bR\fresetPending\x121\n" +
 	"\x06copied\x18  \x03(\v2\x19.mqadmin.meta.CopiedQueueR\x06copied\x121\n" +
 	"\n" +
-	"last_login\x18( \x01(\v2\x12.mqadmin.meta.UserR\tlastLogin\"\x8f\x02\n" +
+	"last_login\x18( \x01(\v2\x12.mqadmin.meta.UserR\tlastLogin\"\xd8\x02\n" +
 	"\aReplica\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x06R\x04node\x12\x16\n" +
 	"\x06holder\x18\x02 \x01(\x06R\x06holder\x12\x14\n" +
@@ -5778,7 +5794,10 @@ const file_command_proto_rawDesc = "" +
 	"mayGoAlone\x12#\n" +
 	"\rformer_holder\x18\f \x01(\x06R\fformerHolder\x12\x16\n" +
 	"\x06fenced\x18\r \x01(\x04R\x06fenced\x12!\n" +
-	"\ffetched_jobs\x18\x0e \x01(\fR\vfetchedJobs\"=\n" +
+	"\ffetched_jobs\x18\x0e \x01(\fR\vfetchedJobs\x12\x1f\n" +
+	"\vnext_holder\x18n \x01(\x06R\n" +
+	"nextHolder\x12&\n" +
+	"\x0fnext_holder_log\x18o \x01(\x06R\rnextHolderLog\"=\n" +
 	"\n" +
 	"PutReplica\x12/\n" +
 	"\areplica\x18\x01 \x01(\v2\x15.mqadmin.meta.ReplicaR\areplica\"P\n" +

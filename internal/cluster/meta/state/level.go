@@ -83,6 +83,9 @@ func LevelOf(c *metapb.Command) uint32 {
 		if c.GetDropReplica().GetEmptyHolder() != 0 {
 			return LevelSeals
 		}
+		if c.GetPutReplica().GetReplica().GetNextHolder() != 0 {
+			return LevelOfFeature(feature.MovingCopies)
+		}
 		return LevelReplicas
 	case *metapb.Command_FenceReplica, *metapb.Command_AddSource:
 		return LevelSeals

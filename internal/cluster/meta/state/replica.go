@@ -15,6 +15,10 @@ type Replica struct {
 	// FormerHolder keeps its replica from a change of holder until the new replica is current; otherwise it is 0.
 	// The state machine sets it, from LevelSeals on.
 	FormerHolder message.NodeID
+	// NextHolder is receiving the log NextHolderLog, and is about to replace Holder; otherwise it is 0. NextHolderLog stays afterwards,
+	// so that no other log gets its id. Both need LevelV08.
+	NextHolder    message.NodeID
+	NextHolderLog uint64
 	// Store identifies the message store, and Log the log that carries its changes to Holder.
 	Store, Log uint64
 	// Copied is a position of the store that its node and a holder have both had. A store that lacks it is outdated.
@@ -117,7 +121,25 @@ func (r Replica) Replace(next Replica) (_ Replica, ok bool) {
 		next.Fenced = 0
 	}
 	next.FetchedJobs = r.FetchedJobs
+	if next.NextHolder == 0 {
+		next.NextHolderLog = r.NextHolderLog
+	}
 	return next, true
+}
+
+// PermitsHolderOf reports whether the holder in a proposed record is known to have what that record says. Only the next holder can
+// take over a replica that stays current, so a delayed proposal cannot complete a move that has been given up, or undo one.
+func (r Replica) PermitsHolderOf(next Replica) bool {
+	isMove := next.Holder == r.NextHolder && next.Log == r.NextHolderLog
+	return r.Holder == 0 || next.Behind || next.Holder == r.Holder || isMove
+}
+
+// IsMovingReplica reports whether the replica of a member that is up has a next holder. except may be 0.
+func (v *View) IsMovingReplica(except message.NodeID) bool {
+	return slices.ContainsFunc(v.Replicas(), func(r Replica) bool {
+		m, isMember := v.Member(r.Node)
+		return r.NextHolder != 0 && r.Node != except && isMember && m.Up
+	})
 }
 
 // AdaptToMembers returns the record of a member in a cluster of some size. Of two members, each goes alone as soon as it knows that
@@ -161,6 +183,11 @@ func (s *State) putReplica(c *metapb.Command, p *metapb.Replica) Result {
 	next := replicaFromPB(p)
 	next.Node = message.NodeID(c.GetOrigin())
 	old, _ := s.replicas.Get(next.Node)
+	if s.level < LevelV08 { // some member would not store them
+		next.NextHolder, next.NextHolderLog = 0, 0
+	} else if isSecondMove := next.NextHolder != 0 && s.IsMovingReplica(next.Node); isSecondMove || !old.PermitsHolderOf(next) {
+		return Result{Err: ErrSuperseded}
+	}
 	r, ok := old.Replace(next)
 	if !ok {
 		return Result{Err: ErrSuperseded}
@@ -290,6 +317,7 @@ func ReplicaToPB(r Replica) *metapb.Replica {
 	return &metapb.Replica{
 		Node: uint64(r.Node), Holder: uint64(r.Holder), Store: r.Store, Log: r.Log, Copied: r.Copied, Behind: r.Behind, MayGoAlone: r.MayGoAlone,
 		FormerHolder: uint64(r.FormerHolder), Fenced: r.Fenced, FetchedJobs: []byte(r.FetchedJobs),
+		NextHolder: uint64(r.NextHolder), NextHolderLog: r.NextHolderLog,
 	}
 }
 
@@ -297,7 +325,7 @@ func replicaFromPB(p *metapb.Replica) Replica {
 	return Replica{
 		Node: message.NodeID(p.GetNode()), Holder: message.NodeID(p.GetHolder()), Store: p.GetStore(), Log: p.GetLog(), Copied: p.GetCopied(),
 		Behind: p.GetBehind(), MayGoAlone: p.GetMayGoAlone(), FormerHolder: message.NodeID(p.GetFormerHolder()), Fenced: p.GetFenced(),
-		FetchedJobs: JobSet(p.GetFetchedJobs()),
+		FetchedJobs: JobSet(p.GetFetchedJobs()), NextHolder: message.NodeID(p.GetNextHolder()), NextHolderLog: p.GetNextHolderLog(),
 	}
 }
 

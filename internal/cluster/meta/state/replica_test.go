@@ -1,6 +1,7 @@
 package state
 
 import (
+	"errors"
 	"testing"
 
 	"google.golang.org/protobuf/proto"
@@ -8,6 +9,29 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
+
+func TestOneReplicaMovesAtATime(t *testing.T) {
+	m := NewMachine(t)
+	put := func(r Replica, wantErr error) {
+		t.Helper()
+		m.index++
+		result, err := m.state.Apply(m.index, m.maker.from(uint64(r.Node), NewCommand(&metapb.PutReplica{Replica: ReplicaToPB(r)})))
+		if err != nil || !errors.Is(result.Err, wantErr) {
+			t.Fatalf("%+v: %v, %v", r, result.Err, err)
+		}
+		m.Restart()
+	}
+	put(Replica{Node: 1, Holder: 2, Log: 4}, nil)
+	put(Replica{Node: 1, Holder: 3, Log: 5}, ErrSuperseded) // it is not the next holder
+	put(Replica{Node: 1, Holder: 2, Log: 4, NextHolder: 3, NextHolderLog: 5}, nil)
+	put(Replica{Node: 2, Holder: 1, Log: 8, NextHolder: 3, NextHolderLog: 9}, ErrSuperseded)
+	put(Replica{Node: 1, Holder: 3, Log: 5}, nil)
+	put(Replica{Node: 1, Holder: 2, Log: 4}, ErrSuperseded) // the former holder may have deleted its replica
+	put(Replica{Node: 2, Holder: 1, Log: 8, NextHolder: 3, NextHolderLog: 9}, nil)
+	if r, _ := m.state.Replica(1); r.Holder != 3 || r.NextHolder != 0 || r.NextHolderLog != 5 {
+		t.Errorf("the record is %+v", r)
+	}
+}
 
 func TestCopiedSourceLastsUntilItsNodeHasHandedOver(t *testing.T) {
 	m := NewMachine(t)

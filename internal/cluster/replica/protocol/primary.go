@@ -13,6 +13,7 @@ type Primary struct {
 	phase Phase
 	gate  gateState
 	log   ownLog
+	move  move
 	// aloneUntil is the last group that may have been answered without the holder.
 	aloneUntil msgstore.Position
 	proposal   proposal
@@ -106,7 +107,9 @@ type round struct {
 	// agreed has compared the store, and the former holder is being asked.
 	agreed        message.NodeID
 	isUnreachable bool // Compare has failed
-	holder        message.NodeID
+	// holder and nextHolder are from HolderChosen.
+	holder, nextHolder message.NodeID
+	hasJoinFailed      bool // see JoinNextLog
 	// hasLeft: LeaveLog was called, after this number of stalls.
 	hasLeft bool
 	stalls  uint64
@@ -192,7 +195,7 @@ func (s *primaryStep) applyEvent(event PrimaryEvent) (continues bool) {
 	case Compared:
 		s.onCompared(e)
 	case HolderChosen:
-		s.round.holder = e.Holder
+		s.round.holder, s.round.nextHolder = e.Holder, e.Next
 		return e.Holder != 0
 	case GateClosed:
 		s.aloneUntil, s.round.wait = e.Last, notAwaited
@@ -227,7 +230,12 @@ func (s *primaryStep) onFinished(action PrimaryAction, hasSucceeded bool) (conti
 		if hasSucceeded {
 			s.round.wait = waitSucceeded
 		}
+	case JoinNextLog:
+		s.move.isJoint, s.round.hasJoinFailed = hasSucceeded, !hasSucceeded
 	case PutRecord:
+		if hasSucceeded && a.Reason == ReasonMoveBegun {
+			s.startNextLog(a.Record)
+		}
 		if hasSucceeded && a.Reason == ReasonResumed {
 			s.onResumeRecorded(a.Record.Log)
 		}
@@ -243,6 +251,7 @@ func (s *primaryStep) onFinished(action PrimaryAction, hasSucceeded bool) (conti
 
 // advance takes the next step towards a current replica.
 func (s *primaryStep) advance() {
+	s.followMove()
 	switch {
 	case s.phase == PhaseOpening:
 		s.openStore()

@@ -42,7 +42,8 @@ type PrimaryView struct {
 	Appended, Accepted msgstore.Position
 	// IsLate: a group has waited at the gate for longer than the timeout.
 	IsLate bool
-	Stream Stream
+	// NextStream is that of the log for the next holder.
+	Stream, NextStream Stream
 	// Reported is the takeover that a holder has reported since the last event, if any.
 	Reported Takeover
 	// UnusedLog is an id for a new log.
@@ -87,8 +88,9 @@ type (
 		IsAnswered bool
 		Required   msgstore.Position
 	}
-	// HolderChosen is the result of ChooseHolder. It has 0 if no holder can be chosen yet.
-	HolderChosen struct{ Holder message.NodeID }
+	// HolderChosen is the result of ChooseHolder. It has 0 if no holder can be chosen yet. Next is the node to which a current
+	// replica should be moving, or 0.
+	HolderChosen struct{ Holder, Next message.NodeID }
 	// GateClosed is the result of CloseGate. Last is the last group that may have been answered without the holder.
 	GateClosed struct{ Last msgstore.Position }
 	// StoreInspected is the result of InspectStore.
@@ -142,6 +144,15 @@ type (
 	SendLog struct{ Log, CheckedLog uint64 }
 	// StopLog ends the log.
 	StopLog struct{}
+	// StartNextLog begins to send a second log, for which no group waits. SentLog and CheckedLog are for HoldRequested.
+	StartNextLog struct {
+		Holder                   message.NodeID
+		Log, SentLog, CheckedLog uint64
+	}
+	// StopNextLog ends the second log.
+	StopNextLog struct{}
+	// SwitchLog ends the first log, and puts the second in its place.
+	SwitchLog struct{}
 	// DeleteAlone deletes the file alone. If that fails, a later recovery only has to ask for the operator.
 	DeleteAlone struct{}
 	// Suspend closes the gate and stops all messages to other nodes, so that the store has no further effect.
@@ -177,6 +188,9 @@ type (
 	CloseGate struct{}
 	// AwaitHolder succeeds if the holder confirms a position within the timeout.
 	AwaitHolder struct{ Position msgstore.Position }
+	// JoinNextLog makes batches wait for the next holder too. It succeeds when both holders have confirmed a new group, and the present
+	// one has applied the record. A failure undoes it.
+	JoinNextLog struct{}
 	// PutRecord commits the record. After a failure it may still be applied, but not after the next change.
 	PutRecord struct {
 		Record state.Replica
@@ -213,7 +227,15 @@ const (
 	ReasonSettings
 	// ReasonResumed names the next log of the series, whose replica stays current.
 	ReasonResumed
+	// ReasonMoveBegun names the next holder, and ReasonMoved makes it the holder. ReasonMoveEnded gives the move up.
+	ReasonMoveBegun
+	ReasonMoved
+	ReasonMoveEnded
 )
+
+func (r Reason) setsBehind() bool {
+	return r == ReasonNewLog || r == ReasonFailure || r == ReasonStillBehind
+}
 
 func (Woken) primaryEvent()          {}
 func (Finished) primaryEvent()       {}
@@ -231,6 +253,10 @@ func (OpenGate) primaryAction()         {}
 func (StartLog) primaryAction()         {}
 func (SendLog) primaryAction()          {}
 func (StopLog) primaryAction()          {}
+func (StartNextLog) primaryAction()     {}
+func (StopNextLog) primaryAction()      {}
+func (SwitchLog) primaryAction()        {}
+func (JoinNextLog) primaryAction()      {}
 func (DeleteAlone) primaryAction()      {}
 func (Suspend) primaryAction()          {}
 func (RefuseStore) primaryAction()      {}

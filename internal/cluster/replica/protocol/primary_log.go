@@ -69,11 +69,12 @@ func (s *primaryStep) stopLog() {
 		s.log = ownLog{}
 		s.do(StopLog{})
 	}
+	s.stopNextLog() // only now, so that the gate lets no further group pass
 }
 
 // followLog opens the gate when the holder fails, and closes it when the holder has caught up.
 func (s *primaryStep) followLog() {
-	if s.v.Stream == StreamFailing || s.v.IsLate {
+	if s.v.Stream == StreamFailing || s.v.IsLate || s.isNextHolderFailing() {
 		if s.mayResume() {
 			return
 		}
@@ -127,8 +128,12 @@ func (s *primaryStep) recordCurrent() {
 		s.ask(WriteInStep{s.log.id})
 	case s.v.Record.Behind:
 		s.putRecord(s.v.Record, ReasonCaughtUp)
+	case s.move.isJoint:
+		s.recordNextHolder()
 	case s.v.Record.MayGoAlone != s.v.MayGoAlone:
 		s.putRecord(s.v.Record, ReasonSettings)
+	default:
+		s.moveReplica()
 	}
 }
 
@@ -137,7 +142,10 @@ func (s *primaryStep) putRecord(record state.Replica, reason Reason) {
 	if !s.v.IsCurrent {
 		return
 	}
-	record.Behind = reason != ReasonCaughtUp && reason != ReasonSettings
+	record.Behind = reason.setsBehind()
+	if reason != ReasonMoveBegun {
+		record.NextHolder = 0
+	}
 	record.Store, record.Copied = uint64(s.v.Store.Store), uint64(s.v.Store.Copied)
 	if s.v.Record.MayGoAlone && !s.v.MayGoAlone {
 		s.inexactLog, s.round.hasLeft = s.inStep.log, false

@@ -27,7 +27,8 @@ func (s *primaryStep) resumeLog() {
 		s.stopLog()
 	}
 	record := s.v.Record
-	record.Log, record.Copied = NextLog(record.Log), uint64(s.v.Store.Copied)
+	record.Log, record.Copied = findUnusedLog(record), uint64(s.v.Store.Copied)
+	record.NextHolder = 0
 	s.proposal = proposedOther
 	s.ask(PutRecord{record, ReasonResumed})
 }
