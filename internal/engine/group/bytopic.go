@@ -34,7 +34,7 @@ func (p *partition) isStopped() bool {
 func (p *partition) describeRules() order.Group {
 	return order.Group{
 		Pool: &p.pool, HasRetries: p.declared != nil && p.declared.HasRetries(), Latest: p.lastSince,
-		IsStopped: p.isStopped(), Peers: p.m.peers.asked, GivenUp: p.m.peers.givenUp,
+		IsStopped: p.isStopped(), Peers: p.m.peers.asked, GivenUp: p.m.peers.givenUp, Heard: p.m.peers.listHeard(),
 	}
 }
 

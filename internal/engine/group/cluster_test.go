@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -30,7 +31,8 @@ import (
 var workKey = Key{Name: "work", Filter: "#"}
 
 type testCluster struct {
-	t *testing.T
+	t         *testing.T
+	noteBytes atomic.Int64 // that all nodes have sent
 
 	mu      sync.Mutex // guards the following fields, the rosters, the links and the conditions of the nodes
 	nodes   []*node
@@ -333,6 +335,7 @@ func (s surroundings) SendNotes(to message.NodeID, notes []byte, _ wake.Waker, o
 		return false
 	}
 	isLost := s.own().losesNotes
+	s.c.noteBytes.Add(int64(len(notes)))
 	s.c.send(s.n.id, to, func(receiver *node) {
 		if isLost {
 			onLost()

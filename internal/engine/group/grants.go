@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/engine/group/order"
@@ -42,17 +43,37 @@ func (ps *peers) receiveStatus(tx *txn.Tx, from message.NodeID, r *fields.Reader
 	}
 	tx.Issuer().Observe(s.clock) // a member's queue is sorted by the tickets of all dispatchers
 	ps.clock.observe(tx.Time(), steadyTime)
-	if known := ps.statuses[from]; known != nil && known.epoch == s.epoch {
+	known := ps.statuses[from]
+	ps.heard = nil
+	if known != nil && known.epoch == s.epoch {
 		known.clock = s.clock
 		return
 	}
 	ps.statuses[from] = new(s)
 	ps.start()
 	ps.readList(tx)
-	ps.conclude(tx)
+	hasChanged, hasRestarted := ps.conclude(tx), known != nil && known.epoch.Run != s.epoch.Run
+	if hasChanged || hasRestarted || !ps.m.supports(feature.PartialGrants) {
+		ps.forgetGrants(tx)
+	} else {
+		ps.askAgain(tx, from)
+	}
 	if len(s.covered) > 0 { // the queues of its members are about to move
 		latch.Signal(ps.woken)
 	}
+}
+
+// listHeard returns order.Group.Heard.
+func (ps *peers) listHeard() []ticket.Time {
+	if ps.heard == nil && len(ps.asked) > 0 {
+		ps.heard = make([]ticket.Time, len(ps.asked))
+		for i, node := range ps.asked {
+			if s := ps.statuses[node]; s != nil {
+				ps.heard[i] = s.clock
+			}
+		}
+	}
+	return ps.heard
 }
 
 func (p *partition) sendGrantNotes(tx *txn.Tx) {
@@ -69,9 +90,6 @@ func (p *partition) sendGrantNotes(tx *txn.Tx) {
 		if note.IsAnswer {
 			n.hints = fields.AppendNumbers(n.hints, noteGrant, note.Topic, note.Request, uint64(note.Limit))
 			continue
-		}
-		if s := ps.statuses[note.Peer]; s != nil {
-			note.Heard = s.clock
 		}
 		n.hints = fields.AppendNumbers(n.hints, noteRequest, note.Topic, note.Request, uint64(note.Limit),
 			uint64(note.Since), note.To.Member, uint64(note.To.Node), uint64(note.Heard))

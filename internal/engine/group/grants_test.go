@@ -7,6 +7,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/budget"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/engine/group/order"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 	"github.com/mqadmin/mqadmin/internal/observe/disorder"
@@ -128,6 +129,57 @@ func TestIndexKeepsToItsShareOfTheBudget(t *testing.T) {
 		awaitTicks(61)
 		w.answerAll(w.acknowledge)
 		c.expect(figures{completed: jobs})
+	})
+}
+
+// withWaitingTopics gives the first of eight nodes jobs that have their grants, and wait for the room of their member. round is the cost
+// of one request and one answer for each topic and node.
+func withWaitingTopics(t *testing.T, test func(c *testCluster, round int64)) {
+	withNode(t, func(c *testCluster, a *node) {
+		for range 7 {
+			c.addNode()
+		}
+		c.declare(groupinfo.Declaration{Policy: byTopic, Window: 1})
+		a.join("stuck", durable2)
+		fast := a.join("fast", durable2) // the index reads ahead only while some member has room
+		a.publish(numbered("t", 300)...)
+		fast.answerAll(fast.acknowledge)
+		awaitTicks(1)
+		c.noteBytes.Store(0)
+		a.cfg.Txns.Do(a.peers.forgetGrants)
+		rest()
+		round := c.noteBytes.Swap(0)
+		if round < 10_000 {
+			t.Fatalf("one round of requests has taken only %d bytes", round)
+		}
+		test(c, round)
+	})
+}
+
+func TestEpochOfAnotherNodeRepeatsOnlyItsOwnGrants(t *testing.T) {
+	withWaitingTopics(t, func(c *testCluster, round int64) {
+		for _, n := range c.nodes[1:] {
+			n.cfg.Txns.Do(n.peers.beginEpoch)
+			rest()
+		}
+		if got := c.noteBytes.Load(); got < round || got > round*11/10 {
+			t.Errorf("an epoch of each other node has taken %d bytes, and one round of requests %d", got, round)
+		}
+	})
+}
+
+// A job of another topic leaves a node while a request is on its way there for several seconds.
+func TestSlowRequestIsNotRepeated(t *testing.T) {
+	withWaitingTopics(t, func(c *testCluster, round int64) {
+		a, b := c.nodes[0], c.nodes[1]
+		resume := c.delayLink(a, b)
+		a.cfg.Txns.Do(a.peers.forgetGrants)
+		b.cfg.Txns.Do(func(tx *txn.Tx) { b.findOrdered(tx, workKey).recordDeparture(tx, 1, 1, order.Receiver{}) })
+		awaitTicks(5)
+		resume()
+		if got := c.noteBytes.Load(); got > round*11/10 {
+			t.Errorf("the requests have taken %d bytes instead of %d", got, round)
+		}
 	})
 }
 

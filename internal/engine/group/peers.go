@@ -50,6 +50,8 @@ type peers struct {
 	list              []Peer
 	linkEdition       uint64
 	statuses          map[message.NodeID]*status
+	// heard is the result of listHeard, or nil after a change.
+	heard []ticket.Time
 
 	// epoch changes whenever the requests and grants of this node may no longer be valid.
 	epoch        ticket.ID
@@ -207,27 +209,29 @@ func (ps *peers) listCoveredHere() (nodes []message.NodeID) {
 	return nodes
 }
 
-// beginEpoch makes this node and all others request their grants again.
+// beginEpoch makes this node request all its grants again, and the others those of this node.
 func (ps *peers) beginEpoch(tx *txn.Tx) {
 	if !ps.isUsed {
 		return
 	}
 	ps.epoch, ps.hasLostNotes = tx.NewID(), false
 	ps.conclude(tx)
+	ps.forgetGrants(tx)
 	for _, node := range ps.asked {
 		ps.appendStatus(tx, ps.m.notesFor(tx, node))
 	}
 }
 
-// conclude decides for which nodes the partitions wait, and has them forget their grants.
-func (ps *peers) conclude(tx *txn.Tx) {
+// conclude decides for which nodes the partitions wait. forgetGrants has to follow a change.
+func (ps *peers) conclude(tx *txn.Tx) (hasChanged bool) {
 	covered, awaitedBefore := ps.listCoveredHere(), ps.awaited
+	before := [][]message.NodeID{ps.asked, ps.givenUp, ps.covered}
 	for _, p := range ps.list {
 		if s := ps.statuses[p.Node]; s != nil && p.State == Linked {
 			covered = append(covered, s.covered...)
 		}
 	}
-	ps.asked = nil
+	ps.asked, ps.heard = nil, nil
 	ps.givenUp, ps.covered = nil, nil
 	ps.awaited, ps.uncounted = "", nil
 	for _, p := range ps.list {
@@ -240,12 +244,32 @@ func (ps *peers) conclude(tx *txn.Tx) {
 	if ps.awaited != awaitedBefore {
 		ps.warnAt = tx.Now().Add(quietWait)
 	}
+	return ps.awaited != awaitedBefore || !slices.EqualFunc(before, [][]message.NodeID{ps.asked, ps.givenUp, ps.covered}, slices.Equal)
+}
+
+func (ps *peers) forgetGrants(tx *txn.Tx) {
 	for _, p := range ps.m.partitions {
 		if p.isOrdered {
 			p.awaitsQueues = ps.awaitsQueues(p.key)
 			p.topics.ForgetGrants()
 			p.schedule(tx)
 		}
+	}
+}
+
+// askAgain follows a new epoch of another node.
+func (ps *peers) askAgain(tx *txn.Tx, node message.NodeID) {
+	for _, p := range ps.m.partitions {
+		if !p.isOrdered {
+			continue
+		}
+		if awaitsQueues := ps.awaitsQueues(p.key); awaitsQueues != p.awaitsQueues {
+			p.awaitsQueues = awaitsQueues
+			p.topics.ForgetGrants()
+		} else if slices.Contains(ps.asked, node) {
+			p.topics.AskAgain(node)
+		}
+		p.schedule(tx)
 	}
 }
 

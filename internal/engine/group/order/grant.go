@@ -14,12 +14,14 @@ type grant struct {
 	worker  *dispatch.Worker
 	// since is the job for which it was requested, and limit the last one that it covers.
 	since, limit ticket.Time
-	// awaited are the nodes that have not answered. The slice may be shared.
-	awaited []message.NodeID
+	// awaited are the nodes that have not answered, and unasked those of them that have to get the request again. heard is Group.Heard
+	// at the time of the request. All slices may be shared.
+	awaited, unasked []message.NodeID
+	heard            []ticket.Time
 }
 
-// Note is a request for a grant, or its answer. The notes between two nodes keep their order. After the loss of one, both nodes have
-// to call ForgetGrants.
+// Note is a request for a grant, or its answer. The notes between two nodes keep their order. After the loss of one, its sender has
+// to call ForgetGrants, and its receiver ForgetGrants or AskAgain.
 type Note struct {
 	// Peer is the receiver of an outgoing note, and the sender of an incoming one.
 	Peer           message.NodeID
@@ -31,7 +33,7 @@ type Note struct {
 	// Only a request has these. Since is its first job.
 	Since ticket.Time
 	To    Receiver
-	// Heard is a time on the clock of the asked node that precedes the request; see departures. The caller of TakeNotes sets it.
+	// Heard is a time on the clock of the asked node that precedes the request; see departures.
 	Heard ticket.Time
 }
 
@@ -41,17 +43,28 @@ func (x *Index[S]) obtainGrant(g *Group, f *flow[S], since ticket.Time, w *dispa
 	case len(g.Peers) == 0:
 		return true
 	case f.grant.worker != w:
+	case len(f.grant.unasked) > 0 && since > f.grant.limit: // all nodes have to be asked anyway
 	case len(f.grant.awaited) > 0:
+		x.sendRequests(g, f, since)
 		return false
 	case since <= f.grant.limit:
 		return true
 	}
 	x.lastRequest++
-	f.grant = grant{request: x.lastRequest, worker: w, since: since, limit: g.Latest, awaited: g.Peers}
-	for _, peer := range g.Peers {
-		x.notes.Push(Note{Peer: peer, Topic: f.topic, Request: x.lastRequest, Since: since, Limit: g.Latest, To: ReceiverOf(w)})
-	}
+	f.grant = grant{request: x.lastRequest, worker: w, since: since, limit: g.Latest, awaited: g.Peers, unasked: g.Peers, heard: g.Heard}
+	x.sendRequests(g, f, since)
 	return false
+}
+
+// sendRequests asks the nodes that lack the request. A repeated one keeps its Heard, because the other nodes have answered since then.
+func (x *Index[S]) sendRequests(g *Group, f *flow[S], since ticket.Time) {
+	for _, peer := range f.grant.unasked {
+		x.notes.Push(Note{
+			Peer: peer, Topic: f.topic, Request: f.grant.request, Since: since, Limit: f.grant.limit, To: ReceiverOf(f.grant.worker),
+			Heard: f.grant.heard[slices.Index(g.Peers, peer)],
+		})
+	}
+	f.grant.unasked = nil
 }
 
 // ForgetGrants has all grants requested again. It has to follow each change of Group.IsStopped, Peers or GivenUp.
@@ -59,7 +72,34 @@ func (x *Index[S]) ForgetGrants() {
 	for _, f := range x.flows {
 		f.grant = grant{}
 	}
+	x.departures.forgotten = max(x.departures.forgotten, x.departures.unlisted)
 	x.Reassign()
+}
+
+// AskAgain voids the answers of one of the Group.Peers, and keeps those of the others. That node must still know its departures, so it
+// must not have restarted.
+func (x *Index[S]) AskAgain(peer message.NodeID) {
+	for _, f := range x.flows {
+		if g := &f.grant; g.worker != nil {
+			g.awaited, g.unasked = withNode(g.awaited, peer), withNode(g.unasked, peer)
+			x.markChanged(f)
+		}
+	}
+}
+
+// withNode and withoutNode leave their argument as it is.
+func withNode(nodes []message.NodeID, node message.NodeID) []message.NodeID {
+	if slices.Contains(nodes, node) {
+		return nodes
+	}
+	return append(slices.Clip(nodes), node)
+}
+
+func withoutNode(nodes []message.NodeID, node message.NodeID) []message.NodeID {
+	if at := slices.Index(nodes, node); at >= 0 {
+		return slices.Concat(nodes[:at], nodes[at+1:])
+	}
+	return nodes
 }
 
 // NumberRequestsFrom keeps a late answer for another Index from matching a request of this one.
@@ -76,7 +116,9 @@ func (x *Index[S]) CountUnanswered(until uint64) map[message.NodeID]int64 {
 			continue
 		}
 		for _, node := range f.grant.awaited {
-			topics[node]++
+			if !slices.Contains(f.grant.unasked, node) {
+				topics[node]++
+			}
 		}
 	}
 	return topics
@@ -95,15 +137,15 @@ func (x *Index[S]) TakeNotes(yield func(Note) bool) {
 func (x *Index[S]) Receive(n Note) {
 	f := x.openFlow(n.Topic)
 	x.markChanged(f)
-	at := slices.Index(f.grant.awaited, n.Peer)
+	isAwaited := slices.Contains(f.grant.awaited, n.Peer)
 	if n.IsAnswer {
-		if at >= 0 && n.Request == f.grant.request {
-			f.grant.awaited = slices.Concat(f.grant.awaited[:at], f.grant.awaited[at+1:])
+		if isAwaited && n.Request == f.grant.request {
+			f.grant.awaited, f.grant.unasked = withoutNode(f.grant.awaited, n.Peer), withoutNode(f.grant.unasked, n.Peer)
 			f.grant.limit = min(f.grant.limit, n.Limit)
 		}
 		return
 	}
-	if at < 0 { // the job may have returned from its member since that node answered
+	if !isAwaited { // the job may have returned from its member since that node answered
 		f.grant.limit = min(f.grant.limit, n.Since)
 	}
 	f.requests = append(slices.DeleteFunc(f.requests, func(former Note) bool { return former.Peer == n.Peer }), n)
@@ -138,12 +180,25 @@ func (x *Index[S]) answerRequests(g *Group, f *flow[S]) {
 // departures has the times at which jobs have last gone to other nodes. Nodes answer at different moments, so a job could hide by
 // moving to one that has answered from one that has not. The second one therefore has the request repeated.
 type departures struct {
-	byTopic map[uint64]ticket.Time
-	// latest is the time of the last one, and forgotten that of the last one that byTopic lacks.
-	latest, forgotten ticket.Time
+	recent, former departureList
+	// trims counts the calls of Trim since recent was begun.
+	trims int
+	// forgotten is the time of the last one that both lists lack. unlisted is that of the last one while a single node could ask.
+	forgotten, unlisted ticket.Time
 }
 
-func (d *departures) findLatest(topic uint64) ticket.Time { return max(d.forgotten, d.byTopic[topic]) }
+type departureList struct {
+	byTopic map[uint64]ticket.Time
+	latest  ticket.Time
+}
+
+// A list is ended by this number of calls of Trim, or by the first one that finds this number of topics. A request that is older than
+// a forgotten departure is repeated to all nodes, so the lists have to outlast the slow answers of an overloaded cluster.
+const trimsPerList, topicsPerList = 15, 1 << 15
+
+func (d *departures) findLatest(topic uint64) ticket.Time {
+	return max(d.forgotten, d.former.byTopic[topic], d.recent.byTopic[topic])
+}
 
 // RecordDeparture records that a job has reached a receiver on another node. now is later than any Note.Heard so far.
 func (x *Index[S]) RecordDeparture(g *Group, topic uint64, since ticket.Time, to Receiver, now ticket.Time) {
@@ -152,17 +207,26 @@ func (x *Index[S]) RecordDeparture(g *Group, topic uint64, since ticket.Time, to
 			f.grant.limit = min(f.grant.limit, since)
 		}
 	}
-	if d := &x.departures; len(g.Peers) > 1 { // otherwise the job has gone to the only node that asks
-		if d.byTopic == nil {
-			d.byTopic = map[uint64]ticket.Time{}
-		}
-		d.byTopic[topic], d.latest = now, now
+	if len(g.Peers) <= 1 { // the job has gone to the only node that asks
+		x.departures.unlisted = now
+		return
 	}
+	list := &x.departures.recent
+	if list.byTopic == nil {
+		list.byTopic = map[uint64]ticket.Time{}
+	}
+	list.byTopic[topic], list.latest = now, now
 }
 
-// Trim frees the memory for past departures and notes. Open requests may have to be repeated once.
+// Trim frees the memory for old departures and notes. It is called once a second.
 func (x *Index[S]) Trim() {
-	x.departures.byTopic, x.departures.forgotten = nil, x.departures.latest
+	d := &x.departures
+	d.trims++
+	if d.trims >= trimsPerList || len(d.recent.byTopic) >= topicsPerList {
+		d.forgotten = max(d.forgotten, d.former.latest)
+		d.former, d.recent = d.recent, departureList{}
+		d.trims = 0
+	}
 	x.notes.Trim()
 	x.changed.Trim()
 }

@@ -57,6 +57,8 @@ type Group struct {
 	IsStopped bool
 	// Peers have to grant each job. Nothing waits for the jobs that are on their way to a node in GivenUp. Neither slice may change.
 	Peers, GivenUp []message.NodeID
+	// Heard has Note.Heard for a new request to each of the Peers. It may not change either.
+	Heard []ticket.Time
 }
 
 // Index lists the jobs of a partition by the hash of their topic. Of the waiting jobs, it has only those that the partition has

@@ -26,7 +26,7 @@ type world struct {
 }
 
 // budget limits the steps that need not happen.
-type budget struct{ moves, returns, handovers, losses, crashes byte }
+type budget struct{ moves, returns, handovers, losses, epochs, crashes byte }
 
 type nodeState struct {
 	jobs [maxJobs + 1]jobState
@@ -47,17 +47,20 @@ type jobState struct {
 	hasArrived, isQueued, isInherited bool
 }
 
-type grantState struct{ member, since, limit, awaited byte }
+// grantState has sets of nodes as bits. departed are those that a job has left since the request.
+type grantState struct{ member, since, limit, awaited, unasked, departed byte }
 
 // frame is a Note without counters, which would make the number of states infinite.
 type frame struct {
 	isUsed, isAnswer bool
+	// isEpoch: the frame has only the status of a new epoch.
+	isEpoch bool
 	// isOutdated: its node has made a later request. hasMissedDeparture: a job has left the asked node since the request.
 	isOutdated, hasMissedDeparture bool
 	since, limit, member           byte
 }
 
-type link [6]frame
+type link [8]frame
 
 func (l *link) push(f frame) { l[slices.Index(l[:], frame{})] = f }
 
@@ -93,7 +96,10 @@ func (f frame) toNote(peer byte) Note {
 }
 
 func toFrame(n Note) frame {
-	return frame{isUsed: true, isAnswer: n.IsAnswer, isOutdated: n.Request == 0, since: byte(n.Since), limit: byte(n.Limit), member: byte(n.To.Node)}
+	return frame{
+		isUsed: true, isAnswer: n.IsAnswer, isOutdated: n.Request == 0, hasMissedDeparture: !n.IsAnswer && n.Heard < lastDeparture,
+		since: byte(n.Since), limit: byte(n.Limit), member: byte(n.To.Node),
+	}
 }
 
 // step is one transaction of a node.
@@ -125,11 +131,20 @@ func (m *model) begin(w *world, self byte) *step {
 		if n.grant.awaited&(1<<peer) != 0 {
 			s.flow.grant.awaited = append(s.flow.grant.awaited, message.NodeID(peer))
 		}
+		if n.grant.unasked&(1<<peer) != 0 {
+			s.flow.grant.unasked = append(s.flow.grant.unasked, message.NodeID(peer))
+		}
 		if f := n.requests[peer]; f.isUsed {
 			s.flow.requests = append(s.flow.requests, f.toNote(peer))
 		}
 	}
 	s.describe()
+	s.flow.grant.heard = slices.Clone(s.group.Heard)
+	for i, peer := range s.group.Peers {
+		if n.grant.departed&(1<<peer) != 0 && m.without != keepingHeard {
+			s.flow.grant.heard[i] = 0
+		}
+	}
 	return s
 }
 
@@ -142,7 +157,7 @@ func (s *step) describe() {
 	}
 	for peer := byte(1); peer <= m.nodes && m.without != grants; peer++ {
 		if isIgnored := peer == s.down && n.ignoresDown; peer != s.self && !isIgnored {
-			s.group.Peers = append(s.group.Peers, message.NodeID(peer))
+			s.group.Peers, s.group.Heard = append(s.group.Peers, message.NodeID(peer)), append(s.group.Heard, lastDeparture)
 		}
 	}
 	s.flow.dispatched = nil
@@ -169,10 +184,17 @@ func (s *step) commit() world {
 	s.describe()
 	s.index.Review(&s.group, 1)
 	n, g := s.own(), s.flow.grant
+	departed := n.grant.departed
 	if n.grant = (grantState{}); g.worker != nil && !s.index.IsEmpty() {
 		n.grant = grantState{member: byte(g.worker.Node), since: byte(g.since), limit: byte(g.limit)}
 		for _, peer := range g.awaited {
 			n.grant.awaited |= 1 << peer
+		}
+		for _, peer := range g.unasked {
+			n.grant.unasked |= 1 << peer
+		}
+		if g.request == currentRequest {
+			n.grant.departed = departed
 		}
 	}
 	clear(n.requests[:])
@@ -182,7 +204,7 @@ func (s *step) commit() world {
 	}
 	for note := range s.index.TakeNotes {
 		peer := byte(note.Peer)
-		if !note.IsAnswer {
+		if !note.IsAnswer && note.Request != currentRequest {
 			s.outdateRequests(peer)
 		}
 		if peer != s.down {
@@ -193,12 +215,24 @@ func (s *step) commit() world {
 }
 
 func (s *step) outdateRequests(peer byte) {
-	outdate := func(f *frame, isAnswer bool) { f.isOutdated = f.isOutdated || f.isUsed && f.isAnswer == isAnswer }
+	outdate := func(f *frame, isAnswer bool) {
+		f.isOutdated = f.isOutdated || f.isUsed && !f.isEpoch && f.isAnswer == isAnswer
+	}
 	for i := range len(link{}) {
 		outdate(&s.links[s.self][peer][i], false)
 		outdate(&s.links[peer][s.self][i], true)
 	}
 	outdate(&s.nodes[peer].requests[s.self], false)
+}
+
+// beginEpoch is a step of a node whose answers may no longer be valid. Its status reaches the others behind its earlier notes.
+func (s *step) beginEpoch() {
+	s.index.ForgetGrants()
+	for _, peer := range s.group.Peers {
+		if byte(peer) != s.down {
+			s.links[s.self][peer].push(frame{isUsed: true, isEpoch: true})
+		}
+	}
 }
 
 func (s *step) add(job byte, to testSegment) {
@@ -209,11 +243,18 @@ func (s *step) add(job byte, to testSegment) {
 func (s *step) recordDeparture(job, to byte) {
 	s.index.RecordDeparture(&s.group, testTopic, ticket.Time(job), receiverOn(to), lastDeparture+1)
 	if s.m.without == askingAgain {
-		s.index.departures.byTopic = nil
+		s.index.departures.recent = departureList{}
+	}
+	if s.index.departures.recent.byTopic == nil {
+		return
 	}
 	for peer := range s.links {
+		mayAskAgain := s.m.budget.losses+s.m.budget.epochs > 0
+		if g := &s.nodes[peer].grant; g.member != 0 && byte(peer) != s.self && mayAskAgain {
+			g.departed |= 1 << s.self
+		}
 		for i, f := range s.links[peer][s.self] {
-			if f.isUsed && !f.isAnswer && s.index.departures.byTopic != nil {
+			if f.isUsed && !f.isAnswer && !f.isEpoch {
 				s.links[peer][s.self][i].hasMissedDeparture = true
 			}
 		}

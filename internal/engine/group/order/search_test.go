@@ -25,6 +25,7 @@ const (
 	askingAgain      rule = "asking again after a departure"
 	shorteningGrants rule = "shortening a grant for a request"
 	forgettingGrants rule = "forgetting grants after a loss"
+	keepingHeard     rule = "repeating a request with its first time"
 	awaitingTakeover rule = "awaiting the takeover"
 )
 
@@ -33,9 +34,12 @@ const overtaken = "a job has overtaken an older one"
 type model struct {
 	nodes, jobs byte
 	hasRetries  bool
-	budget      budget
-	without     rule
-	pools       [maxNodes + 1]*dispatch.Pool
+	// origins has the only node that may accept each job, or 0 for any. renewer is likewise the node that may begin an epoch, or lose a note.
+	origins [maxJobs]byte
+	renewer byte
+	budget  budget
+	without rule
+	pools   [maxNodes + 1]*dispatch.Pool
 }
 
 func (m *model) run() search.Result {
@@ -90,6 +94,8 @@ func (a actor) try(name string, isPossible bool, change func(*step)) {
 	}
 }
 
+func (a actor) isSelfOrAny(node byte) bool { return node == 0 || node == a.self }
+
 // findJob returns the oldest matching job of a node, or 0.
 func (w *world) findJob(node byte, matches func(jobState) bool) byte {
 	return byte(max(slices.IndexFunc(w.nodes[node].jobs[:], matches), 0))
@@ -109,9 +115,13 @@ func (s *step) emptyQueue(fn func(job byte)) {
 
 func (a actor) listOwnSteps() {
 	w := a.w
-	a.try("accept", w.accepted < a.jobs, func(s *step) {
+	a.try("accept", w.accepted < a.jobs && a.isSelfOrAny(a.origins[w.accepted]), func(s *step) {
 		s.accepted++
 		s.add(s.accepted, freshSegment)
+	})
+	a.try("begin an epoch", w.epochs > 0 && a.isSelfOrAny(a.renewer), func(s *step) {
+		s.epochs--
+		s.beginEpoch()
 	})
 	waiting := w.findJob(a.self, func(j jobState) bool { return j.segment != noSegment })
 	a.try("dispatch", waiting != 0 && w.nodes[a.self].jobs[waiting].offeredTo == 0, (*step).dispatch)
@@ -197,17 +207,18 @@ func (a actor) listLinkSteps(other byte) {
 	hasNote := w.links[other][a.self][0].isUsed
 	a.try("receive a note", hasNote, func(s *step) {
 		f, before := s.links[other][s.self].pop(), s.flow.grant
-		if s.index.Receive(f.toNote(other)); a.without == shorteningGrants && !f.isAnswer {
+		if f.isEpoch {
+			s.index.AskAgain(message.NodeID(other))
+		} else if s.index.Receive(f.toNote(other)); a.without == shorteningGrants && !f.isAnswer {
 			s.flow.grant = before
 		}
 	})
-	a.try("lose a note", hasNote && w.losses > 0, func(s *step) {
+	a.try("lose a note", hasNote && w.losses > 0 && (a.renewer == 0 || a.renewer == other), func(s *step) {
 		s.losses--
 		if s.links[other][s.self].pop(); a.without != forgettingGrants {
 			sender := a.begin(&s.world, other)
-			sender.index.ForgetGrants()
+			sender.beginEpoch()
 			*s = *a.begin(new(sender.commit()), a.self)
-			s.index.ForgetGrants()
 		}
 	})
 }
@@ -245,12 +256,17 @@ func TestSearchFindsNoFault(t *testing.T) {
 		{nodes: 2, jobs: 2, budget: budget{moves: 1, returns: 1, crashes: 1}},
 		{nodes: 2, jobs: 2, hasRetries: true, budget: budget{moves: 2, returns: 2}},
 		{nodes: 3, jobs: 2, budget: budget{moves: 1}},
+		{nodes: 3, jobs: 2, origins: [maxJobs]byte{2, 3}, renewer: 2, budget: budget{moves: 1, epochs: 1}},
 	}
 	if *isDeep {
 		models = []model{
 			{nodes: 2, jobs: 3, budget: budget{moves: 2, returns: 2}},
 			{nodes: 3, jobs: 2, budget: budget{moves: 1, returns: 1}},
 			{nodes: 3, jobs: 2, budget: budget{handovers: 1}},
+			{nodes: 3, jobs: 2, origins: [maxJobs]byte{2, 3}, renewer: 1, budget: budget{moves: 1, epochs: 1}},
+			{nodes: 3, jobs: 2, origins: [maxJobs]byte{2, 3}, renewer: 2, budget: budget{moves: 1, losses: 1}},
+			{nodes: 3, jobs: 2, origins: [maxJobs]byte{2, 3}, renewer: 3, budget: budget{moves: 1, losses: 1}},
+			{nodes: 3, jobs: 2, origins: [maxJobs]byte{1, 2}, renewer: 1, budget: budget{returns: 1, losses: 1}},
 			{nodes: 3, jobs: 2, hasRetries: true, budget: budget{crashes: 1}},
 		}
 	}
@@ -270,6 +286,7 @@ func TestSearchNeedsEachRule(t *testing.T) {
 		{without: askingAgain, nodes: 3, budget: budget{moves: 1}},
 		{without: shorteningGrants, nodes: 3, budget: budget{moves: 1, returns: 1}},
 		{without: forgettingGrants, budget: budget{losses: 1}},
+		{without: keepingHeard, nodes: 3, origins: [maxJobs]byte{2, 3}, renewer: 2, budget: budget{moves: 1, losses: 1}},
 		{without: awaitingTakeover, budget: budget{crashes: 1}},
 	} {
 		m.nodes, m.jobs = max(m.nodes, 2), 2
