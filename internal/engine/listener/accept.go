@@ -6,6 +6,7 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/backoff"
@@ -106,13 +107,21 @@ type webConn struct {
 	// end ends a refused connection when the client is known; nil for accepted ones.
 	end func()
 
+	// raw is the socket of a WebSocket, or nil. While tries is set, Read does not wait for it.
+	raw   syscall.RawConn
+	tries bool
+
 	inflow *netio.Inflow                       // nil until MQTT begins
 	state  atomic.Pointer[tls.ConnectionState] // of https, from the first request on
 }
 
 // Read notes that the client has sent something.
-func (c *webConn) Read(b []byte) (int, error) {
-	n, err := c.Conn.Read(b)
+func (c *webConn) Read(b []byte) (n int, err error) {
+	if c.tries {
+		n, err = netio.TryRead(c.raw, b)
+	} else {
+		n, err = c.Conn.Read(b)
+	}
 	c.inflow.Add(n)
 	if n > 0 && !c.spoke.Load() {
 		c.spoke.Store(true)

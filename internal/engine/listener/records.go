@@ -1,10 +1,7 @@
 package listener
 
 import (
-	"bufio"
 	"io"
-	"net"
-	"net/http"
 	"slices"
 
 	"golang.org/x/crypto/cryptobyte"
@@ -77,19 +74,4 @@ func (w recordWriter) Write(b []byte) (written int, err error) {
 		}
 	}
 	return written, nil
-}
-
-// recordHijacker puts a recordWriter below a WebSocket. That cannot be done earlier, because net/http needs the *tls.Conn itself.
-type recordHijacker struct {
-	http.ResponseWriter
-	limit int
-}
-
-// Hijack implements http.Hijacker.
-func (h recordHijacker) Hijack() (net.Conn, *bufio.ReadWriter, error) {
-	c, buffers, err := http.NewResponseController(h.ResponseWriter).Hijack()
-	if err == nil {
-		buffers.Writer.Reset(recordWriter{c, h.limit})
-	}
-	return c, buffers, err
 }

@@ -1,6 +1,7 @@
 package listener
 
 import (
+	"sync"
 	"sync/atomic"
 
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
@@ -13,6 +14,7 @@ type shared struct {
 	// refused.
 	clients, requests, refusals room
 	handshakes                  *handshakes
+	frameBuffers                sync.Pool // of *frameBuffer
 }
 
 func newShared(o *Options) *shared {

@@ -1,8 +1,9 @@
 package listener
 
 import (
+	"bufio"
+	"bytes"
 	"cmp"
-	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -11,21 +12,14 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"sync"
-	"time"
 
 	"github.com/coder/websocket"
 	"github.com/pires/go-proxyproto"
-
-	"github.com/mqadmin/mqadmin/internal/netio"
 )
 
 // subprotocols that a client may offer [MQTT-6.0.0-3]: the registered one [MQTT-6.0.0-4] and that
 // of MQTT 3.1.
 var subprotocols = []string{"mqtt", "mqttv3.1"}
-
-// closeGrace is how long a client has to answer our close frame.
-const closeGrace = time.Second
 
 // connKey finds the connection in the context of its request.
 type connKey struct{}
@@ -87,7 +81,7 @@ func webConnOf(c net.Conn) *webConn {
 	}
 }
 
-// upgrade makes a WebSocket of the request and serves it until it ends.
+// upgrade makes a WebSocket of the request and has it served.
 func (e *entry) upgrade(w http.ResponseWriter, r *http.Request) {
 	conn := connOf(r)
 	w.Header().Set("Connection", "close") // unless it is upgraded
@@ -97,10 +91,8 @@ func (e *entry) upgrade(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), status)
 		return
 	}
-	if tc, ok := conn.(*tls.Conn); ok {
-		w = recordHijacker{w, pacedConnOf(tc).recordLimit}
-	}
-	ws, err := websocket.Accept(w, r, &websocket.AcceptOptions{
+	taker := &connTaker{ResponseWriter: w}
+	ws, err := websocket.Accept(taker, r, &websocket.AcceptOptions{
 		Subprotocols: subprotocols,
 		// Pages of any origin may connect, as to VerneMQ: MQTT authenticates by
 		// itself and no cookie is involved.
@@ -111,23 +103,37 @@ func (e *entry) upgrade(w http.ResponseWriter, r *http.Request) {
 		noteRefusal(r, err) // answered by Accept
 		return
 	}
-	// The request's context ends with its server, which Suspend closes.
-	c := &wsConn{
-		Conn: websocket.NetConn(context.WithoutCancel(r.Context()), ws, websocket.MessageBinary),
-		ws:   ws, raw: conn, info: info, closed: make(chan struct{}),
-	}
-	if n := e.cfg.MaxFrame; n > 0 {
-		ws.SetReadLimit(n) // of a message; NetConn has taken the library's away
-	}
-	defer func() {
-		_ = c.Close()
-		<-c.closed
-	}()
-	if hc := webConnOf(conn); hc != nil && hc.end != nil {
+	_ = ws.CloseNow()                                             // it has only the stand-in of connTaker
+	go e.serveWebSocket(newWSConn(conn, taker.early, info), info) // the request, its buffers and the stack of net/http can then be freed
+}
+
+func (e *entry) serveWebSocket(c net.Conn, info *Info) {
+	if webConnOf(c).end != nil {
 		e.refuseKnown(c, info)
+		c.Close()
 		return
 	}
-	e.serve(c, info, func() {})
+	e.serve(c, info, func() { c.Close() })
+}
+
+// connTaker lets the WebSocket library make the handshake, and keeps the connection from it.
+type connTaker struct {
+	http.ResponseWriter
+	// early has the bytes that net/http has read beyond the request.
+	early []byte
+}
+
+// Hijack implements http.Hijacker. It sends the response, and returns a stand-in for the connection.
+func (t *connTaker) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+	_, buffers, err := http.NewResponseController(t.ResponseWriter).Hijack()
+	if err != nil {
+		return nil, nil, err
+	}
+	if early, _ := buffers.Peek(buffers.Reader.Buffered()); len(early) > 0 {
+		t.early = bytes.Clone(early)
+	}
+	standIn, _ := net.Pipe()
+	return standIn, buffers, nil
 }
 
 // webInfo returns the client of a request, or the status for a request that must not be upgraded.
@@ -234,44 +240,4 @@ func parseHop(hop string) (netip.AddrPort, bool) {
 // trusts reports whether an address is a proxy's.
 func (f *Forwarded) trusts(a netip.Addr) bool {
 	return slices.ContainsFunc(f.Trusted, func(p netip.Prefix) bool { return p.Contains(a) })
-}
-
-// wsConn is a WebSocket as a stream of its binary messages.
-type wsConn struct {
-	net.Conn
-	ws     *websocket.Conn
-	raw    net.Conn
-	info   *Info
-	once   sync.Once
-	closed chan struct{} // closed when the close handshake is over
-}
-
-// NetConn returns the connection below.
-func (c *wsConn) NetConn() net.Conn { return c.raw }
-
-// ReportInflow counts the bytes that arrive from now on, including those of incomplete frames.
-func (c *wsConn) ReportInflow(to *netio.Inflow) { webConnOf(c.raw).inflow = to }
-
-// RemoteAddr returns the client's address.
-func (c *wsConn) RemoteAddr() net.Addr {
-	if c.info.Peer.IsValid() {
-		return net.TCPAddrFromAddrPort(c.info.Peer)
-	}
-	return c.raw.RemoteAddr()
-}
-
-// Close sends a close frame and returns at once. A client that does not answer
-// it is cut off after a second.
-func (c *wsConn) Close() error {
-	c.once.Do(func() {
-		go func() { // ends after closeGrace at the latest; upgrade waits for it
-			defer close(c.closed)
-			cut := time.AfterFunc(closeGrace, func() { c.raw.Close() })
-			defer cut.Stop()
-			_ = c.ws.Close(websocket.StatusNormalClosure, "") // the peer may be gone
-			c.raw.Close()
-			c.Conn.Close() // stops its timers
-		}()
-	})
-	return nil
 }

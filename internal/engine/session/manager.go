@@ -233,8 +233,7 @@ func New(cfg Config) *Manager {
 }
 
 // Serve runs a connection until its end, closes it and calls onClosed. It returns at once
-// for sockets, when the connection is idle for TLS, and at its end for others
-// (WebSocket).
+// for sockets, when the connection is idle for TLS and WebSocket, and at its end for others.
 func (m *Manager) Serve(nc net.Conn, l *ListenerInfo, onClosed func()) {
 	if c := m.addConn(nc, l, onClosed); c != nil {
 		c.in.Start()
