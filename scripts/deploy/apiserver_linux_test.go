@@ -20,7 +20,7 @@ import (
 // TestSystemChartOnAPIServer uses an API server without controllers, which validates and stores objects, but starts no pod.
 func TestSystemChartOnAPIServer(t *testing.T) {
 	if !*isThorough {
-		t.Skip("run make soak STEPS=kubernetes")
+		t.Skip("run make soak STEPS=chart")
 	}
 	need(t, "helm", "kubectl", "kube-apiserver", "etcd")
 	startAPIServer(t)
@@ -42,10 +42,11 @@ func testInstall(t *testing.T) {
 	for name, values := range map[string][]string{
 		"one":                   {"--set=replicaCount=1,persistentVolume.enabled=false,pdb.enabled=false"},
 		"two":                   append(everything, "--set=replicaCount=2,service.api.tls=true,service.type=NodePort,service.mqtts.nodePort=30883"),
+		strings.Repeat("w", 53): append(everything, "--set=witness.enabled=true"),
 		strings.Repeat("x", 53): {"--set=pdb.minAvailable=2,cookie.existingSecret=mine,definitionsSecret=mine,service.type=LoadBalancer"},
 	} {
 		file := filepath.Join(t.TempDir(), "all.yaml")
-		writeFile(t, file, run(t, "helm", append([]string{"template", name, "chart"}, values...)...))
+		writeFile(t, file, run(t, "helm", append([]string{"template", name, "chart", "--is-upgrade"}, values...)...))
 		run(t, "kubectl", "apply", namespace, "--dry-run=server", "--validate=strict", "--warnings-as-errors", "--filename="+file)
 		run(t, "helm", append([]string{"install", name, "chart", namespace}, values...)...)
 	}
@@ -63,9 +64,15 @@ func testUpgrade(t *testing.T) {
 		{"replicaCount=2", "cluster remove node=broker@mqadmin-2.mqadmin-nodes"},
 		{"replicaCount=2,removedPod=mqadmin-1", "removedPod=mqadmin-2"},
 		{"replicaCount=2,removedPod=mqadmin-2", ""},
+		{"witness.enabled=true", ""},
+		{"replicaCount=2", "cluster remove node=broker@mqadmin-witness-0.mqadmin-witness"},
+		{"replicaCount=2,removedPod=mqadmin-witness-0", ""},
+		{"persistentVolume.size=20Gi", "patch pvc data-mqadmin-0 data-mqadmin-1"},
+		{"persistentVolume.size=10G", "cannot shrink"},
+		{"persistentVolume.size=10240Mi", ""},
 		{"replicaCount=5,definitions.bans[0].user=guest", ""},
 	} {
-		r := clustertest.Run(t.Context(), "helm", "upgrade", "mqadmin", "chart", namespace, "--set="+step.values)
+		r := clustertest.Run(t.Context(), "helm", "upgrade", "mqadmin", "chart", namespace, "--no-hooks", "--set="+step.values) // no job would run
 		if (r.Code == 0) != (step.refusal == "") || !strings.Contains(r.Stderr, step.refusal) {
 			t.Errorf("%s: exit code %d, want the refusal %q: %s", step.values, r.Code, step.refusal, r.Stderr)
 		}

@@ -3,6 +3,7 @@ package deploy
 import (
 	"errors"
 	"flag"
+	"fmt"
 	"io"
 	"os"
 	"os/exec"
@@ -18,7 +19,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 )
 
-var isThorough = flag.Bool("kubernetes", false, "also try the chart on an API server, and with one and three replicas")
+var isThorough = flag.Bool("chart", false, "also try the chart on an API server, and with one and three replicas")
 
 // object has those fields of all kinds of objects that the tests read.
 type object struct {
@@ -49,9 +50,10 @@ type object struct {
 }
 
 type podSpec struct {
-	Containers []container
-	Volumes    []volume
-	Security   struct {
+	Containers   []container
+	NodeSelector map[string]string `yaml:"nodeSelector"`
+	Volumes      []volume
+	Security     struct {
 		RunAsUser  int `yaml:"runAsUser"`
 		RunAsGroup int `yaml:"runAsGroup"`
 		FSGroup    int `yaml:"fsGroup"`
@@ -64,8 +66,12 @@ type volume struct {
 		SecretName  string      `yaml:"secretName"`
 		DefaultMode os.FileMode `yaml:"defaultMode"`
 	}
-	ConfigMap struct{ Name string } `yaml:"configMap"`
-	EmptyDir  *struct{}             `yaml:"emptyDir"`
+	Projected struct {
+		Sources []struct {
+			ConfigMap struct{ Name string } `yaml:"configMap"`
+		}
+	}
+	EmptyDir *struct{} `yaml:"emptyDir"`
 }
 
 type container struct {
@@ -164,7 +170,7 @@ func writeFile(t *testing.T, name, text string) {
 // render returns the manifests of the release mqadmin.
 func render(t *testing.T, args ...string) string {
 	t.Helper()
-	return run(t, "helm", append([]string{"template", "mqadmin", "chart"}, args...)...)
+	return run(t, "helm", append([]string{"template", "mqadmin", "chart", "--skip-tests"}, args...)...)
 }
 
 const manifestHead = `# Three brokers that find each other, and a service for their clients, who log in as alice.
@@ -223,17 +229,21 @@ func TestSystemChartRefusesBadValues(t *testing.T) {
 	need(t, "helm")
 	for values, want := range map[string]string{
 		"replicaCount=0": "at least 1",
-		"replicaCount=2,persistentVolume.enabled=false":        "two replicas need",
-		"service.mqtts.enabled=true":                           "set tls.secretName",
-		"service.mqtt.enabled=false":                           "enable at least one",
-		"podAntiAffinity=yes":                                  "soft or hard",
-		"settings.message_store.copies=1":                      "as one key",
-		"definitionsSecret=mine,definitions.bans[0].user=anna": "not both",
-		"service.loadBalancerSourceRanges={192.0.2.0/24}":      "needs service.type LoadBalancer",
-		"service.mqtt.nodePort=1883":                           "service.mqtt.nodePort needs service.type",
-		"service.sessionAffinity=ClientIP":                     "sessionAffinity",
-		"rbac.create=true":                                     "rbac",
-		`podLabels.app\.kubernetes\.io/name=x`:                 "selects the pods",
+		"replicaCount=2,persistentVolume.enabled=false":         "two replicas need",
+		"service.mqtts.enabled=true":                            "set tls.secretName",
+		"service.mqtt.enabled=false":                            "enable at least one",
+		"podAntiAffinity=yes":                                   "soft or hard",
+		"settings.message_store.copies=1":                       "as one key",
+		"definitionsSecret=mine,definitions.bans[0].user=anna":  "not both",
+		"service.loadBalancerSourceRanges={192.0.2.0/24}":       "needs service.type LoadBalancer",
+		"service.mqtt.nodePort=1883":                            "service.mqtt.nodePort needs service.type",
+		"service.sessionAffinity=ClientIP":                      "sessionAffinity",
+		"witness.enabled=true,replicaCount=3":                   "is for a pair",
+		"ingress.enabled=true,ingress.hosts={mqtt.example.com}": "needs service.api.enabled",
+		"probes.liveness.httpGet.path=/health":                  "httpGet",
+		`commonLabels.app\.kubernetes\.io/name=x`:               "selects the pods",
+		"rbac.create=true":                                      "rbac",
+		`podLabels.app\.kubernetes\.io/name=x`:                  "selects the pods",
 	} {
 		if r := clustertest.Run(t.Context(), "helm", "template", "mqadmin", "chart", "--set", values); r.Code == 0 || !strings.Contains(r.Stderr, want) {
 			t.Errorf("%s: exit code %d, want %q in: %s", values, r.Code, want, r.Stderr)
@@ -262,11 +272,30 @@ pdb: {minAvailable: 0}
 settings: {max_offline_messages: null}`,
 			want: []string{
 				`"mqadmin:20270101"`, `loadBalancerSourceRanges: ["192.0.2.0/24"]`, `loadBalancerIP: "192.0.2.7"`, `externalTrafficPolicy: "Local"`,
-				`"tier": "1"`, "runAsUser: 1000450001", "runAsGroup: 0", "fsGroup: 10000", "first: a", "second: b", `"third": "c"`, `"fourth": "d"`,
+				`tier: "1"`, "runAsUser: 1000450001", "runAsGroup: 0", "fsGroup: 10000", "first: a", "second: b", "third: c", "fourth: d",
 				`priorityClassName: "high"`, `{"app.kubernetes.io/name":"mqadmin"}},"topologyKey":"zone"}`, `storageClassName: ""`, "minAvailable: 0",
 			},
 			absent: []string{"max_offline_messages", "maxUnavailable"},
 		},
+		{
+			values: `
+serviceAccount: {create: true, annotations: {example.com/role: mqtt}}
+affinity: {podAntiAffinity: {}, nodeAffinity: {requiredDuringSchedulingIgnoredDuringExecution: {nodeSelectorTerms: []}}}
+initContainers: [{name: prepare}]
+extraVolumes: [{name: scripts, emptyDir: {}}]
+extraVolumeMounts: [{name: scripts, mountPath: /scripts}]
+probes: {liveness: {failureThreshold: 17}}
+service: {api: {enabled: true}}
+ingress: {enabled: true, className: edge, hosts: [mqtt.example.com], tlsSecretName: web}
+networkPolicy: {enabled: true, apiFrom: [{ipBlock: {cidr: 192.0.2.0/24}}]}`,
+			want: []string{
+				`serviceAccountName: "mqadmin"`, "example.com/role: mqtt", "nodeSelectorTerms", "name: prepare", "mountPath: /scripts", "failureThreshold: 17",
+				`ingressClassName: "edge"`, `host: "mqtt.example.com"`, `secretName: "web"`, "cidr: 192.0.2.0/24", "name: mqadmin-test",
+			},
+			absent: []string{"kubernetes.io/hostname", "failureThreshold: 6"},
+		},
+		{values: "replicaCount: 2", want: []string{"STARTUP_WAIT"}, absent: []string{"--reserve", "witness"}},
+		{values: "{replicaCount: 2, settings: {cluster.startup_wait: 5s}}", absent: []string{"STARTUP_WAIT"}},
 		{values: "securityContext: {runAsUser: null, runAsGroup: null, fsGroup: null}", want: []string{"runAsNonRoot: true"}, absent: []string{"runAsUser", "10000"}},
 		{values: "{chartDefaults: null, securityContext: null, podLabels: null}", want: []string{"fsGroup: 10000"}}, // --reuse-values after 0.5.0
 	} {
@@ -279,5 +308,68 @@ settings: {max_offline_messages: null}`,
 				t.Errorf("%s\nthe manifests contain %s: %v, want %v", c.values, text, !want, want)
 			}
 		}
+	}
+}
+
+func TestSystemChartWithWitness(t *testing.T) {
+	need(t, "helm")
+	text := render(t, "--set=witness.enabled=true,witness.nodeSelector.site=c,nodeSelector.disk=ssd,commonLabels.team=iot")
+	all := parseObjects(t, text)
+	pair, witness := all["StatefulSet/mqadmin"].Spec, all["StatefulSet/mqadmin-witness"].Spec
+	if pair.Replicas != 2 || witness.Replicas != 1 {
+		t.Fatalf("there are %d data nodes and %d witnesses", pair.Replicas, witness.Replicas)
+	}
+	for role, spec := range map[string]podSpec{"data": pair.Template.Spec, "witness": witness.Template.Spec} {
+		broker := spec.Containers[0]
+		if isWitness := slices.ContainsFunc(broker.Env, func(v variable) bool { return v.Value == "witness" }); isWitness != (role == "witness") {
+			t.Errorf("the %s pod has the wrong role", role)
+		}
+		if !slices.Contains(broker.Lifecycle.PreStop.Exec.Command, "--reserve") {
+			t.Errorf("the %s pod can stop together with another one", role)
+		}
+		want := map[string]map[string]string{"data": {"disk": "ssd"}, "witness": {"site": "c"}}[role]
+		if d := cmp.Diff(want, spec.NodeSelector); d != "" {
+			t.Errorf("the nodeSelector of the %s pod: %s", role, d)
+		}
+	}
+	if n := strings.Count(text, "topologyKey: topology.kubernetes.io/zone"); n != 2 {
+		t.Errorf("%d of the two StatefulSets prefer a zone of their own", n)
+	}
+	if budget := fmt.Sprint(all["PodDisruptionBudget/mqadmin"].Spec.Selector); !strings.Contains(budget, "[mqadmin mqadmin-witness]") {
+		t.Errorf("the disruption budget selects %s", budget)
+	}
+	for name, o := range all {
+		if o.Metadata.Labels["team"] != "iot" || o.Metadata.Labels["app.kubernetes.io/instance"] != "mqadmin" {
+			t.Errorf("%s has the labels %v", name, o.Metadata.Labels)
+		}
+	}
+}
+
+// A running pod mounts its config maps by name, so new settings must not arrive under an old name.
+func TestSystemChartKeepsSettingsFromRunningPods(t *testing.T) {
+	need(t, "helm")
+	before := parseObjects(t, render(t))
+	after := parseObjects(t, render(t, "--is-upgrade", "--set=settings.max_ofline_messages=1"))
+	for name, o := range after {
+		if _, existed := before[name]; existed && strings.Contains(o.Data["broker.conf"], "max_ofline_messages") {
+			t.Errorf("the new setting is in %s", name)
+		}
+	}
+	if !strings.Contains(after["ConfigMap/mqadmin-check"].Data["broker.conf"], "max_ofline_messages") || after["Job/mqadmin-check"].Kind == "" {
+		t.Error("no job checks the new setting")
+	}
+}
+
+// "helm upgrade --reuse-values" replaces the defaults by those of the installed chart, which lack the newer values.
+func TestSystemChartWithoutNewerValues(t *testing.T) {
+	need(t, "helm")
+	newer := []string{
+		"witness", "commonLabels", "ingress", "networkPolicy", "skipSettingsCheck", "extraVolumes", "extraVolumeMounts", "initContainers",
+		"serviceAccount", "probes", "test", "affinity",
+	}
+	common := []string{"template", "mqadmin", "chart", "--is-upgrade", "--values=kubernetes.values.yaml"}
+	without := run(t, "helm", append(common, "--set="+strings.Join(newer, "=null,")+"=null")...)
+	if d := cmp.Diff(run(t, "helm", common...), without); d != "" {
+		t.Error(d)
 	}
 }

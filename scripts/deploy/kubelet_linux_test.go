@@ -119,8 +119,10 @@ func (p *pod) updateVolumes() {
 				p.t.Fatal(err)
 			}
 		}
-		for key, text := range p.objects["ConfigMap/"+v.ConfigMap.Name].Data {
-			writeFile(p.t, p.locate("volumes", v.Name, key), p.runner.translate(p.spec.Containers[0], text))
+		for _, source := range v.Projected.Sources {
+			for key, text := range p.objects["ConfigMap/"+source.ConfigMap.Name].Data {
+				writeFile(p.t, p.locate("volumes", v.Name, key), p.runner.translate(p.spec.Containers[0], text))
+			}
 		}
 	}
 }

@@ -10,7 +10,9 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: mqadmin
-  labels: {app.kubernetes.io/name: mqadmin}
+  labels:
+    app.kubernetes.io/instance: mqadmin
+    app.kubernetes.io/name: mqadmin
 spec:
   maxUnavailable: 1
   selector:
@@ -19,8 +21,10 @@ spec:
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: mqadmin-files
-  labels: {app.kubernetes.io/name: mqadmin}
+  name: mqadmin-settings-fce781c12a
+  labels:
+    app.kubernetes.io/instance: mqadmin
+    app.kubernetes.io/name: mqadmin
 data:
   broker.conf: |
     include /etc/mqadmin/broker.conf
@@ -32,14 +36,25 @@ data:
     listener.tcp.default = '0.0.0.0:1883'
     listener.vmq.clustering = '0.0.0.0:44053'
     vmq_acl.acl_file = '/etc/mqadmin/chart/vmq.acl'
-  # Replaces the ACL file of the image, which opens every topic to every user.
+---
+# The brokers reload this file when it changes.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: mqadmin-acl
+  labels:
+    app.kubernetes.io/instance: mqadmin
+    app.kubernetes.io/name: mqadmin
+data:
   vmq.acl: "topic #\n"
 ---
 apiVersion: v1
 kind: Service
 metadata:
   name: mqadmin
-  labels: {app.kubernetes.io/name: mqadmin}
+  labels:
+    app.kubernetes.io/instance: mqadmin
+    app.kubernetes.io/name: mqadmin
 spec:
   type: ClusterIP
   selector: {app.kubernetes.io/name: mqadmin}
@@ -51,7 +66,10 @@ apiVersion: v1
 kind: Service
 metadata:
   name: mqadmin-nodes
-  labels: {app.kubernetes.io/name: mqadmin, app.kubernetes.io/component: nodes}
+  labels:
+    app.kubernetes.io/component: nodes
+    app.kubernetes.io/instance: mqadmin
+    app.kubernetes.io/name: mqadmin
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -64,7 +82,9 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: mqadmin
-  labels: {app.kubernetes.io/name: mqadmin}
+  labels:
+    app.kubernetes.io/instance: mqadmin
+    app.kubernetes.io/name: mqadmin
 spec:
   replicas: 3
   serviceName: mqadmin-nodes
@@ -73,10 +93,11 @@ spec:
     matchLabels: {app.kubernetes.io/name: mqadmin}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: mqadmin}
+      labels:
+        app.kubernetes.io/instance: mqadmin
+        app.kubernetes.io/name: mqadmin
       annotations:
         kubectl.kubernetes.io/default-container: broker
-        checksum/settings: "fce781c12a0578ca96fb82e92b614bd5c6e1d9c6abdc84ef7226273a6110995c" # a change restarts the pods
     spec:
       terminationGracePeriodSeconds: 375 # covers the preStop hook and the shutdown
       automountServiceAccountToken: false
@@ -92,11 +113,12 @@ spec:
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
-            - weight: 100
-              podAffinityTerm:
-                topologyKey: kubernetes.io/hostname
-                labelSelector:
-                  matchLabels: {app.kubernetes.io/name: mqadmin}
+          - podAffinityTerm:
+              labelSelector:
+                matchLabels:
+                  app.kubernetes.io/name: mqadmin
+              topologyKey: kubernetes.io/hostname
+            weight: 100
       containers:
         - name: broker
           image: "mqadmin:latest"
@@ -123,19 +145,25 @@ spec:
             - {name: mqtt, containerPort: 1883}
             - {name: http, containerPort: 8888}
             - {name: cluster, containerPort: 44053}
-          startupProbe:
-            httpGet: {path: /health/ping, port: http}
-            periodSeconds: 2
-            failureThreshold: 300 # opening a large message store can take minutes
           livenessProbe:
-            httpGet: {path: /health/ping, port: http}
+            failureThreshold: 6
+            httpGet:
+              path: /health/ping
+              port: http
             periodSeconds: 10
             timeoutSeconds: 5
-            failureThreshold: 6
           readinessProbe:
-            httpGet: {path: /health, port: http}
+            httpGet:
+              path: /health
+              port: http
             periodSeconds: 5
             timeoutSeconds: 5
+          startupProbe:
+            failureThreshold: 300
+            httpGet:
+              path: /health/ping
+              port: http
+            periodSeconds: 2
           lifecycle:
             # The delay lets the Service stop sending new clients to this pod. The hook then waits until the pod that
             # restarted before this one has caught up, and all second copies are current.
@@ -162,7 +190,10 @@ spec:
             items: [{key: cookie, path: cookie}]
             defaultMode: 288 # 0440
         - name: files
-          configMap: {name: mqadmin-files}
+          projected:
+            sources:
+              - configMap: {name: mqadmin-settings-fce781c12a}
+              - configMap: {name: mqadmin-acl}
   volumeClaimTemplates:
     - metadata:
         name: data

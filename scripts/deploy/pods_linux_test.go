@@ -62,7 +62,7 @@ func (r *release) checkRollingUpdate() {
 func TestSystemChartScaling(t *testing.T) {
 	need(t, "helm")
 	if !*isThorough {
-		t.Skip("run make soak STEPS=kubernetes")
+		t.Skip("run make soak STEPS=chart")
 	}
 	r := installRelease(newKubelet(limitTime(t), t, objects{}), 1)
 	r.publishJobs(10)
@@ -112,6 +112,7 @@ func (r *release) removeLastPod() {
 	if strings.Contains(members, removed.address) || removed.check(removed.spec.Containers[0].ReadinessProbe) == nil {
 		r.t.Fatalf("the removed pod is a member or ready:\n%s", members)
 	}
+	removed.mustExec("mqadmin", "node", "safe-to-stop")
 }
 
 func limitTime(t *testing.T) context.Context {

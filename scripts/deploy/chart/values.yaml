@@ -1,13 +1,25 @@
 # Where VerneMQ's chart has a value for the same purpose, it has the same name here. The chart refuses values that it does not know.
 # docs/guides/kubernetes.md explains how to install and operate the chart.
 
-# Two replicas get the netsplit settings, so that each can serve alone.
-replicaCount: 3
-# To lower replicaCount, first run "mqadmin cluster remove" for the last pod, and then name that pod here.
+# The number of data nodes. The default is 3, or 2 with a witness. Two without a witness can each serve alone.
+replicaCount: null
+# Before you lower replicaCount or turn the witness off, run "mqadmin cluster remove" for that pod, and then name it here.
 removedPod: ""
+
+# A pair with a third pod that only votes. The three pods prefer different zones.
+witness:
+  enabled: false
+  volumeSize: 4Gi
+  # Where these four are empty, the witness gets the values of the data nodes. It needs five eighths of their memory.
+  resources: {}
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
 
 # The default is the name of the release, followed by -mqadmin unless it contains that word.
 fullnameOverride: ""
+# Labels for all objects and pods.
+commonLabels: {}
 
 image:
   repository: mqadmin
@@ -42,6 +54,23 @@ service:
   # The REST API and the console, which need an API key. They have a service of their own, which is always a ClusterIP.
   api: {enabled: false, port: 8888, tls: false}
 
+# An Ingress for the console and the REST API. It needs service.api.enabled.
+ingress:
+  enabled: false
+  className: ""
+  annotations: {}
+  hosts: []
+  # A secret with a certificate for the hosts. Without one, API keys may cross the network as plain text.
+  tlsSecretName: ""
+
+# A NetworkPolicy that closes the cluster port to all other pods. It does not restrict outgoing connections.
+networkPolicy:
+  enabled: false
+  # Who may reach the MQTT ports, the API and the metrics. Each is the list "from" of a rule, and an empty one allows everybody.
+  clientsFrom: []
+  apiFrom: []
+  metricsFrom: []
+
 # Users, rules, groups, API keys and the other sections of "mqadmin export". A second container applies them.
 definitions: {}
 # A secret whose key "definitions.yaml" has such a file. It replaces definitions.
@@ -59,14 +88,31 @@ acl:
 # A setting whose value is null keeps its default. The image sets max_online_messages, max_offline_messages and
 # message_store.reserved_space to auto, so durable sessions and groups keep their messages while the volumes have room.
 settings: {}
+# Before each upgrade, a job checks the settings. Skip it if they need a secret or a file that only the upgrade creates.
+skipSettingsCheck: false
 additionalEnv: []
 # If these variables define users or a password file, add "plugins.vmq_passwd: on" to settings.
 envFrom: []
 # Each entry has a name, a secretName and the path of a directory.
 secretMounts: []
+# Further volumes of the pods, and their mounts in the broker's container.
+extraVolumes: []
+extraVolumeMounts: []
+# Containers that run before the broker, and before the check of the settings. The volume "data" is the broker's.
+initContainers: []
+
+serviceAccount:
+  create: false
+  # The default is the name of the other objects if create is true, and otherwise the default account of the namespace.
+  name: ""
+  # For example, those of a cloud identity.
+  annotations: {}
+  # The broker does not use the Kubernetes API, but an init container may.
+  automountToken: false
 
 persistentVolume:
   enabled: true
+  # If you raise it, "helm upgrade" prints the commands that enlarge the existing volumes.
   size: 10Gi
   accessModes: [ReadWriteOnce]
   # Empty selects the default class, and "-" a volume without a class.
@@ -84,13 +130,29 @@ definitionsResources:
 # How long a pod waits until it is safe to stop. Kubernetes then stops it in any case.
 stopTimeoutSeconds: 300
 
+# Each takes initialDelaySeconds, periodSeconds, timeoutSeconds, successThreshold and failureThreshold.
+probes:
+  # By default, a broker has ten minutes to open its message store.
+  startup: {}
+  # By default, a broker that does not answer for a minute is restarted.
+  liveness: {}
+  # By default, /health is checked every five seconds.
+  readiness: {}
+
+# "helm test" checks the health of all pods and the ports of the service.
+test:
+  # A secret with the keys "user" and "password". With it, the test also sends QoS 2 jobs to topics below mqadmin-bench/.
+  existingSecret: ""
+
 pdb:
   enabled: true
-  # minAvailable replaces this value if you set it.
+  # minAvailable replaces this value if you set it. Both count the witness.
   maxUnavailable: 1
 
 # soft prefers, and hard requires, another Kubernetes node for each pod.
 podAntiAffinity: soft
+# The affinity of the pods. A podAntiAffinity in it replaces that of the chart.
+affinity: {}
 # For example, to spread the pods over zones:
 #   - {topologyKey: topology.kubernetes.io/zone, maxSkew: 1, whenUnsatisfiable: DoNotSchedule}
 # A constraint without a labelSelector applies to the pods of this release.

@@ -35,3 +35,12 @@ topologySpreadConstraints: [{topologyKey: topology.kubernetes.io/zone, maxSkew: 
 nodeSelector: {kubernetes.io/os: linux}
 tolerations: [{key: dedicated, operator: Exists}]
 serviceMonitor: {create: true, labels: {release: prometheus}}
+commonLabels: {example.com/cost: 7}
+serviceAccount: {create: true, annotations: {example.com/role: mqtt}}
+ingress: {enabled: true, className: edge, hosts: [mqtt.example.com], tlsSecretName: certificate}
+networkPolicy: {enabled: true, metricsFrom: [{namespaceSelector: {matchLabels: {team: monitoring}}}]}
+probes: {readiness: {periodSeconds: 2}}
+affinity:
+  nodeAffinity:
+    preferredDuringSchedulingIgnoredDuringExecution:
+      - {weight: 1, preference: {matchExpressions: [{key: example.com/disk, operator: Exists}]}}

@@ -1,9 +1,9 @@
 {{/* The configuration file of all pods, which extends that of the image. */}}
 {{- define "mqadmin.conf" -}}
 {{- $name := include "mqadmin.name" . -}}
-{{- $replicas := int .Values.replicaCount -}}
+{{- $replicas := include "mqadmin.replicas" . | int -}}
 
-{{/* Further pods join the first three, so adding one restarts no other. */}}
+{{/* Further pods and the witness join the first three, so adding one changes no setting. */}}
 {{- $seeds := list -}}
 {{- range until (int (min $replicas 3)) -}}
   {{- $seeds = append $seeds (printf "%s-%d.%s-nodes" $name . $name) -}}
@@ -26,7 +26,7 @@
   {{- $_ := set $settings "plugins.vmq_passwd" "off" -}}
 {{- end -}}
 
-{{/* One node out of two is not a majority. */}}
+{{/* One node out of two is not a majority. These settings have no effect while a witness is a member. */}}
 {{- if eq $replicas 2 -}}
   {{- range list "register" "publish" "subscribe" "unsubscribe" -}}
     {{- $_ := set $settings (printf "allow_%s_during_netsplit" .) "on" -}}
@@ -69,3 +69,13 @@ include /etc/mqadmin/broker.conf
 {{ $key }} = {{ if regexMatch "['\n]" $value }}'''{{ $value }}'''{{ else }}'{{ $value }}'{{ end }}
 {{- end }}
 {{ end -}}
+
+{{/* Other settings get another config map, so a running pod keeps those with which it has started. */}}
+{{- define "mqadmin.settingsName" -}}
+{{- include "mqadmin.name" . }}-settings-{{ include "mqadmin.conf" . | sha256sum | trunc 10 -}}
+{{- end -}}
+
+{{/* Replaces the ACL file of the image, which opens every topic to every user. */}}
+{{- define "mqadmin.acl" -}}
+{{- ternary .Values.acl.content "" .Values.acl.enabled | toJson -}}
+{{- end -}}

@@ -2,12 +2,19 @@
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ $name }}-files
-  labels: { {{- include "mqadmin.labels" . -}} }
+  name: {{ include "mqadmin.settingsName" . }}
+  labels: {{- include "mqadmin.labels" (list .) | nindent 4 }}
 data:
   broker.conf: | {{- include "mqadmin.conf" . | trim | nindent 4 }}
-  # Replaces the ACL file of the image, which opens every topic to every user.
-  vmq.acl: {{ ternary .Values.acl.content "" .Values.acl.enabled | toJson }}
+---
+# The brokers reload this file when it changes.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $name }}-acl
+  labels: {{- include "mqadmin.labels" (list .) | nindent 4 }}
+data:
+  vmq.acl: {{ include "mqadmin.acl" . }}
 {{- if not .Values.cookie.existingSecret }}
 {{- $stored := lookup "v1" "Secret" .Release.Namespace (print $name "-cookie") | dig "data" "cookie" "" }}
 ---
@@ -16,7 +23,7 @@ apiVersion: v1
 kind: Secret
 metadata:
   name: {{ $name }}-cookie
-  labels: { {{- include "mqadmin.labels" . -}} }
+  labels: {{- include "mqadmin.labels" (list .) | nindent 4 }}
   annotations: {helm.sh/resource-policy: keep}
 data:
   cookie: {{ $stored | default (randAlphaNum 32 | b64enc) | quote }}
@@ -27,7 +34,7 @@ apiVersion: v1
 kind: Secret
 metadata:
   name: {{ $name }}-definitions
-  labels: { {{- include "mqadmin.labels" $ -}} }
+  labels: {{- include "mqadmin.labels" (list $) | nindent 4 }}
 data:
   definitions.yaml: {{ print (toYaml .) "\n" | b64enc | quote }}
 {{- end }}

@@ -1,6 +1,6 @@
 {{- if .Values.serviceMonitor.create -}}
 {{- $name := include "mqadmin.name" . -}}
-{{- $labels := mergeOverwrite (include "mqadmin.labels" . | fromYaml) (.Values.serviceMonitor.labels | default dict) -}}
+{{- $labels := include "mqadmin.labels" (list . .Values.serviceMonitor.labels) | fromYaml -}}
 # The headless service also lists the pods that are not ready, whose metrics say why.
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
@@ -10,7 +10,7 @@ metadata:
 spec:
   jobLabel: app.kubernetes.io/name
   selector:
-    matchLabels: { {{- include "mqadmin.labels" . }}, app.kubernetes.io/component: nodes}
+    matchLabels: { {{- include "mqadmin.selector" . }}, app.kubernetes.io/component: nodes}
   endpoints:
     - {port: http, path: /metrics, interval: 15s}
 {{- if .Values.serviceMonitor.alerts }}

@@ -4,13 +4,12 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ include "mqadmin.name" . }}
-  labels: { {{- include "mqadmin.labels" . -}} }
+  labels: {{- include "mqadmin.labels" (list .) | nindent 4 }}
 spec:
   {{- with include "mqadmin.text" .Values.pdb.minAvailable }}
   minAvailable: {{ . }}
   {{- else }}
   maxUnavailable: {{ .Values.pdb.maxUnavailable }}
   {{- end }}
-  selector:
-    matchLabels: { {{- include "mqadmin.labels" . -}} }
+  selector: {{- include "mqadmin.memberSelector" . | nindent 4 }}
 {{- end }}

@@ -3,7 +3,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}
-  labels: { {{- include "mqadmin.labelsWith" (list . .Values.service.labels) -}} }
+  labels: {{- include "mqadmin.labels" (list . .Values.service.labels) | nindent 4 }}
   {{- with .Values.service.annotations }}
   annotations: {{- toYaml . | nindent 4 }}
   {{- end }}
@@ -14,7 +14,7 @@ spec:
   {{ $key }}: {{ toJson . }}
   {{- end }}
   {{- end }}
-  selector: { {{- include "mqadmin.labels" . -}} }
+  selector: { {{- include "mqadmin.selector" . -}} }
   ports:
     {{- $hasPort := false }}
     {{- range $key, $_ := include "mqadmin.listeners" . | fromYaml }}
@@ -25,20 +25,24 @@ spec:
     {{- end }}
     {{- end }}
     {{- if not $hasPort }}{{ fail "enable at least one of service.mqtt, service.mqtts, service.ws and service.wss" }}{{ end }}
+{{- $sets := dict $name (print $name "-nodes") }}
+{{- if include "mqadmin.hasWitness" . }}{{ $_ := set $sets (include "mqadmin.witnessName" .) (include "mqadmin.witnessName" .) }}{{ end }}
+{{- range $set, $service := $sets }}
 ---
-# Gives each broker a DNS name such as {{ $name }}-0.{{ $name }}-nodes, even before it is ready.
+# Gives each broker a DNS name such as {{ $set }}-0.{{ $service }}, even before it is ready.
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ $name }}-nodes
-  labels: { {{- include "mqadmin.labels" . }}, app.kubernetes.io/component: nodes}
+  name: {{ $service }}
+  labels: {{- include "mqadmin.labels" (list $ (dict "app.kubernetes.io/component" "nodes")) | nindent 4 }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
-  selector: { {{- include "mqadmin.labels" . -}} }
+  selector: {app.kubernetes.io/name: {{ $set }}}
   ports:
     - {name: cluster, port: 44053, targetPort: cluster}
     - {name: http, port: 8888, targetPort: http}
+{{- end }}
 {{- if .Values.service.api.enabled }}
 ---
 # A service of its own, so that a load balancer for clients does not expose the API.
@@ -46,9 +50,9 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}-api
-  labels: { {{- include "mqadmin.labels" . -}} }
+  labels: {{- include "mqadmin.labels" (list .) | nindent 4 }}
 spec:
-  selector: { {{- include "mqadmin.labels" . -}} }
+  selector: { {{- include "mqadmin.selector" . -}} }
   ports:
     - {name: api, port: {{ .Values.service.api.port }}, targetPort: api}
 {{- end }}
