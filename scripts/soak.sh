@@ -2,13 +2,14 @@
 # Runs the long tests within the given time: soak.sh MINUTES [STEP...]
 # Tests of a fixed size are started during the first third of the time, and the next run continues with those that
 # did not fit. Random workloads fill the rest. If steps are named, exactly those run.
+# The step kubernetes changes the cluster of KUBECONFIG, so it runs only if it is named.
 set -uo pipefail
 cd "$(dirname "$0")/.." || exit
 [[ ${1:-} =~ ^[1-9][0-9]*$ ]] || { echo 'MINUTES must be a positive whole number' >&2; exit 2; }
 # A tenth of the time is left for compiling the last test, and for the seeds that are still running.
 go=${GO:-go} budget=$(($1 * 54)) position=bin/soak-position failed=()
 shift
-fixed=(growth quotas damage queues hostile raftlog packets bridges migrate jobs packages systemd windows containers docker arm64 kubernetes backup viewers phases joins replicas topics delayed rates steady)
+fixed=(growth quotas damage queues hostile raftlog packets bridges migrate jobs packages systemd windows containers docker arm64 chart backup viewers phases joins replicas topics delayed rates steady)
 seed=${FIRST_SEED:-$((RANDOM * 32768 + 1))}
 
 run_tests() { $go test -count=1 -v -vet=off -parallel 1 -timeout 60m "$@"; }
@@ -44,7 +45,8 @@ run_step() {
 	containers) (cd scripts/image && run_tests . -run ClusterOfContainers -starts 10) ;;
 	docker) run_tests ./scripts/deploy -run DockerFaults -docker-faults ;;
 	arm64) run_tests ./internal/test/mainjob -run ARM64 -arm64 ;;
-	kubernetes) run_tests ./scripts/deploy -kubernetes ;;
+	chart) run_tests ./scripts/deploy -chart ;;
+	kubernetes) run_tests ./scripts/deploy -run "OnKubernetes/${SCENARIO:-}" -kubernetes ;;
 	windows) run_tests ./internal/test/chaos -run TestWindows -windows ;;
 	backup) run_tests ./internal/test/chaos -run BackupMemory -backup-mib 5120 ;;
 	viewers) run_tests ./internal/test/clustertest -run ViewerCost -viewer-cost ;;
@@ -64,7 +66,7 @@ run_step() {
 		simulate ./internal/test/simulation -run 'RandomWorkload|Linearizable|MemberTurnover|ForgetfulWorkers|TopicsKeep' \
 			-first-seed "$seed" -budget "$(($(count_seconds_left) * 10 / 17))s"
 		;;
-	*) echo "unknown step $1; the steps are: ${fixed[*]} strict bridgesim simulation" >&2 && exit 2 ;;
+	*) echo "unknown step $1; the steps are: ${fixed[*]} kubernetes strict bridgesim simulation" >&2 && exit 2 ;;
 	esac || failed+=("$1")
 }
 
@@ -86,6 +88,10 @@ run_within_budget() {
 	[ ${#postponed[@]} = 0 ] || echo "soak: not run, and first in the next run: ${postponed[*]}"
 }
 
+if [[ " $* " == *" kubernetes "* && -z ${KUBECONFIG:-} ]]; then
+	echo 'the step kubernetes installs the chart in a real cluster; set KUBECONFIG to the file of that cluster' >&2
+	exit 2
+fi
 trap 'exit 130' INT
 [ $# -gt 0 ] || run_within_budget
 for step; do run_step "$step"; done

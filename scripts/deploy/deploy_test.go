@@ -2,6 +2,7 @@
 package deploy
 
 import (
+	"flag"
 	"os"
 	"regexp"
 	"strings"
@@ -13,7 +14,13 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 )
 
-func TestMain(m *testing.M) { os.Exit(clustertest.Main(m)) }
+func TestMain(m *testing.M) {
+	flag.Parse()
+	if *usesCluster { // the programs are in the image, and kubectl may need the user's settings to log in
+		os.Exit(m.Run())
+	}
+	os.Exit(clustertest.Main(m))
+}
 
 // imageFile is the configuration of the container image.
 const imageFile = "../image/files/broker.conf"
