@@ -36,9 +36,13 @@ func (r *Router) routeMessage(m *message.Message, o *session.PublishOptions, p *
 	}
 	recent := r.matches.Get().(*recentMatches)
 	defer r.matches.Put(recent)
-	a := acceptance{r: r, m: m, o: *o, p: p}
-	a.scratch = r.findDestinations(recent, m, forAll)
-	a.m = r.recordSender(m, o.Sender, a.scratch)
+	to := r.findDestinations(recent, m, forAll)
+	if to.isEmpty() && len(to.histories) == 0 && o.Inbound == nil { // there is nothing to check or to store
+		r.recordAccepted(m, to, p, traced)
+		return nil
+	}
+	a := acceptance{scratch: to, r: r, m: m, o: *o, p: p}
+	a.m = r.recordSender(m, o.Sender, to)
 	a.isQueued = m.QoS > 0 || o.Inbound != nil
 	if err := a.checkQueues(); err != nil {
 		return err
@@ -61,17 +65,21 @@ func (r *Router) routeMessage(m *message.Message, o *session.PublishOptions, p *
 	if len(a.histories) > 0 && !a.isInHistories {
 		a.commitHistories()
 	}
-	p.isAccepted = true
-	if a.isEmpty() {
-		r.cfg.Unmatched.Add(m)
-	}
-	if traced != nil {
-		r.traceDestinations(traced, a.scratch)
-	}
+	r.recordAccepted(m, to, p, traced)
 	if o.Inbound == nil {
 		a.sendUnstored(&recent.delivery)
 	}
 	return nil
+}
+
+func (r *Router) recordAccepted(m *message.Message, to *scratch, p *pending, traced *tap.Record) {
+	p.isAccepted = true
+	if to.isEmpty() {
+		r.cfg.Unmatched.Add(m)
+	}
+	if traced != nil {
+		r.traceDestinations(traced, to)
+	}
 }
 
 // mustSpool reports whether a message for the clean sessions of other nodes has to wait in an outbox.
