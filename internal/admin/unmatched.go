@@ -40,7 +40,8 @@ func (v unmatchedService) ShowUnmatched(ctx context.Context, req *pb.ShowUnmatch
 			return convertUnmatched(v.s.cfg.Unmatched.Report()), nil
 		},
 		remote: func(ctx context.Context, conn grpc.ClientConnInterface) (*pb.ShowUnmatchedResponse, error) {
-			return pb.NewUnmatchedServiceClient(conn).ShowUnmatched(ctx, &pb.ShowUnmatchedRequest{Limit: unmatched.MaxTopics, LocalOnly: true, CountsOnly: true})
+			allRows := &pb.ShowUnmatchedRequest{Limit: unmatched.MaxTopics, LocalOnly: true, CountsOnly: true}
+			return pb.NewUnmatchedServiceClient(conn).ShowUnmatched(ctx, allRows)
 		},
 	}.ask(ctx, nodes)
 	if err != nil {

@@ -49,17 +49,24 @@ func addImpliedCommand(root *cobra.Command, args []string) []string {
 	if err != nil {
 		return args
 	}
-	at := slices.IndexFunc(args, func(word string) bool { return word == parent.Name() || parent.HasAlias(word) })
-	for _, cmd := range parent.Commands() {
-		hasKey := func(word string) bool {
-			key, _, hasValue := strings.Cut(word, "=")
-			return hasValue && slices.Contains(listSpellings(cmd, key), cmd.Annotations[implyingKey])
-		}
-		if cmd.Annotations[implyingKey] != "" && slices.ContainsFunc(rest, hasKey) {
+	for _, word := range rest {
+		if cmd := FindImplied(parent, word); cmd != nil {
+			at := slices.IndexFunc(args, func(word string) bool { return word == parent.Name() || parent.HasAlias(word) })
 			return slices.Insert(slices.Clone(args), at+1, cmd.Name())
 		}
 	}
 	return args
+}
+
+// FindImplied returns the command below parent that the argument key=value implies, or nil.
+func FindImplied(parent *cobra.Command, word string) *cobra.Command {
+	key, _, hasValue := strings.Cut(word, "=")
+	for _, cmd := range parent.Commands() {
+		if implying := cmd.Annotations[implyingKey]; hasValue && implying != "" && slices.Contains(listSpellings(cmd, key), implying) {
+			return cmd
+		}
+	}
+	return nil
 }
 
 func annotateCommand(cmd *cobra.Command, key, value string) {

@@ -90,6 +90,8 @@ func checkCommand(cmd *cobra.Command, words []string) error {
 		case word == "--": // another program follows
 			return nil
 		case word == "" || word == "--help" || word == "-h":
+		case kv.FindImplied(cmd, word) != nil:
+			cmd = kv.FindImplied(cmd, word)
 		case placeholder.MatchString(key):
 			if cmd.HasSubCommands() {
 				return nil
