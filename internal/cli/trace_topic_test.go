@@ -151,6 +151,7 @@ func TestFollowingMessagesOnAPair(t *testing.T) {
 	t.Cleanup(web.Close)
 	run(t, a, "group", "add", "name=billing", "topic=jobs/#")
 	run(t, a, "group", "add", "name=small", "topic=small", "max-messages=1")
+	run(t, a, "group", "add", "name=past", "topic=state", "history=1h")
 	run(t, a, "sink", "add", "name=archive", "topic=orders", "type=http", "url="+web.URL)
 	run(t, a, "sink", "pause", "archive")
 	run(t, a, "acl", "add", "--all-clients", "topic=secret/#", "access=deny")
@@ -173,7 +174,7 @@ func TestFollowingMessagesOnAPair(t *testing.T) {
 			{packet.Publish{Topic: "orders", QoS: 1}, []string{`given to sink "archive" for "orders" (paused)`}},
 			{packet.Publish{Topic: "Jobs/invoice", QoS: 1}, []string{"matched by nobody", `the filter "jobs/#" of group "billing" differs only in letter case`}},
 			{packet.Publish{Topic: "secret/x", QoS: 1}, []string{`denied by the rule deny "secret/#" for all clients`}},
-			{packet.Publish{Topic: "state", QoS: 1, Retain: true, Payload: []byte("on")}, []string{"payload: on", "matched by nobody", "retained"}},
+			{packet.Publish{Topic: "state", QoS: 1, Retain: true, Payload: []byte("on")}, []string{"payload: on", "matched by nobody", `given to group "past" for "state"`, "retained"}},
 			{packet.Publish{Topic: "state", QoS: 1, Retain: true, Payload: []byte("far too long")}, []string{"refused: the message is too large to be retained"}},
 			{packet.Publish{Topic: "state", Retain: true, Payload: []byte("far too long")}, []string{"not retained: the message is too large to be retained; see max_retained_message_size"}},
 			{packet.Publish{Topic: "small", QoS: 1}, []string{`given to group "small" for "small" (no worker)`}},
@@ -221,8 +222,8 @@ func TestFollowingMessagesOnAPair(t *testing.T) {
 		if got := run(t, b, "route", "show", "jobs/invoice", "--format=json"); !strings.Contains(got, `[{"topic":"jobs/#","node":null,"group":"billing"}]`) {
 			t.Errorf("route show:\n%s", got)
 		}
-		if got := run(t, b, "routes", "list") + run(t, b, "route", "show", "work"); strings.Contains(got, "jobs") || strings.Contains(got, "no worker") {
-			t.Errorf("the idle group is listed where it does not belong:\n%s", got)
+		if got := run(t, b, "routes", "list") + run(t, b, "route", "show", "work") + run(t, b, "route", "show", "state"); strings.Contains(got, "jobs") || strings.Contains(got, "no worker") {
+			t.Errorf("a group is listed as idle where it does not belong:\n%s", got)
 		}
 	})
 	t.Run("traffic", func(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 type ListedRoute struct {
 	Mountpoint, Filter, Group string
 	Nodes                     []message.NodeID // in no particular order; valid during the callback
-	// Collects: the group is declared, so it gets messages even without Nodes.
+	// Collects: the group is declared, so it keeps jobs for workers even without Nodes. A history never has workers.
 	Collects bool
 }
 
@@ -75,7 +75,7 @@ func (l *ListedRoute) addNode(n message.NodeID) {
 func listGroup(g *roster) ListedRoute {
 	l := ListedRoute{Mountpoint: g.key.Mountpoint, Filter: g.key.Filter, Group: g.key.Name}
 	if d := g.Declaration(); d != nil {
-		l.Collects = !d.IsRetired()
+		l.Collects = !d.IsRetired() && !d.IsHistory()
 	}
 	for _, m := range g.Members() {
 		l.addNode(m.Node)

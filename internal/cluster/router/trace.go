@@ -69,6 +69,9 @@ func (r *Router) traceDestinations(record *tap.Record, to *scratch) {
 	for _, g := range to.groups {
 		record.AddReceiver(describeGroup(g))
 	}
+	for _, g := range to.histories { // it has no members, and therefore no state
+		record.AddReceiver(tap.Receiver{Kind: tap.Group, Name: g.key.Name, Filter: g.key.Filter})
+	}
 	for _, n := range to.nodes {
 		if n.hasClean {
 			record.AddReceiver(tap.Receiver{Kind: tap.Node, Name: r.nameNode(n.id), State: describeState(r.cfg.Links.IsUp(n.id))})
