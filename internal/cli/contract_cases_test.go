@@ -79,7 +79,7 @@ func contractCases() []contractCase {
 		{line: "dead-letter replay group=billing", shows: groups},
 		{line: "group move name=billing to=invoices", before: []string{"group add name=invoices topic=jobs"}, shows: groups},
 		{line: "group read name=history", scope: wholeCluster, before: []string{"group add name=history topic=jobs history=1h", "pub topic=jobs message=1 --qos 1"}},
-		{line: "group copy name=history to=invoices", shows: groups},
+		{line: "group copy name=history to=invoices", kind: repeats, shows: groups},
 		{line: "group purge name=invoices", shows: groups},
 		{line: "group wait name=billing --empty", before: []string{"group delete name=invoices", "group delete name=history", "group purge name=billing"}},
 		{line: "group delete name=billing", shows: "export"},
