@@ -34,6 +34,9 @@ func (l *loop) onJob(job *pb.WorkJob) {
 
 // reuseAttempt reports whether an earlier attempt answers for a job. The restart of a node thus makes no worker repeat its own work.
 func (l *loop) reuseAttempt(job *pb.WorkJob) bool {
+	if job.GetIsCopy() { // an operator wants it to be done again
+		return false
+	}
 	if l.completed.has(job.GetId()) {
 		l.link.sendResult(job.GetNumber(), result{verdict: completed})
 		return true

@@ -190,7 +190,7 @@ func (c *workCall) queueJob(number uint64, j *worker.Job) {
 		Number: number, Id: j.ID, ReceivedAt: timestamppb.New(j.ReceivedAt), Qos: uint32(j.QoS), Attempt: uint32(j.Attempt),
 		// Only a plugin can set invalid text, but a response with it could not be encoded.
 		Topic: strings.ToValidUTF8(j.Topic, "\uFFFD"), ClientId: strings.ToValidUTF8(j.ClientID, "\uFFFD"),
-		Payload: j.Payload[:first], PayloadSize: int64(len(j.Payload)),
+		Payload: j.Payload[:first], PayloadSize: int64(len(j.Payload)), IsCopy: j.IsCopy,
 	}})
 	for part := range slices.Chunk(j.Payload[first:], payloadPartBytes) {
 		c.unsent.Push(&pb.TakeJobsResponse{PayloadPart: part})

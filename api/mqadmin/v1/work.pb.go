@@ -296,7 +296,10 @@ type WorkJob struct {
 	// rest.
 	Payload []byte `protobuf:"bytes,8,opt,name=payload,proto3" json:"payload,omitempty"`
 	// Size of the whole payload in bytes.
-	PayloadSize   int64 `protobuf:"varint,9,opt,name=payload_size,json=payloadSize,proto3" json:"payload_size,omitempty"`
+	PayloadSize int64 `protobuf:"varint,9,opt,name=payload_size,json=payloadSize,proto3" json:"payload_size,omitempty"`
+	// Whether an operator has copied the job from a history. The worker should then do it, even if it
+	// has recently completed a job with the same id.
+	IsCopy        bool `protobuf:"varint,70,opt,name=is_copy,json=isCopy,proto3" json:"is_copy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -394,6 +397,13 @@ func (x *WorkJob) GetPayloadSize() int64 {
 	return 0
 }
 
+func (x *WorkJob) GetIsCopy() bool {
+	if x != nil {
+		return x.IsCopy
+	}
+	return false
+}
+
 var File_mqadmin_v1_work_proto protoreflect.FileDescriptor
 
 const file_mqadmin_v1_work_proto_rawDesc = "" +
@@ -420,7 +430,7 @@ const file_mqadmin_v1_work_proto_rawDesc = "" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12%\n" +
 	"\x03job\x18\x02 \x01(\v2\x13.mqadmin.v1.WorkJobR\x03job\x12!\n" +
 	"\fpayload_part\x18\x03 \x01(\fR\vpayloadPart\x12%\n" +
-	"\x0eoverdue_number\x18\x04 \x01(\x04R\roverdueNumber\"\x8a\x02\n" +
+	"\x0eoverdue_number\x18\x04 \x01(\x04R\roverdueNumber\"\xa3\x02\n" +
 	"\aWorkJob\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12;\n" +
@@ -431,7 +441,8 @@ const file_mqadmin_v1_work_proto_rawDesc = "" +
 	"\tclient_id\x18\x06 \x01(\tR\bclientId\x12\x18\n" +
 	"\aattempt\x18\a \x01(\rR\aattempt\x12\x18\n" +
 	"\apayload\x18\b \x01(\fR\apayload\x12!\n" +
-	"\fpayload_size\x18\t \x01(\x03R\vpayloadSize2^\n" +
+	"\fpayload_size\x18\t \x01(\x03R\vpayloadSize\x12\x17\n" +
+	"\ais_copy\x18F \x01(\bR\x06isCopy2^\n" +
 	"\vWorkService\x12O\n" +
 	"\bTakeJobs\x12\x1b.mqadmin.v1.TakeJobsRequest\x1a\x1c.mqadmin.v1.TakeJobsResponse\"\x04\xc8\xc1\x18\x02(\x010\x01B5Z3github.com/mqadmin/mqadmin/api/mqadmin/v1;mqadminv1b\x06proto3"
 

@@ -256,6 +256,7 @@ func (c *copier) addWhileRoom(tx *txn.Tx, entries []historyEntry) (left []histor
 			return entries[i:], err
 		}
 		job := p.newJob(tx, e.Entry.Job.Policy)
+		job.IsCopy = true
 		setReceived(&job, e.Entry.Job.FirstReceived())
 		if p.isByTopic(&job) {
 			c.countYield()

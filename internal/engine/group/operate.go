@@ -184,8 +184,9 @@ func (m *Manager) ReplayDeadLetters(ctx context.Context, k Key, s groupinfo.Sele
 			return err
 		}
 		job := seg.take(tx, it).Stored
-		received := job.Entry.Job.FirstReceived()
+		received, isCopy := job.Entry.Job.FirstReceived(), job.Entry.Job.IsCopy
 		job.Entry.Job = seg.p.newJob(tx, job.Entry.Job.Policy)
+		job.Entry.Job.IsCopy = isCopy
 		setReceived(&job.Entry.Job, received)
 		seg.p.count(tx).Accepted++
 		m.cfg.Queues.CountJobIn()

@@ -64,6 +64,8 @@ type Out struct {
 	IsJob   bool
 	owned   bool // see Delivery.Owned
 	Attempt uint32
+	// IsCopy is msgstore.Job.IsCopy.
+	IsCopy bool
 	// ReceivedAt is msgstore.Job.FirstReceived, or 0 unless IsJob is set.
 	ReceivedAt ticket.Time
 	// Message is nil with Pubrel.

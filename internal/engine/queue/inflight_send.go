@@ -85,6 +85,7 @@ func (w *inflight) sendPacket(o packetOut, p *pull) {
 	out.Message, out.owned = e.msg, e.owned
 	out.Retain, out.SubscriptionIDs = e.retain, e.ids
 	out.IsJob, out.ReceivedAt = e.isJob(), e.job.FirstReceived()
+	out.IsCopy = e.job.IsCopy
 	if e.job.ShowsAttempt {
 		out.Attempt = uint32(e.job.Failures) + 1
 	}

@@ -28,6 +28,8 @@ type Job struct {
 	// Retain is the flag of the PUBLISH.
 	Retain  bool
 	Payload []byte
+	// IsCopy: the job comes from a history, and has the ID of an earlier one.
+	IsCopy bool
 	// Attempt begins with 1.
 	Attempt    int
 	Properties message.Properties
@@ -45,6 +47,7 @@ func newJob(o *queue.Out) *Job {
 	return &Job{
 		ID: formatID(digest, receivedAt), ReceivedAt: receivedAt, Topic: m.Topic, QoS: m.QoS, ClientID: m.Publisher, Payload: m.Payload,
 		Attempt: max(int(o.Attempt), 1), Properties: *cmp.Or(m.Properties, &message.Properties{}), Sender: origin.Sender, Retain: m.Retain,
+		IsCopy: o.IsCopy,
 	}
 }
 

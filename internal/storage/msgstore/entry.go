@@ -41,6 +41,8 @@ type Job struct {
 	IsUncounted bool
 	// IsHistory: the message belongs to a history, so no member ever gets it.
 	IsHistory bool
+	// IsCopy: an operator has copied the job from a history, so it repeats an earlier one on purpose.
+	IsCopy bool
 	// Request says whether the member has asked for a retry or a dead letter during the present attempt.
 	Request Request
 	// Death is set in a dead letter.
@@ -80,6 +82,7 @@ const (
 	_
 	jobUncounted
 	jobHistory
+	jobCopy
 )
 
 func (j *Job) appendFate(b []byte) []byte {
@@ -91,6 +94,7 @@ func (j *Job) appendFate(b []byte) []byte {
 		fields.Flag(j.LeavesRoom)*jobLeavesRoom |
 		fields.Flag(j.IsUncounted)*jobUncounted |
 		fields.Flag(j.IsHistory)*jobHistory |
+		fields.Flag(j.IsCopy)*jobCopy |
 		fields.Flag(j.Due != 0)*jobDue |
 		fields.Flag(j.Death != nil && j.Death.Code != 0)*jobCode |
 		fields.Flag(j.ReceivedAt != 0)*jobReceivedAt |
@@ -125,6 +129,7 @@ func (j *Job) readFate(r *fields.Reader) {
 	j.LeavesRoom = flags&jobLeavesRoom != 0
 	j.IsUncounted = flags&jobUncounted != 0
 	j.IsHistory = flags&jobHistory != 0
+	j.IsCopy = flags&jobCopy != 0
 	j.Request = Request(flags / jobRequest % 4)
 	if flags&jobDue != 0 {
 		j.Due = ticket.Time(r.Number())
