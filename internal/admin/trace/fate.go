@@ -196,8 +196,8 @@ var lossCauses = map[string]string{
 
 func explainLoss(m *pb.TracedMessage) string {
 	text := "dropped"
-	for _, to := range m.GetReceivers() {
-		text += " for " + nameReceiver(to)
+	if receivers := m.GetReceivers(); len(receivers) > 0 { // a loss has at most one
+		text += " for " + nameReceiver(receivers[0])
 	}
 	text += " with the reason " + m.GetReason()
 	if cause := lossCauses[m.GetReason()]; cause != "" {
