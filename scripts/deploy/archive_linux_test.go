@@ -38,8 +38,7 @@ func findOldArchive(t *testing.T) string {
 	if *givenOldArchive != "" {
 		return *givenOldArchive
 	}
-	heading := regexp.MustCompile(`\n## ` + regexp.QuoteMeta(peer.PreviousRelease) + ` .*\s+Commit ([0-9a-f]+)`)
-	commit, source := findMatch(t, heading, top+"CHANGELOG.md"), t.TempDir()
+	commit, source := findPreviousCommit(t), t.TempDir()
 	packed := filepath.Join(source, "source.tar")
 	if r := clustertest.Run(t.Context(), "git", "-C", top, "archive", "--output="+packed, commit); r.Code != 0 {
 		t.Skipf("needs the commit %s in the git history: %s", commit, r.Stderr)

@@ -11,10 +11,20 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 )
 
-// oldCommit is the release 0.7.0.
-const oldCommit = "ed83b45e"
+// findPreviousCommit returns the commit of the previous release.
+func findPreviousCommit(t *testing.T) string {
+	t.Helper()
+	heading := regexp.MustCompile(`\n## ` + regexp.QuoteMeta(peer.PreviousRelease) + ` .*\s+Commit ([0-9a-f]+)`)
+	m := heading.FindStringSubmatch(readFile(t, "../../CHANGELOG.md"))
+	if m == nil {
+		t.Fatalf("CHANGELOG.md lacks the commit of %s", peer.PreviousRelease)
+	}
+	return m[1]
+}
 
 // TestOnKubernetes follows docs/guides/kubernetes.md on a real cluster. Each scenario has a namespace of its own.
 func TestOnKubernetes(t *testing.T) {
@@ -46,7 +56,7 @@ func TestOnKubernetes(t *testing.T) {
 	t.Run("upgrade", func(t *testing.T) {
 		s := newSite(t)
 		s.installOldRelease()
-		s.underLoad("upgrade from 0.7.0", func() {
+		s.underLoad("upgrade from "+peer.PreviousRelease, func() {
 			s.upgrade(selectImage(currentImage()), "--set=test.existingSecret=login")
 			s.awaitCluster(3)
 		})
@@ -56,6 +66,11 @@ func TestOnKubernetes(t *testing.T) {
 			s.install(3)
 		})
 		s.uninstall()
+	})
+	t.Run("rollback", func(t *testing.T) {
+		s := newSite(t)
+		s.install(3)
+		s.underLoad("a wrong setting without the check", s.rollBackWrongSetting)
 	})
 	t.Run("operate", func(t *testing.T) {
 		s := newSite(t)
@@ -94,14 +109,14 @@ func (s *site) install(members int, flags ...string) {
 func (s *site) installOldRelease() {
 	dir := s.t.TempDir()
 	archive := filepath.Join(dir, "old.tar")
-	run(s.t, "git", "-C", "../..", "archive", "--output="+archive, oldCommit, "scripts/deploy/chart", "docs/guides/monitor")
+	run(s.t, "git", "-C", "../..", "archive", "--output="+archive, findPreviousCommit(s.t), "scripts/deploy/chart", "docs/guides/monitor")
 	run(s.t, "tar", "-C", dir, "-xf", archive)
 	s.helm("install", "mqadmin", filepath.Join(dir, "scripts/deploy/chart"), "--values="+s.values,
 		selectImage(oldImage()), "--wait", "--timeout="+stepTimeout)
 	s.awaitCluster(3)
 }
 
-// upgrade has more time than other steps, because pods of 0.7.0 wait for the DNS cache after each restart.
+// upgrade has more time than other steps, because older brokers wait for the DNS cache after each restart.
 func (s *site) upgrade(flags ...string) {
 	s.t.Helper()
 	s.helm(append([]string{"upgrade", "mqadmin", "chart", "--reuse-values", "--wait", "--timeout=290s"}, flags...)...)
@@ -217,6 +232,27 @@ func (s *site) upgradeWithWrongSetting() {
 		s.t.Errorf("the pods were %s, and are now %s", before, after)
 	}
 	s.admin("node", "safe-to-stop", "--wait")
+}
+
+// rollBackWrongSetting restarts a broker while the update is stuck, and the config map of that broker's pod no longer exists.
+func (s *site) rollBackWrongSetting() {
+	awaitRestart := func(pod string) {
+		s.await(func() error {
+			const query = `--output=jsonpath={.status.containerStatuses[?(@.name=="broker")].restartCount}`
+			count, err := s.try("", "kubectl", "get", "pod", pod, query)
+			if err == nil && (count == "" || count == "0") {
+				return fmt.Errorf("the broker of %s has not restarted", pod)
+			}
+			return err
+		})
+	}
+	s.helm("upgrade", "mqadmin", "chart", "--reuse-values", "--set=settings.max_ofline_messages=1,skipSettingsCheck=true")
+	awaitRestart("mqadmin-2")
+	_, _ = s.try("", "kubectl", "exec", "mqadmin-1", "--", "mqadmin", "node", "stop", "--yes") // the command may end with its container
+	awaitRestart("mqadmin-1")
+	s.kubectl("wait", "pod/mqadmin-1", "--for=condition=Ready", "--timeout="+stepTimeout)
+	s.helm("rollback", "mqadmin", "--wait", "--timeout="+stepTimeout)
+	s.awaitCluster(3)
 }
 
 func (s *site) enlargeVolumes() {

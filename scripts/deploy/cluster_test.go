@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 )
 
 var usesCluster = flag.Bool("kubernetes", false, "install the chart in the cluster of KUBECONFIG, which must have the images IMAGE and OLD_IMAGE")
@@ -30,7 +31,7 @@ type site struct {
 	loads     int    // the number of pods that have sent jobs
 }
 
-// siteValues also suit the chart of 0.7.0.
+// siteValues also suit the chart of the previous release.
 const siteValues = `
 persistentVolume: {size: 1Gi}
 additionalEnv:
@@ -131,9 +132,9 @@ func (s *site) logState() {
 	}
 }
 
-// currentImage and oldImage are the names under which the cluster can pull the image of this checkout, and that of 0.7.0.
+// currentImage and oldImage are the names under which the cluster can pull the image of this checkout, and that of the previous release.
 func currentImage() string { return cmp.Or(os.Getenv("IMAGE"), "mqadmin:latest") }
-func oldImage() string     { return cmp.Or(os.Getenv("OLD_IMAGE"), "mqadmin:0.7.0") }
+func oldImage() string     { return cmp.Or(os.Getenv("OLD_IMAGE"), "mqadmin:"+peer.PreviousRelease) }
 
 // selectImage returns the flag of helm for REPOSITORY:TAG.
 func selectImage(image string) string {
