@@ -25,7 +25,8 @@ func (a *api) describeHistory() *pb.InspectGroupResponse {
 // CopyHistory repeats the request in a warning.
 func (*api) CopyHistory(req *pb.CopyHistoryRequest, stream grpc.ServerStreamingServer[pb.CopyHistoryResponse]) error {
 	age := time.Since(req.GetSince().AsTime()).Round(time.Hour)
-	effect := &pb.Effect{Counts: map[string]uint64{"messages_copied": 2}, Warnings: []string{"to " + req.GetTo() + " " + req.GetMessageTopic() + " " + age.String()}}
+	warning := "to " + req.GetTo() + " " + req.GetMessageTopic() + " " + age.String()
+	effect := &pb.Effect{Counts: map[string]uint64{"messages_copied": 2}, Warnings: []string{warning}}
 	result := &pb.CopyHistoryResult{Effect: effect, Failures: []*pb.NodeFailure{{Node: "n2", Message: "down"}}}
 	return stream.Send(&pb.CopyHistoryResponse{Event: &pb.CopyHistoryResponse_Result{Result: result}})
 }

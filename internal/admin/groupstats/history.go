@@ -63,7 +63,7 @@ func judgeHistory(g *pb.Group) *pb.GroupFinding {
 	messages := plural.Count(g.GetWaiting(), "message")
 	switch gap := g.GetHistoryGap(); {
 	case g.GetRetired():
-		return &pb.GroupFinding{Kind: KindRetired, Text: "The history collects no more messages, and ends when those that it has have expired. It has " + messages + "."}
+		return &pb.GroupFinding{Kind: KindRetired, Text: "The history collects nothing any more. It has " + messages + ", and ends when all have expired."}
 	case gap != nil:
 		cause, remedy := explainGap(gap)
 		return &pb.GroupFinding{
