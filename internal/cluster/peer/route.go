@@ -125,8 +125,8 @@ func (p *Port) dialWhile(ctx, current context.Context, with proofs, own hello, a
 // findLinkAt returns the link to the member that announces an address, or nil. expect is its id, or 0 for any.
 func (p *Port) findLinkAt(address string, expect message.NodeID) (found *link) {
 	for id, l := range *p.links.Load() {
-		isExpected := expect == 0 || expect == id
-		if isExpected && l.dialAddress() == address && (found == nil || id < found.node) {
+		isExpected, isLowest := expect == 0 || expect == id, found == nil || id < found.node
+		if isExpected && isLowest && l.dialAddress() == address {
 			found = l
 		}
 	}

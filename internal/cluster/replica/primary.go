@@ -105,7 +105,8 @@ func (p *Primary) IsCurrent() bool {
 	r, ok := p.cfg.Metadata.Replica(p.cfg.Self)
 	g := p.gate.state()
 	isOwnLog := func(s *stream) bool { return s != nil && s.recorded.IsClosed() && s.id == r.Log } // a previous process may have gone on alone
-	return ok && !r.Behind && !g.isOpen && (isOwnLog(g.stream) || isOwnLog(g.next)) && g.accepted != 0
+	isSent := isOwnLog(g.stream) || isOwnLog(g.next)
+	return ok && !r.Behind && !g.isOpen && isSent && g.accepted != 0
 }
 
 // ExpectClients says that the start has succeeded. Until then a store whose replica is current answers no batch without it, so a start

@@ -179,8 +179,10 @@ func (d *frameDecoder) beginFrame() {
 }
 
 func (d *frameDecoder) unmask(b []byte) {
-	for wide := uint64(d.mask)<<32 | uint64(d.mask); len(b) >= 8; b = b[8:] {
+	wide := uint64(d.mask)<<32 | uint64(d.mask)
+	for len(b) >= 8 {
 		binary.LittleEndian.PutUint64(b, binary.LittleEndian.Uint64(b)^wide)
+		b = b[8:]
 	}
 	for i := range b {
 		b[i] ^= byte(d.mask)
