@@ -46,7 +46,7 @@ func testInstall(t *testing.T) {
 		strings.Repeat("x", 53): {"--set=pdb.minAvailable=2,cookie.existingSecret=mine,definitionsSecret=mine,service.type=LoadBalancer"},
 	} {
 		file := filepath.Join(t.TempDir(), "all.yaml")
-		writeFile(t, file, run(t, "helm", append([]string{"template", name, "chart", "--is-upgrade"}, values...)...))
+		writeFile(t, file, run(t, "helm", append([]string{"template", name, "chart", "--is-upgrade", "--skip-tests"}, values...)...))
 		run(t, "kubectl", "apply", namespace, "--dry-run=server", "--validate=strict", "--warnings-as-errors", "--filename="+file)
 		run(t, "helm", append([]string{"install", name, "chart", namespace}, values...)...)
 	}

@@ -71,6 +71,7 @@ func TestOnKubernetes(t *testing.T) {
 		s := newSite(t)
 		s.install(3)
 		s.underLoad("a wrong setting without the check", s.rollBackWrongSetting)
+		s.uninstall()
 	})
 	t.Run("operate", func(t *testing.T) {
 		s := newSite(t)

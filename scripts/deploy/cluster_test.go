@@ -49,6 +49,7 @@ func newSite(t *testing.T) *site {
 	t.Cleanup(func() {
 		if t.Failed() {
 			s.logState()
+			_, _ = s.try("", "helm", "uninstall", "mqadmin") // the deletion of the namespace also ends the pods, but slowly
 		}
 		if _, err := s.try("", "kubectl", "delete", "namespace", s.namespace, "--timeout=10m"); err != nil {
 			t.Error(err)
@@ -134,7 +135,8 @@ func (s *site) logState() {
 
 // currentImage and oldImage are the names under which the cluster can pull the image of this checkout, and that of the previous release.
 func currentImage() string { return cmp.Or(os.Getenv("IMAGE"), "mqadmin:latest") }
-func oldImage() string     { return cmp.Or(os.Getenv("OLD_IMAGE"), "mqadmin:"+peer.PreviousRelease) }
+
+func oldImage() string { return cmp.Or(os.Getenv("OLD_IMAGE"), "mqadmin:"+peer.PreviousRelease) }
 
 // selectImage returns the flag of helm for REPOSITORY:TAG.
 func selectImage(image string) string {
