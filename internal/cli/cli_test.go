@@ -135,7 +135,7 @@ func TestExamplesWork(t *testing.T) {
 		}
 		return new(net.Dialer).DialContext(ctx, network, address)
 	}
-	for _, name := range []string{"old.conf", "vmq.passwd", "vmq.acl", "cluster.yaml", "db.url"} {
+	for _, name := range []string{"old.conf", "vmq.passwd", "vmq.acl", "cluster.yaml", "db.url", "kafka.url"} {
 		if err := os.WriteFile(name, []byte("username = admin\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
