@@ -22,7 +22,7 @@
 
 {{/* A password file that does not exist is an error for "mqadmin doctor". */}}
 {{- $sources := print (toJson .Values.additionalEnv) (toJson .Values.settings) -}}
-{{- if not (regexMatch "(?i)DOCKER_VERNEMQ_USER_|password_file" $sources) -}}
+{{- if not (regexMatch "(?i)MQADMIN_USER_|DOCKER_VERNEMQ_USER_|password_file" $sources) -}}
   {{- $_ := set $settings "plugins.vmq_passwd" "off" -}}
 {{- end -}}
 
