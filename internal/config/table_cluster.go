@@ -76,6 +76,12 @@ func clusterSettings() []Setting {
 			Doc: "The name of the rack, room or availability zone of this node. The second copy of the node's messages is kept on a node " +
 				"in a different zone, if there is one. The votes are spread so that no zone has a majority, if that is possible.",
 		},
+	}, linkSettings()...)
+}
+
+// linkSettings returns the limits of the traffic between nodes.
+func linkSettings() []Setting {
+	return append([]Setting{
 		{
 			Key: "remote_enqueue_timeout", Type: TypeDuration, Words: []string{infinity}, Default: "5000", Runtime: true,
 			Doc: "How long a client waits for its queued messages after it reconnects to a different node. " +
