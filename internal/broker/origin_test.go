@@ -99,7 +99,7 @@ func TestOriginPropertiesReachSinksAndBridges(t *testing.T) {
 		"vmq_bridge.tcp.hq.mqtt_version = 5", "vmq_bridge.tcp.hq.topic.1 = plant/+ out 1")...)
 	runAdmin(t, b, "", "sink", "add", "name=s", "topic=plant/#", "type=http", "url="+service.URL)
 	poll.Until(t, "the bridge has subscribed", func() bool {
-		out, _ := runAdmin(t, b, "", "route", "show", "topic=plant/1")
+		out, _ := runAdmin(t, b, "", "subscriptions", "list", "topic=plant/1")
 		return strings.Contains(out, message.BridgePrefix) && remote.sessions.Connections() == 2
 	})
 	enterOven(t, b).publishForged("plant/1", []byte("21"), false)
