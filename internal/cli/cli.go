@@ -169,7 +169,7 @@ func newRoot(f *command.Factory) *cobra.Command {
 func newTree(f *command.Factory) *cobra.Command {
 	root := command.NewGroup(f.Name, "Manage a cluster of MQTT brokers",
 		"Inspects and manages a cluster of MQTT brokers. To reach another host, use --address or --context.",
-		"  mqadmin doctor\n  mqadmin cluster show\n  mqadmin group add name=billing topic=jobs/#")
+		"  mqadmin doctor\n  mqadmin group add name=billing topic=jobs/#")
 	addCommands(f, root)
 	root.SilenceErrors, root.SilenceUsage = true, true
 	root.DisableSuggestions = true // command.Subcommand suggests, at every level
