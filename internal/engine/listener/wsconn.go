@@ -244,7 +244,7 @@ func (c *wsConn) closeWith(status websocket.StatusCode) {
 }
 
 func (c *wsConn) finishClose(status websocket.StatusCode) {
-	cut := time.AfterFunc(closeGrace, func() { c.web.Close() })
+	cut := time.AfterFunc(closeGrace, func() { _ = c.web.Close() })
 	defer cut.Stop()
 	defer c.Conn.Close()
 	c.Conn.SetReadDeadline(time.Unix(1, 0)) // ends a Read that waits
