@@ -117,7 +117,7 @@ func TestMissingPartOfAHistoryIsCopiedLater(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it starts a cluster")
 	}
-	inSite(t, row{nodes: 3}, func(s *site) {
+	inSite(t, row{nodes: 3, settings: setNetsplit("on")}, func(s *site) { // the remaining node has to store the copied jobs alone
 		s.run("mqadmin group add name=history topic=jobs/# history=7d")
 		s.publishJobs(s.n1, 1)
 		s.publishJobs(s.n3, 2)
