@@ -73,6 +73,7 @@ type lab struct {
 func newLab(t *testing.T) *lab {
 	t.Helper()
 	l := &lab{dir: t.TempDir()}
+	t.Cleanup(func() { l.killBrokers(t) })
 	for _, line := range []string{
 		"mount --make-rprivate /",
 		"mount -t proc proc /proc",
@@ -87,6 +88,18 @@ func newLab(t *testing.T) *lab {
 	writeFile(t, filepath.Join(l.path, "sudo"), "#!/bin/sh\nexec \"$@\"\n", 0o755)
 	writeFile(t, filepath.Join(l.path, "service"), "#!/bin/sh\nexec \"$1\" \"$2\"\n", 0o755)
 	return l
+}
+
+// killBrokers precedes the removal of the lab's directory, which fails if a broker creates a file meanwhile.
+func (l *lab) killBrokers(t *testing.T) {
+	t.Helper()
+	files, _ := filepath.Glob(filepath.Join(l.dir, "host-*", "var-run", "mqadmin", "broker.pid"))
+	for _, file := range files {
+		text, _ := os.ReadFile(file)
+		if pid, err := strconv.Atoi(strings.TrimSpace(string(text))); err == nil && !ended(pid) {
+			killProcess(t, pid)
+		}
+	}
 }
 
 // install makes the programs known on every host, under VerneMQ's names too.
@@ -249,7 +262,11 @@ func (h *host) pid(t *testing.T) int {
 // kill9 is a power cut of the broker.
 func (h *host) kill9(t *testing.T) {
 	t.Helper()
-	pid := h.pid(t)
+	killProcess(t, h.pid(t))
+}
+
+func killProcess(t *testing.T, pid int) {
+	t.Helper()
 	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
