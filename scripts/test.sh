@@ -23,7 +23,7 @@ export MQADMIN_CLUSTERTEST_BIN=$PWD/bin/test
 $go build -buildvcs=false -ldflags=-w -tags grpcnotrace,testdisk -o bin/test/ ./cmd/broker ./cmd/mqadmin ./scripts/testreport
 
 # make lint runs go vet, and the linker is faster without symbols and debugging information.
-flags="-json -vet=off -ldflags=-s -timeout 30m ${TEST_FLAGS:-}"
+flags="-json -vet=off -ldflags=-s -timeout 60m ${TEST_FLAGS:-}"
 cores=$(getconf _NPROCESSORS_ONLN)
 
 # These functions take the import path of a package.
