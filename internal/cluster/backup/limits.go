@@ -44,9 +44,7 @@ func needsV06(v *state.View) bool {
 			return true
 		}
 	}
-	return v.Accounts().HasQuotas() || slices.ContainsFunc(v.Declarations(), func(d *groupinfo.Declaration) bool {
-		return state.LevelOfFeature(state.FeatureOfGroup(state.DeclarationToPB(d))) >= state.LevelV06
-	})
+	return v.Accounts().HasQuotas() || hasGroupOfLevel(v, state.LevelV06)
 }
 
 // needsV08 reports whether the cluster has API keys, settings or groups that nodes below state.LevelV08 do not know.
@@ -56,8 +54,13 @@ func needsV08(v *state.View) bool {
 			return true
 		}
 	}
-	return slices.ContainsFunc(v.Keys(), state.IsWorkerKey) || slices.ContainsFunc(v.Declarations(), func(d *groupinfo.Declaration) bool {
-		return state.LevelOfFeature(state.FeatureOfGroup(state.DeclarationToPB(d))) >= state.LevelV08
+	return slices.ContainsFunc(v.Keys(), state.IsWorkerKey) || hasGroupOfLevel(v, state.LevelV08)
+}
+
+// hasGroupOfLevel reports whether a declared group needs a level, or a higher one.
+func hasGroupOfLevel(v *state.View, level uint32) bool {
+	return slices.ContainsFunc(v.Declarations(), func(d *groupinfo.Declaration) bool {
+		return state.LevelOfFeature(state.FeatureOfGroup(state.DeclarationToPB(d))) >= level
 	})
 }
 

@@ -38,7 +38,7 @@ func (s *Service) Restore(ctx context.Context, file io.Reader, dryRun bool) (*pb
 	if refusal := checkNoSessions(view); refusal != nil {
 		return confirmRestored(view, file, dryRun, refusal)
 	}
-	resp := &pb.RestoreBackupResponse{Changed: true, DryRun: dryRun, DeletedSessions: countClientSessions(view)}
+	resp := &pb.RestoreBackupResponse{Changed: true, DryRun: dryRun, DeletedSessions: countSessionsAgainstRestore(view)}
 	hash := sha256.New()
 	if dryRun {
 		resp.Contents, err = readFile(io.TeeReader(file, hash), countExceptions(view, resp))
@@ -107,7 +107,7 @@ func (s *Service) CancelRestore(ctx context.Context, dryRun bool) (resp *pb.Rest
 	switch {
 	case !resp.GetChanged():
 	case dryRun:
-		resp.DeletedSessions = countClientSessions(view)
+		resp.DeletedSessions = countSessionsAgainstRestore(view)
 	default:
 		resp.DeletedSessions, err = s.runRestore(ctx, nil, func(context.Context, uint64) error { return nil })
 	}
@@ -143,7 +143,7 @@ func checkNoSessions(view *state.View) error {
 	}
 	for session := range view.SessionsAgainstRestore {
 		text := fmt.Sprintf("a backup can be restored only into a cluster without sessions; this cluster has %d session(s), for example %q",
-			countClientSessions(view), session.ID)
+			countSessionsAgainstRestore(view), session.ID)
 		if session.ID.IsWorker() {
 			text += `; the workers of sinks count until you run "mqadmin cluster finalize" or "mqadmin sink pause"`
 		}
@@ -160,7 +160,7 @@ func wouldRepeatJobs(view *state.View, hash []byte) bool {
 	return false
 }
 
-func countClientSessions(v *state.View) (n uint64) {
+func countSessionsAgainstRestore(v *state.View) (n uint64) {
 	for range v.SessionsAgainstRestore {
 		n++
 	}
@@ -253,5 +253,5 @@ func (s *Service) deleteClientSessions(ctx context.Context, restore uint64) (uin
 			return err
 		})
 	}
-	return countClientSessions(view), group.Wait()
+	return countSessionsAgainstRestore(view), group.Wait()
 }
