@@ -70,7 +70,7 @@ func (t topicTrace) runHere(ctx context.Context, send func(*pb.TraceTopicRespons
 	})
 }
 
-// addCause looks up what the path of a message has no time for: the rule that has denied it, or the subscription that it has missed.
+// addCause adds the rule that has denied a message, or a subscription that it nearly matches. Both searches are too slow for the router.
 func (t topicTrace) addCause(ctx context.Context, m *pb.TracedMessage) {
 	mountpoint := t.options.ID.Mountpoint
 	switch {

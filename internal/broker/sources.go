@@ -20,7 +20,7 @@ func (f sourceFile) path() string {
 	return filepath.Join(f.b.cfg.String("data_dir"), metaDir, "member-addresses")
 }
 
-// Load skips what it cannot read.
+// Load returns the saved addresses. It skips invalid lines, and treats an unreadable file as empty.
 func (f sourceFile) Load() map[message.NodeID]netip.Addr {
 	text, _ := atomicfile.Read(f.b.sys.Disk.FS(), f.path())
 	sources := map[message.NodeID]netip.Addr{}

@@ -23,7 +23,7 @@ type tracePage struct {
 // packetLine is a packet of a client, or a notice about the trace.
 type packetLine struct{ *pb.TraceClientResponse }
 
-// Sender says who has sent the packet. It is empty for a notice.
+// Sender names the side of the connection that has sent the packet. It is empty for a notice.
 func (l packetLine) Sender() string {
 	switch l.GetDirection() {
 	case pb.TraceDirection_TRACE_DIRECTION_RECEIVED:
@@ -129,7 +129,7 @@ func (s *Console) traceTopic(r *request) error {
 	}.serve(s, r)
 }
 
-// stopTraces ends the running trace, whoever has started it.
+// stopTraces ends the running trace, even if another user has started it.
 func (s *Console) stopTraces(r *request) error {
 	resp, err := pb.NewTraceServiceClient(r.conn).StopTraces(r.Context(), &pb.StopTracesRequest{})
 	if err != nil {

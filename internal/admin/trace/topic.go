@@ -46,7 +46,7 @@ func (r *run) gatherRecords(first Event) []Event {
 	return events
 }
 
-// emitRecords emits first and the events behind it in the order of their times, and says what it has omitted.
+// emitRecords emits first and the events behind it in the order of their times, and then the numbers of omitted losses and messages.
 func (r *run) emitRecords(first Event, emit func(Event) error) error {
 	events := r.gatherRecords(first)
 	slices.SortStableFunc(events, func(a, b Event) int { return a.At.Compare(b.At) })

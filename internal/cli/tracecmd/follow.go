@@ -27,7 +27,7 @@ type limits struct {
 	duration                        time.Duration
 }
 
-// bind adds the flags to cmd. unit is what the rate limit counts.
+// bind adds the flags to cmd. unit is the noun for the counted items in the help of the rate limit.
 func (l *limits) bind(cmd *cobra.Command, unit string) {
 	fs := cmd.Flags()
 	fs.IntVar(&l.rateMax, "rate-max", 10, "end the trace if there are more "+unit+" than this within --rate-interval")
