@@ -18,7 +18,7 @@ import (
 	"google.golang.org/protobuf/types/dynamicpb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/admin/admintest"
+	"github.com/mqadmin/mqadmin/internal/test/admintest"
 	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
 )
 

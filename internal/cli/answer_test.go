@@ -17,8 +17,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/cli/clitest"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
+	"github.com/mqadmin/mqadmin/internal/test/clitest"
 )
 
 // Lines of the HTTP API have VerneMQ's JSON as their answer, and nothing of this process.

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/cli/clitest"
+	"github.com/mqadmin/mqadmin/internal/test/clitest"
 )
 
 // TestNoCompletionOffersCommands calls the completion of every word and flag

@@ -24,7 +24,6 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
-	"github.com/mqadmin/mqadmin/internal/cli/migratecmd/vernemqtest"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
@@ -32,6 +31,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 	"github.com/mqadmin/mqadmin/internal/test/kit/mqtttest"
 	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
+	"github.com/mqadmin/mqadmin/internal/test/vernemqtest"
 )
 
 // contractCluster is a cluster of the real brokers n1 and n2, and the standalone brokers n3 to n5.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/mqadmin/mqadmin/internal/admin/manual"
-	"github.com/mqadmin/mqadmin/internal/cli/clitest"
+	"github.com/mqadmin/mqadmin/internal/test/clitest"
 )
 
 func TestTheManualListsItsChaptersInOrder(t *testing.T) {

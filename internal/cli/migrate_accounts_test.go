@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/mqadmin/mqadmin/internal/cli/command"
-	"github.com/mqadmin/mqadmin/internal/cli/migratecmd/vernemqtest"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/test/vernemqtest"
 )
 
 // queueMigration moves the queues of members of one group.

@@ -13,12 +13,12 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/mqadmin/mqadmin/internal/cli/migratecmd/vernemqtest"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/test/kit/brokertest"
 	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
 	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
+	"github.com/mqadmin/mqadmin/internal/test/vernemqtest"
 )
 
 // realNode is a broker of this process.

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/mqadmin/mqadmin/internal/admin"
-	"github.com/mqadmin/mqadmin/internal/admin/admintest"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+	"github.com/mqadmin/mqadmin/internal/test/admintest"
 	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
 )
 

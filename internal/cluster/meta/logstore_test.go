@@ -18,8 +18,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/storage/pebbledb/faultfs"
 	"github.com/mqadmin/mqadmin/internal/storage/raftlog"
+	"github.com/mqadmin/mqadmin/internal/test/faultfs"
 	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 

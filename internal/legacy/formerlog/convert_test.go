@@ -13,8 +13,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/mqadmin/mqadmin/internal/legacy/formerlog"
-	"github.com/mqadmin/mqadmin/internal/storage/pebbledb/faultfs"
 	"github.com/mqadmin/mqadmin/internal/storage/raftlog"
+	"github.com/mqadmin/mqadmin/internal/test/faultfs"
 )
 
 // TestConvertLog: a log of release 0.1.0 is converted completely, wherever the first start was

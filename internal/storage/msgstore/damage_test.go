@@ -16,7 +16,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
 	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
-	"github.com/mqadmin/mqadmin/internal/storage/pebbledb/faultfs"
+	"github.com/mqadmin/mqadmin/internal/test/faultfs"
 )
 
 func randomMessage(seq uint64) *message.Message {

@@ -12,7 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
-	"github.com/mqadmin/mqadmin/internal/storage/pebbledb/faultfs"
+	"github.com/mqadmin/mqadmin/internal/test/faultfs"
 )
 
 // The creation of a database fails at each of its writes in turn.

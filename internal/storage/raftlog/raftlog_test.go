@@ -17,8 +17,8 @@ import (
 	"go.uber.org/goleak"
 	"pgregory.net/rapid"
 
-	"github.com/mqadmin/mqadmin/internal/storage/pebbledb/faultfs"
 	"github.com/mqadmin/mqadmin/internal/storage/raftlog"
+	"github.com/mqadmin/mqadmin/internal/test/faultfs"
 	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/admin/finding"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
-	"github.com/mqadmin/mqadmin/internal/storage/pebbledb/faultfs"
+	"github.com/mqadmin/mqadmin/internal/test/faultfs"
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
 )
 

@@ -14,7 +14,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/broker"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
-	"github.com/mqadmin/mqadmin/internal/storage/pebbledb/faultfs"
+	"github.com/mqadmin/mqadmin/internal/test/faultfs"
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
 )
 

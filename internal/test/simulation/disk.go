@@ -21,7 +21,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
 	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
-	"github.com/mqadmin/mqadmin/internal/storage/pebbledb/faultfs"
+	"github.com/mqadmin/mqadmin/internal/test/faultfs"
 )
 
 // Disk is a disk in memory that can lose power and become full. It is the meta.Disk of one process.
