@@ -28,14 +28,12 @@ const (
 	ConditionalImports Feature = "the import of a joining node's objects"
 	ResumedCopies      Feature = "a second copy that stays current while its node starts"
 	BackupsV06         Feature = "backups with quotas, retired groups, or the new options of groups and sinks"
-	MovingPins         Feature = "the order of topics when a worker changes nodes"
 )
 
 // The features of release 0.7.
 const (
 	UnconfirmedOverflow Feature = "unconfirmed_overflow=drop_old"
 	CarriedCounts       Feature = "jobs that the node of their worker counts as accepted"
-	TopicGrants         Feature = "the order of a topic across nodes"
 )
 
 // The features of release 0.8.

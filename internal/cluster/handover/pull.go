@@ -169,8 +169,6 @@ func (p *pull) readPage(ctx context.Context) (page queue.Page, err error) {
 	p.r.cfg.Txns.Observe(ticket.Time(p.last.GetClock()))
 	if p.isFromReplica() {
 		page.IsSplitBrain = !p.last.GetExact()
-	} else {
-		page.Source = p.source
 	}
 	return page, nil
 }

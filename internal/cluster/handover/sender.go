@@ -82,12 +82,7 @@ func (s *Sender) ReadQueue(ctx context.Context, req *clusterpb.ReadQueueRequest,
 // DeleteQueue deletes a queue that its owner has merged. The deletion has to be durable before the owner removes this source,
 // because the next process would take the queue for that of an ended session.
 func (s *Sender) DeleteQueue(ctx context.Context, req *clusterpb.DeleteQueueRequest, isTheirs func() bool) error {
-	id := SessionOf(req.GetClaim())
-	var owner message.NodeID
-	if session, ok := s.cfg.Metadata.Session(id); ok { // it is the caller for as long as isTheirs is true
-		owner = session.Owner
-	}
-	if err := s.cfg.Queues.DeleteExported(id, owner, req.GetToken(), isTheirs); err != nil {
+	if err := s.cfg.Queues.DeleteExported(SessionOf(req.GetClaim()), req.GetToken(), isTheirs); err != nil {
 		return err
 	}
 	return s.cfg.Txns.Flush(ctx)

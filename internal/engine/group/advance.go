@@ -161,7 +161,6 @@ func (p *partition) dispatch(tx *txn.Tx, w *dispatch.Worker, it *disklist.Item, 
 	}
 	offered := &disklist.Item{Stored: msgstore.Stored{Message: it.Message, Entry: *e}, IsStored: it.IsStored, Done: it.TakeDone()}
 	m.cfg.Outboxes.Add(tx, target, offered, 1)
-	p.pinDispatched(w, &offered.Stored)
 }
 
 // isKeptByMember reports whether the queue of a member stores a job. No queue stores QoS 0, so the dispatcher keeps such a job as it

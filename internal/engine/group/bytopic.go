@@ -80,7 +80,6 @@ func (p *partition) advanceTopics(tx *txn.Tx) {
 		}
 	}
 	p.sendGrantNotes(tx)
-	p.sendPinNotes(tx)
 	p.chargeIndex(p.topics.Bytes())
 }
 

@@ -31,7 +31,7 @@ func forEachPlace(t *testing.T, test func(c *testCluster, a, home *node, p profi
 			withNode(t, func(c *testCluster, a *node) { test(c, a, a, p) })
 		})
 		t.Run(fmt.Sprintf("remote, durable=%t", p.isDurable), func(t *testing.T) {
-			withEachProtocol(t, func(c *testCluster, a, b *node) { test(c, a, b, p) })
+			withPair(t, func(c *testCluster, a, b *node) { test(c, a, b, p) })
 		})
 	}
 }
@@ -77,7 +77,7 @@ func TestTopicWaitsForARetry(t *testing.T) {
 // Each node fills the member's window, so some jobs wait unsent for longer than stallTime. The policy is that of the declaration, and
 // not that in the jobs.
 func TestSlowMemberKeepsTheJobsOfItsTopics(t *testing.T) {
-	withEachProtocol(t, func(c *testCluster, a, b *node) {
+	withPair(t, func(c *testCluster, a, b *node) {
 		c.declare(groupinfo.Declaration{Policy: byTopic, Window: 2})
 		light, _, heavy := rankMembers("t")
 		topics := numbered("u", 20)
@@ -103,7 +103,7 @@ func TestSlowMemberKeepsTheJobsOfItsTopics(t *testing.T) {
 
 func TestJobOnItsWayDoesNotOvertakeOneThatHasReturned(t *testing.T) {
 	for _, p := range []profile{clean1, durable1} {
-		withEachProtocol(t, func(c *testCluster, a, b *node) {
+		withPair(t, func(c *testCluster, a, b *node) {
 			c.declare(groupinfo.Declaration{Policy: byTopic, Window: 5})
 			w := b.join("w", p)
 			a.publish("t:1")
@@ -141,7 +141,7 @@ func TestLaterJobsWaitForOneThatTheirMemberCannotTake(t *testing.T) {
 }
 
 func TestTopicWaitsForAJobOverThreeNodes(t *testing.T) {
-	withEachProtocol(t, func(c *testCluster, a, b *node) {
+	withPair(t, func(c *testCluster, a, b *node) {
 		c.declare(groupinfo.Declaration{Policy: byTopic, Window: 5})
 		light, medium, heavy := rankMembers("t")
 		first := b.join(light, clean1)
@@ -183,7 +183,7 @@ func TestTopicContinuesWithoutAnAnswer(t *testing.T) {
 		"the node is down": func(b *node, _ *client) { b.crash() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			withEachProtocol(t, func(c *testCluster, a, b *node) {
+			withPair(t, func(c *testCluster, a, b *node) {
 				c.declare(groupinfo.Declaration{Policy: byTopic})
 				light, _, heavy := rankMembers("t")
 				first := b.join(light, durable2)
@@ -199,7 +199,7 @@ func TestTopicContinuesWithoutAnAnswer(t *testing.T) {
 
 // A new declaration makes the node index its jobs again, which takes several transactions.
 func TestReturnedJobIsNotReportedAsFinishedWhileTheIndexIsRebuilt(t *testing.T) {
-	withEachProtocol(t, func(c *testCluster, a, b *node) {
+	withPair(t, func(c *testCluster, a, b *node) {
 		d := groupinfo.Declaration{Policy: byTopic, Window: 500, RetriesRejected: true, RetryDelay: time.Minute}
 		c.declare(d)
 		w := b.join("w", durable1)

@@ -12,7 +12,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
@@ -40,8 +39,6 @@ type testCluster struct {
 	owners  map[string]message.NodeID // of the sessions
 	links   map[[2]message.NodeID]*link
 	stamp   uint64
-	// isUnfinalized keeps the protocol of release 0.6.
-	isUnfinalized bool
 }
 
 // conditions are the answers that a node gets from its surroundings.
@@ -281,10 +278,6 @@ func (surroundings) ClusterID() message.ClusterID     { return 1 }
 func (surroundings) CountDispatch(message.NodeID)     {}
 
 func (surroundings) IsLastNode() bool { return false }
-
-func (s surroundings) Supports(f feature.Feature) bool {
-	return f != feature.TopicGrants || locked(s.c, func() bool { return !s.c.isUnfinalized })
-}
 
 func (s surroundings) ListPeers() (list []Peer) {
 	for _, id := range s.ListNodes() {

@@ -84,18 +84,17 @@ func (m *Manager) IsMisdirected(job *msgstore.Stored, to message.NodeID) bool {
 // topicArrival is a job that has reached the node of its member. It is zero unless the policy is by_topic.
 type topicArrival struct {
 	order.Dispatched
-	p          *partition
-	topic      uint64
-	dispatcher message.NodeID
-	isInDoubt  bool
+	p         *partition
+	topic     uint64
+	isInDoubt bool
 }
 
-func (m *Manager) describeArrival(tx *txn.Tx, dispatcher message.NodeID, a *account, d *queue.Delivery) topicArrival {
+func (m *Manager) describeArrival(tx *txn.Tx, a *account, d *queue.Delivery) topicArrival {
 	if findPolicy(a.declared, &d.Job) != dispatch.ByTopic {
 		return topicArrival{}
 	}
 	return topicArrival{
-		p: m.findOrdered(tx, a.key), topic: dispatch.HashTopic(d.Message.Topic), dispatcher: dispatcher, isInDoubt: d.IsOfferInDoubt,
+		p: m.findOrdered(tx, a.key), topic: dispatch.HashTopic(d.Message.Topic), isInDoubt: d.IsOfferInDoubt,
 		Dispatched: order.Dispatched{ID: d.Job.DispatchID, Since: d.Job.Since, To: m.describeReceiver(a.id), Stage: order.Queued},
 	}
 }
@@ -104,8 +103,6 @@ func (in *topicArrival) wouldOvertake() bool {
 	switch {
 	case in.p == nil:
 		return false
-	case in.isPinned():
-		return in.p.topics.Divert(in.describePin(), in.To)
 	case in.isInDoubt: // its grant is from before a failure
 		return true
 	}
@@ -118,7 +115,6 @@ func (in *topicArrival) record(a *account) {
 	if in.p == nil {
 		return
 	}
-	in.recordQuestion()
 	if a.Has(in.ID) { // otherwise it has returned at once
 		in.p.topics.Record(in.topic, in.Dispatched)
 	}
@@ -156,7 +152,7 @@ func (m *Manager) forgetLeftJobs(tx *txn.Tx) {
 }
 
 // OnJobMerged implements queue.Groups. The job enters the member's account, which notices its end.
-func (m *Manager) OnJobMerged(tx *txn.Tx, member message.SessionID, job *msgstore.Stored, source message.NodeID, token uint64) {
+func (m *Manager) OnJobMerged(tx *txn.Tx, member message.SessionID, job *msgstore.Stored) {
 	k, j := keyOf(job), &job.Entry.Job
 	if findPolicy(m.findDeclaration(k), j) != dispatch.ByTopic {
 		return
@@ -164,14 +160,13 @@ func (m *Manager) OnJobMerged(tx *txn.Tx, member message.SessionID, job *msgstor
 	p, topic := m.findOrdered(tx, k), dispatch.HashTopic(job.Message.Topic)
 	m.findAccount(tx, member, k).Adopt(j.DispatchID, dispatch.Job{Dispatcher: m.cfg.Self, Since: tx.Time(), Bytes: job.Message.Size(), Topic: topic})
 	d := order.Dispatched{ID: j.DispatchID, Since: j.Since, To: m.describeReceiver(member), Stage: order.Inherited}
-	p.recordQuestionOfSource(topic, d, source, token)
 	p.topics.Record(topic, d)
 }
 
 // recordStoredJob is OnJobMerged for a job that a previous process may have stored.
 func (m *Manager) recordStoredJob(tx *txn.Tx, member message.SessionID, job *msgstore.Stored) {
 	if !m.findAccount(tx, member, keyOf(job)).Has(job.Entry.Job.DispatchID) {
-		m.OnJobMerged(tx, member, job, 0, 0)
+		m.OnJobMerged(tx, member, job)
 	}
 }
 
@@ -184,7 +179,7 @@ func (m *Manager) OnJobOutdated(tx *txn.Tx, member message.SessionID, job *msgst
 }
 
 // OnHandedOver implements queue.Groups.
-func (m *Manager) OnHandedOver(tx *txn.Tx, member message.SessionID, owner message.NodeID, token uint64) {
+func (m *Manager) OnHandedOver(tx *txn.Tx, member message.SessionID) {
 	for k, a := range m.accounts[member] {
 		for id, job := range a.Jobs() {
 			if job.Topic == 0 {
@@ -193,7 +188,6 @@ func (m *Manager) OnHandedOver(tx *txn.Tx, member message.SessionID, owner messa
 			p := m.findPartition(k)
 			if d, ok := p.topics.RecordLeft(job.Topic, id); ok {
 				p.recordDeparture(tx, job.Topic, d.Since, order.Receiver{})
-				p.pinHandedOver(job.Topic, d, owner, token)
 			}
 			m.closeJob(tx, a, id)
 			m.settle(tx, id, true)

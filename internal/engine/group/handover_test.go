@@ -15,9 +15,8 @@ func (w *client) beginMove(to *node, p profile) (moved *client, finish func()) {
 	to.must(err)
 	_, err = to.cfg.Queues.Open(queue.OpenRequest{ID: id, Durable: true, Expiry: expiryOf(true), Options: to.conditions.queues})
 	to.must(err)
-	page.Source = w.n.id
 	to.must(to.cfg.Queues.Merge(to.t.Context(), id, page))
-	return to.join(id.ClientID, p), func() { to.must(w.n.cfg.Queues.DeleteExported(id, to.id, page.Token, isTheirs)) }
+	return to.join(id.ClientID, p), func() { to.must(w.n.cfg.Queues.DeleteExported(id, page.Token, isTheirs)) }
 }
 
 func (w *client) move(to *node, p profile) *client {
@@ -29,7 +28,7 @@ func (w *client) move(to *node, p profile) *client {
 func TestTopicWaitsForASession(t *testing.T) {
 	for _, route := range []string{"ab", "ba", "bc", "aba", "bab", "bcab"} {
 		t.Run(route, func(t *testing.T) {
-			withEachProtocol(t, func(c *testCluster, a, _ *node) {
+			withPair(t, func(c *testCluster, a, _ *node) {
 				c.addNode()
 				c.declare(groupinfo.Declaration{Policy: byTopic, Window: 5, RetriesRejected: true})
 				light, _, heavy := rankMembers("t")
@@ -53,7 +52,7 @@ func TestTopicWaitsForASession(t *testing.T) {
 }
 
 func TestJobOnItsWayDoesNotFollowASession(t *testing.T) {
-	withEachProtocol(t, func(c *testCluster, a, b *node) {
+	withPair(t, func(c *testCluster, a, b *node) {
 		c.declare(groupinfo.Declaration{Policy: byTopic, Window: 5})
 		light, _, heavy := rankMembers("t")
 		w := b.join(light, durable2)
@@ -92,7 +91,7 @@ func TestTopicContinuesAfterAHandover(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withEachProtocol(t, func(c *testCluster, a, b *node) {
+			withPair(t, func(c *testCluster, a, b *node) {
 				c.declare(groupinfo.Declaration{Policy: byTopic, Window: 5, RetriesRejected: true})
 				light, _, heavy := rankMembers("t")
 				w := a.join(light, durable2)
@@ -110,7 +109,7 @@ func TestTopicContinuesAfterAHandover(t *testing.T) {
 
 // Under a new ticket, it could arrive twice.
 func TestJobInDoubtFollowsASession(t *testing.T) {
-	withEachProtocol(t, func(c *testCluster, a, b *node) {
+	withPair(t, func(c *testCluster, a, b *node) {
 		c.declare(groupinfo.Declaration{Policy: byTopic})
 		w := b.join("w", durable2)
 		resume := c.delayLink(a, b)

@@ -65,7 +65,7 @@ func (m *Manager) Receive(tx *txn.Tx, from message.NodeID, job *msgstore.Stored)
 			return nil
 		}
 		a := m.findAccount(tx, member, keyOf(job))
-		arrival := m.describeArrival(tx, from, a, &d)
+		arrival := m.describeArrival(tx, a, &d)
 		arrival.record(a)
 		m.recoverJob(tx, job, false)
 	}

@@ -124,7 +124,7 @@ func isFresh(job *msgstore.Job) bool {
 func (m *Manager) EnqueueJob(tx *txn.Tx, dispatcher message.NodeID, id message.SessionID, d *queue.Delivery) error {
 	a := m.findAccount(tx, id, Key{Mountpoint: id.Mountpoint, Name: d.Group, Filter: d.Filter})
 	dispatched := dispatch.Job{Dispatcher: dispatcher, Since: tx.Time(), Bytes: d.Message.Size(), LeavesRoom: d.Job.LeavesRoom}
-	arrival := m.describeArrival(tx, dispatcher, a, d)
+	arrival := m.describeArrival(tx, a, d)
 	dispatched.Topic, d.MustReturn = arrival.topic, arrival.wouldOvertake()
 	isOverloaded := a.builtIn.isOverloaded(a.Bytes())
 	a.builtIn.recordSize(dispatched.Bytes)

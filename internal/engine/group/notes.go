@@ -25,10 +25,11 @@ const (
 	noteCredit              // member, run, room, spare, last dispatch id
 	noteSettled             // ticket
 	// These may be sent only when all nodes are upgraded.
-	noteSlowCredit  // as noteCredit, and then slow and trial
-	notePinQuestion // see release06.go
-	notePinReport
-	// These need feature.TopicGrants.
+	noteSlowCredit // as noteCredit, and then slow and trial
+	// These two are reserved and never sent; see skipPinNote.
+	notePinQuestion // member, topic, member hash, time, dispatch id
+	notePinReport   // as notePinQuestion
+	// These carry the order of topics; see grants.go.
 	noteStatus  // epoch, steady clock, ticket clock, covered nodes
 	noteGroup   // the group of the following requests and grants
 	noteRequest // topic, request, limit, since, member, node, heard
@@ -157,6 +158,16 @@ func (m *Manager) sendNotes(tx *txn.Tx, node message.NodeID, n *notes) {
 	}
 }
 
+// skipPinNote reads past a note of the protocol that preceded grants. A node of release 0.7 sends such notes until it has applied the
+// cluster's raised level. It tolerates their loss, but the other notes of the frame still have to be read.
+func skipPinNote(r *fields.Reader) {
+	readMember(r)
+	for range 3 {
+		r.Number()
+	}
+	ticket.ReadID(r)
+}
+
 // ReceiveNotes handles the notes of another node.
 func (m *Manager) ReceiveNotes(from message.NodeID, b []byte, w wake.Waker) error {
 	tx := m.cfg.Txns.Begin(w)
@@ -173,7 +184,7 @@ func (m *Manager) ReceiveNotes(from message.NodeID, b []byte, w wake.Waker) erro
 			run, credit := readCredit(&r, kind)
 			m.recordCredit(tx, from, k, id.ClientID, run, credit)
 		case notePinQuestion, notePinReport:
-			m.receivePinNote(tx, from, kind, &r)
+			skipPinNote(&r)
 		case noteStatus:
 			m.peers.receiveStatus(tx, from, &r)
 		case noteGroup:

@@ -237,7 +237,6 @@ func (p *partition) tick(tx *txn.Tx) {
 			p.m.askForRoom(tx, p.key, w)
 		}
 	}
-	p.checkPins()
 	p.topics.Trim()
 	p.unloadIdleSegments()
 	p.save(tx)

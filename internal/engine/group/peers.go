@@ -8,7 +8,6 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/backoff"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
-	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -45,11 +44,11 @@ const (
 type peers struct {
 	m     *Manager
 	woken chan struct{}
-	// isUsed: see partition.useOrder. hasGrants: the cluster is finalized.
-	isUsed, hasGrants bool
-	list              []Peer
-	linkEdition       uint64
-	statuses          map[message.NodeID]*status
+	// isUsed: see partition.useOrder.
+	isUsed      bool
+	list        []Peer
+	linkEdition uint64
+	statuses    map[message.NodeID]*status
 	// heard is the result of listHeard, or nil after a change.
 	heard []ticket.Time
 
@@ -94,7 +93,7 @@ func newPeers(m *Manager) *peers {
 
 func (ps *peers) start() {
 	if !ps.isUsed {
-		ps.isUsed, ps.hasGrants = true, ps.m.supports(feature.TopicGrants)
+		ps.isUsed = true
 		latch.Signal(ps.woken)
 	}
 }
@@ -174,14 +173,9 @@ func (ps *peers) followLinks(tx *txn.Tx) {
 
 func (ps *peers) readList(tx *txn.Tx) {
 	edition, list := ps.m.linkEdition.Load(), ps.m.failover.ListPeers()
-	hasGrants := ps.m.supports(feature.TopicGrants)
-	if hasGrants && !ps.hasGrants {
-		ps.m.dropAllPins()
-	}
-	hasChanged := edition != ps.linkEdition || hasGrants != ps.hasGrants || !slices.Equal(list, ps.list)
+	hasChanged := edition != ps.linkEdition || !slices.Equal(list, ps.list)
 	if hasChanged || ps.hasLostNotes || ps.epoch.Time == 0 {
 		ps.linkEdition, ps.list = edition, list
-		ps.hasGrants = hasGrants
 		ps.isInventoryDue = ps.isInventoryDue || hasChanged
 		ps.beginEpoch(tx)
 	}
@@ -235,11 +229,7 @@ func (ps *peers) conclude(tx *txn.Tx) (hasChanged bool) {
 	ps.givenUp, ps.covered = nil, nil
 	ps.awaited, ps.uncounted = "", nil
 	for _, p := range ps.list {
-		if ps.hasGrants {
-			ps.classify(p, slices.Contains(covered, p.Node))
-		} else if p.State != Linked { // as in release 0.6
-			ps.givenUp = append(ps.givenUp, p.Node)
-		}
+		ps.classify(p, slices.Contains(covered, p.Node))
 	}
 	if ps.awaited != awaitedBefore {
 		ps.warnAt = tx.Now().Add(quietWait)

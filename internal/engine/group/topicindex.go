@@ -35,9 +35,6 @@ func (s *segment) addToIndex(it *disklist.Item) {
 	topic, ref := s.locate(it)
 	s.indexed, s.indexedSince = it.Seq, max(s.indexedSince, ref.Since)
 	s.p.lastSince = max(s.p.lastSince, ref.Since)
-	if s.hasAttempted() {
-		s.p.dropPin(topic, ref.Since)
-	}
 	if !s.isWithheld(it) {
 		s.p.topics.Add(topic, ref)
 	}

@@ -29,7 +29,7 @@ func (p *partition) countHeld() int64 {
 func (m *Manager) ListOrderWaits() (list waits.List) {
 	m.cfg.Txns.Do(func(*txn.Tx) {
 		for _, peer := range m.peers.list {
-			if peer.State == Awaited && m.peers.hasGrants {
+			if peer.State == Awaited {
 				list.Add(m.describeStopped(peer))
 			}
 		}

@@ -23,8 +23,6 @@ type Page struct {
 	IsLast bool
 	// Token changes whenever the queue may have changed between two pages.
 	Token uint64
-	// Source is the node that has exported the page, or 0 if it comes from a replica. The receiver sets it.
-	Source message.NodeID
 	// IsSplitBrain: the client may have exchanged packets with one store that the other does not know of.
 	IsSplitBrain bool
 
@@ -121,7 +119,7 @@ func (x export) readPage(after ticket.Time, limit int) (p Page, err error) {
 }
 
 // DeleteExported deletes a queue of which the owner has merged all pages with a token. See Export for isTheirs.
-func (m *Manager) DeleteExported(id message.SessionID, owner message.NodeID, token uint64, isTheirs func() bool) error {
+func (m *Manager) DeleteExported(id message.SessionID, token uint64, isTheirs func() bool) error {
 	q, cause := m.Get(id), endMoved
 	if q == nil {
 		return nil
@@ -135,7 +133,7 @@ func (m *Manager) DeleteExported(id message.SessionID, owner message.NodeID, tok
 	}
 	q.commit(func(tx *txn.Tx) { // first, because the groups take the jobs of a missing queue for finished
 		if m.groups != nil && cause == endMoved && !q.closed && isDue() {
-			m.groups.OnHandedOver(tx, id, owner, token)
+			m.groups.OnHandedOver(tx, id)
 		}
 	})
 	if !q.endSessionIf(isDue, packet.SessionTakenOver, cause) {

@@ -23,11 +23,11 @@ type Groups interface {
 	EndMember(tx *txn.Tx, member message.SessionID, seen ticket.Set)
 	// OnJobMerged is called for each job of a Page that is in the queue after the merge. Like the next two methods, it
 	// must not call the queues.
-	OnJobMerged(tx *txn.Tx, member message.SessionID, job *Stored, source message.NodeID, token uint64)
+	OnJobMerged(tx *txn.Tx, member message.SessionID, job *Stored)
 	// OnJobOutdated is called for a job that a merge removes, because it has left the member's queue on another node.
 	OnJobOutdated(tx *txn.Tx, member message.SessionID, job *Stored)
-	// OnHandedOver is called before the deletion of a queue, of which the owner has merged all pages with a token.
-	OnHandedOver(tx *txn.Tx, member message.SessionID, owner message.NodeID, token uint64)
+	// OnHandedOver is called before the deletion of a queue, of which the new owner has merged all pages.
+	OnHandedOver(tx *txn.Tx, member message.SessionID)
 	// WantsBack reports whether a job that a member cannot receive now should go to another one. It must not call the queues.
 	WantsBack(tx *txn.Tx, member message.SessionID, group, filter string, isOffline bool) bool
 	// OnCapacityChanged reports that Manager.Capacity may have another result. It is called outside of a transaction.

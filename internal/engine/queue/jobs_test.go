@@ -34,9 +34,9 @@ func (g *fakeGroups) FinishJob(_ *txn.Tx, _ message.SessionID, job *Stored, end 
 func (g *fakeGroups) WantsBack(*txn.Tx, message.SessionID, string, string, bool) bool {
 	return g.hasOtherMember
 }
-func (*fakeGroups) OnJobMerged(*txn.Tx, message.SessionID, *Stored, message.NodeID, uint64) {}
-func (*fakeGroups) OnJobOutdated(*txn.Tx, message.SessionID, *Stored)                       {}
-func (*fakeGroups) OnHandedOver(*txn.Tx, message.SessionID, message.NodeID, uint64)         {}
+func (*fakeGroups) OnJobMerged(*txn.Tx, message.SessionID, *Stored)   {}
+func (*fakeGroups) OnJobOutdated(*txn.Tx, message.SessionID, *Stored) {}
+func (*fakeGroups) OnHandedOver(*txn.Tx, message.SessionID)           {}
 
 func (*fakeGroups) EndMember(*txn.Tx, message.SessionID, ticket.Set) {}
 func (*fakeGroups) OnCapacityChanged(message.SessionID)              {}
@@ -80,7 +80,7 @@ func TestJobsLeaveTheirMember(t *testing.T) {
 		"moved": {func(r *rig, _ *Attachment, _ *fakeGroups) {
 			token := r.export(9)[0].Token
 			r.m.ReturnUnsentJobs(sid)
-			r.must(r.m.DeleteExported(sid, 2, token, alwaysTheirs))
+			r.must(r.m.DeleteExported(sid, token, alwaysTheirs))
 		}, outcomes{}, true},
 	} {
 		for _, disk := range []bool{true, false} {

@@ -140,7 +140,7 @@ func (g *merger) reportJob(ours, theirs, winner *Stored) {
 	case isJob(ours) && !isJob(winner):
 		groups.OnJobOutdated(g.tx, g.q.sessionID(), new(*ours))
 	case isJob(theirs) && isJob(winner):
-		groups.OnJobMerged(g.tx, g.q.sessionID(), new(*winner), g.page.Source, g.page.Token)
+		groups.OnJobMerged(g.tx, g.q.sessionID(), new(*winner))
 	}
 }
 

@@ -221,16 +221,16 @@ func TestExportedQueueIsDeletedOnlyUnchanged(t *testing.T) {
 	for name, thaw := range map[string]func(){"restart": r.restart, "return": func() { r.reopen(OpenRequest{}) }} {
 		old := r.export(9)[0].Token
 		thaw()
-		without := r.m.DeleteExported(sid, 2, 0, alwaysTheirs)
+		without := r.m.DeleteExported(sid, 0, alwaysTheirs)
 		page = r.export(9)[0]
-		if err := r.m.DeleteExported(sid, 2, old, alwaysTheirs); !errors.Is(err, ErrChanged) || !errors.Is(without, ErrChanged) {
+		if err := r.m.DeleteExported(sid, old, alwaysTheirs); !errors.Is(err, ErrChanged) || !errors.Is(without, ErrChanged) {
 			t.Fatalf("after a %s: %v with the old token, %v without one", name, err, without)
 		}
 	}
-	if r.m.DeleteExported(sid, 2, page.Token, never) == nil || r.m.DeleteMoved(sid, never) {
+	if r.m.DeleteExported(sid, page.Token, never) == nil || r.m.DeleteMoved(sid, never) {
 		t.Error("a former owner has deleted the queue")
 	}
-	r.must(r.m.DeleteExported(sid, 2, page.Token, alwaysTheirs))
+	r.must(r.m.DeleteExported(sid, page.Token, alwaysTheirs))
 	if r.restart(); r.m.HasQueue(sid) || r.metric("queue_message_unhandled") != 0 {
 		t.Error("the queue is left, or its message counts as lost")
 	}
@@ -569,7 +569,7 @@ func runJourney(t *testing.T, seed uint64) {
 			pages := source.export(1 + random.IntN(3))
 			random.Shuffle(len(pages), func(i, k int) { pages[i], pages[k] = pages[k], pages[i] })
 			if owner.merge(pages...); random.IntN(3) == 0 {
-				source.must(source.m.DeleteExported(sid, 2, pages[0].Token, alwaysTheirs))
+				source.must(source.m.DeleteExported(sid, pages[0].Token, alwaysTheirs))
 			}
 		}
 		owner.m.SetMissing(sid, 0, alwaysTheirs)

@@ -25,9 +25,9 @@ func LevelOfFeature(f feature.Feature) uint32 {
 		return LevelV06
 	case feature.Sinks:
 		return LevelSinks
-	case feature.Quotas, feature.StopReservations, feature.ConditionalImports, feature.RetiredGroups, feature.MovingPins:
+	case feature.Quotas, feature.StopReservations, feature.ConditionalImports, feature.RetiredGroups:
 		return LevelV06
-	case feature.UnconfirmedOverflow, feature.CarriedCounts, feature.TopicGrants:
+	case feature.UnconfirmedOverflow, feature.CarriedCounts:
 		return LevelV07
 	case feature.SplitPayloads, feature.WideFilters, feature.WorkerKeys, feature.KafkaSinks, feature.Histories, feature.OriginProperties,
 		feature.BackupsV08:

@@ -77,7 +77,6 @@ type Index[S Segment] struct {
 	notes       fifo.Queue[Note]
 	lastRequest uint64
 	departures  departures
-	pins        pins
 }
 
 // flow is the state of one topic on this node.
@@ -209,7 +208,6 @@ func (x *Index[S]) Review(g *Group, limit int) bool {
 		f := x.changed.PopFront()
 		f.isChanged = false
 		x.answerRequests(g, f)
-		x.answerQuestions(g, f.topic)
 		if first, w := x.prepareNext(g, f); w != nil && !f.isInLine {
 			x.lineUp(f, first.Since, w)
 		}

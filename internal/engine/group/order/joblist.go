@@ -44,24 +44,16 @@ func (l *attemptedJobs[S]) add(ref Ref[S]) {
 	l.refs = slices.Insert(l.refs, l.countUntil(ref.Since), ref)
 }
 
-// find returns the position of a matching job that was accepted at a time, or -1.
-func (l *attemptedJobs[S]) find(since ticket.Time, matches func(Ref[S]) bool) int {
-	first := sort.Search(len(l.refs), func(i int) bool { return l.refs[i].Since >= since })
-	for i := first; i < len(l.refs) && l.refs[i].Since == since; i++ {
-		if !l.refs[i].isHole() && matches(l.refs[i]) {
-			return i
-		}
-	}
-	return -1
-}
-
 // remove reports whether the list had the job.
 func (l *attemptedJobs[S]) remove(ref Ref[S]) bool {
-	at := l.find(ref.Since, func(other Ref[S]) bool { return other == ref })
-	if at >= 0 {
-		l.removeAt(at)
+	first := sort.Search(len(l.refs), func(i int) bool { return l.refs[i].Since >= ref.Since })
+	for i := first; i < len(l.refs) && l.refs[i].Since == ref.Since; i++ {
+		if l.refs[i] == ref {
+			l.removeAt(i)
+			return true
+		}
 	}
-	return at >= 0
+	return false
 }
 
 // freshJobs has the fresh jobs of a topic. Each of its lists has jobs of one segment, sorted by their sequence numbers. No list is empty.
