@@ -18,6 +18,7 @@ linters:
     - govet
     - ineffassign
     - intrange
+    - lll
     - misspell
     - nakedret
     - nilerr
@@ -121,6 +122,7 @@ linters:
       default-signifies-exhaustive: true
     funlen: {lines: 120, statements: 80}
     gocognit: {min-complexity: 45}
+    lll: {line-length: 160, tab-width: 1}
     perfsprint: {strconcat: false}
     misspell:
       ignore-rules: [mosquitto]

@@ -97,7 +97,10 @@ func freeAddress(t testing.TB) string {
 }
 
 func hello(version byte, id string) *packet.Connect {
-	return &packet.Connect{Version: version, ClientID: id, CleanStart: true, KeepAlive: 600, Username: id, HasUsername: true, ReceiveMaximum: 1000, RequestProblem: true}
+	return &packet.Connect{
+		Version: version, ClientID: id, CleanStart: true, KeepAlive: 600, Username: id,
+		HasUsername: true, ReceiveMaximum: 1000, RequestProblem: true,
+	}
 }
 
 func durable(id string) *packet.Connect {

@@ -257,7 +257,8 @@ func TestHookThatPanicsRefusesOnlyItsOperation(t *testing.T) {
 		}
 	}
 	for method, want := range map[string]string{
-		"OnACLCheck a/2 true": "PUBACK 1 0x87", "OnPublish": "PUBACK 1 0x87", "OnPublished": "PUBACK 1", "OnSessionEstablished": "PUBACK 1", "OnDisconnect": "PUBACK 1",
+		"OnACLCheck a/2 true": "PUBACK 1 0x87", "OnPublish": "PUBACK 1 0x87", "OnPublished": "PUBACK 1",
+		"OnSessionEstablished": "PUBACK 1", "OnDisconnect": "PUBACK 1",
 	} {
 		c := join(t, address, hello(packet.V5, method))
 		must(t, c.Send(pub("a/2", 1, 1)))

@@ -82,7 +82,10 @@ func TestMochiListenersHaveOurLimits(t *testing.T) {
 		shown = append(shown, fmt.Sprintf("%s %s %s:%d %d/%d", l.GetName(), l.GetType(), l.GetAddress(), l.GetPort(), l.GetActiveConns(), l.GetMaxConns()))
 	}
 	for _, want := range []string{
-		"listener.tcp.t mqtt " + tcp + " 1/1", "listener.ws.w mqttws " + web + " 1/1", "listener.tcp.u mqtt local:" + path + ":0 1/1", "listener.tcp.embedded mqtt :0 1/1",
+		"listener.tcp.t mqtt " + tcp + " 1/1",
+		"listener.ws.w mqttws " + web + " 1/1",
+		"listener.tcp.u mqtt local:" + path + ":0 1/1",
+		"listener.tcp.embedded mqtt :0 1/1",
 	} {
 		if !slices.Contains(shown, want) {
 			t.Errorf("listener show lacks %s: %q", want, shown)

@@ -89,7 +89,10 @@ func tokenServer(t *testing.T, keys *apikey.Keyring, change func(*Config)) func(
 		t.Fatal(err)
 	}
 	f := &fake{}
-	c := Config{Name: "n1", Cluster: f, Joiner: f, Leaver: f, Recovery: f, Owners: f, Node: f, Sessions: f, LocalSessions: f, Retained: fakeRetained{}, Routes: fakeRoutes{}, Metrics: metrics.New(), Logger: discard(), Keys: keys}
+	c := Config{
+		Name: "n1", Cluster: f, Joiner: f, Leaver: f, Recovery: f, Owners: f, Node: f, Sessions: f, LocalSessions: f,
+		Retained: fakeRetained{}, Routes: fakeRoutes{}, Metrics: metrics.New(), Logger: discard(), Keys: keys,
+	}
 	if change != nil {
 		change(&c)
 	}

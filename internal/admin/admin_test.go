@@ -181,7 +181,10 @@ var adminID = Identity{Name: "tester", Role: pb.Role_ROLE_ADMIN}
 // start serves f and returns a connection to it.
 func start(t testing.TB, f *fake, change func(*Config), creds credentials.TransportCredentials) *grpc.ClientConn {
 	t.Helper()
-	cfg := Config{Name: cmp.Or(f.name, "n1"), Cluster: f, Joiner: f, Leaver: f, Recovery: f, Owners: f, Node: f, Sessions: f, LocalSessions: f, Retained: fakeRetained{f}, Routes: fakeRoutes{f}, Metrics: metrics.New(), Logger: slog.New(slog.DiscardHandler)}
+	cfg := Config{
+		Name: cmp.Or(f.name, "n1"), Cluster: f, Joiner: f, Leaver: f, Recovery: f, Owners: f, Node: f, Sessions: f, LocalSessions: f,
+		Retained: fakeRetained{f}, Routes: fakeRoutes{f}, Metrics: metrics.New(), Logger: slog.New(slog.DiscardHandler),
+	}
 	if change != nil {
 		change(&cfg)
 	}
@@ -211,7 +214,10 @@ func discard() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
 func newServer(t *testing.T, f *fake) *Server {
 	t.Helper()
-	s, err := New(Config{Name: "n1", Cluster: f, Joiner: f, Leaver: f, Recovery: f, Owners: f, Node: f, Sessions: f, LocalSessions: f, Retained: fakeRetained{f}, Routes: fakeRoutes{f}, Metrics: metrics.New(), Logger: slog.New(slog.DiscardHandler)})
+	s, err := New(Config{
+		Name: "n1", Cluster: f, Joiner: f, Leaver: f, Recovery: f, Owners: f, Node: f, Sessions: f, LocalSessions: f,
+		Retained: fakeRetained{f}, Routes: fakeRoutes{f}, Metrics: metrics.New(), Logger: slog.New(slog.DiscardHandler),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

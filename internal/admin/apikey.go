@@ -23,7 +23,8 @@ type keyService struct {
 // errNoKeys: this server was made without them.
 var errNoKeys = status.Error(codes.Unimplemented, "this node does not support API keys")
 
-func (k keyService) CreateApiKey(ctx context.Context, req *pb.CreateApiKeyRequest) (*pb.CreateApiKeyResponse, error) { //nolint:revive,staticcheck // the name is that of the generated code
+//nolint:revive,staticcheck // the name is that of the generated code
+func (k keyService) CreateApiKey(ctx context.Context, req *pb.CreateApiKeyRequest) (*pb.CreateApiKeyResponse, error) {
 	if k.s.cfg.Keys == nil {
 		return nil, errNoKeys
 	}
@@ -71,7 +72,8 @@ func (k keyService) describeNamesakes(key apikey.Key) (warnings []string) {
 	return warnings
 }
 
-func (k keyService) DeleteApiKey(ctx context.Context, req *pb.DeleteApiKeyRequest) (*pb.DeleteApiKeyResponse, error) { //nolint:revive,staticcheck // the name is that of the generated code
+//nolint:revive,staticcheck // the name is that of the generated code
+func (k keyService) DeleteApiKey(ctx context.Context, req *pb.DeleteApiKeyRequest) (*pb.DeleteApiKeyResponse, error) {
 	if k.s.cfg.Keys == nil {
 		return nil, errNoKeys
 	}
@@ -97,7 +99,8 @@ func (k keyService) existsInAnyScope(reference string) bool {
 	})
 }
 
-func (k keyService) ShowApiKeys(_ context.Context, req *pb.ShowApiKeysRequest) (*pb.ShowApiKeysResponse, error) { //nolint:revive,staticcheck // the name is that of the generated code
+//nolint:revive,staticcheck // the name is that of the generated code
+func (k keyService) ShowApiKeys(_ context.Context, req *pb.ShowApiKeysRequest) (*pb.ShowApiKeysResponse, error) {
 	if k.s.cfg.Keys == nil {
 		return nil, errNoKeys
 	}

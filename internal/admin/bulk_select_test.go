@@ -103,9 +103,12 @@ func TestDryRunAndActionSelectWhatShowLists(t *testing.T) {
 		action := pb.CloseAction(rapid.Int32Range(1, 3).Draw(rt, "action"))
 		filters := rapid.SliceOfN(rapid.Custom(func(rt *rapid.T) *pb.Filter {
 			return &pb.Filter{
-				Field:    rapid.SampledFrom([]string{"topic", "listener", "routing_key", "client_id"}).Draw(rt, "field"),
-				Operator: rapid.OneOf(rapid.SampledFrom(negations), rapid.Map(rapid.Int32Range(1, 8), func(n int32) pb.Filter_Operator { return pb.Filter_Operator(n) })).Draw(rt, "operator"),
-				Value:    rapid.SampledFrom(ids[:3]).Draw(rt, "value"),
+				Field: rapid.SampledFrom([]string{"topic", "listener", "routing_key", "client_id"}).Draw(rt, "field"),
+				Operator: rapid.OneOf(
+					rapid.SampledFrom(negations),
+					rapid.Map(rapid.Int32Range(1, 8), func(n int32) pb.Filter_Operator { return pb.Filter_Operator(n) }),
+				).Draw(rt, "operator"),
+				Value: rapid.SampledFrom(ids[:3]).Draw(rt, "value"),
 			}
 		}), 1, 3).Draw(rt, "filters")
 		rows, _, showErr := list(t, l.conn, &pb.ShowSessionsRequest{Fields: []string{"client_id"}, Filters: filters})

@@ -62,7 +62,8 @@ func (s partitionSum) warnOfLeft(noun string) {
 }
 
 // changePartitions sends a request with local_only to all nodes, and adds up their changes.
-func changePartitions[Req partitionRequest, Resp partitionChange](ctx context.Context, v groupService, g groupScope, local func(context.Context, Req) (Resp, error),
+func changePartitions[Req partitionRequest, Resp partitionChange](
+	ctx context.Context, v groupService, g groupScope, local func(context.Context, Req) (Resp, error),
 	remote func(pb.GroupServiceClient, context.Context, Req, ...grpc.CallOption) (Resp, error), req Req,
 ) (partitionSum, error) {
 	g.isLong = true

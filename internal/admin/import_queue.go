@@ -70,7 +70,9 @@ func (s *Server) importBatch(stream importStream, im *queue.Import) error {
 		if err := s.checkImportedPacket(p); err != nil {
 			return err
 		}
-		packets[i] = queue.ImportedPacket{PacketID: uint16(p.GetPacketId()), Dup: p.GetDup(), SubscriptionIDs: p.GetSubscriptionIds(), IsRenumbered: p.GetRenumbered()}
+		packets[i] = queue.ImportedPacket{
+			PacketID: uint16(p.GetPacketId()), Dup: p.GetDup(), SubscriptionIDs: p.GetSubscriptionIds(), IsRenumbered: p.GetRenumbered(),
+		}
 		if !p.GetPubrel() {
 			packets[i].Message = s.convertImportedMessage(im.ID().Mountpoint, p)
 			messages++

@@ -53,13 +53,17 @@ func TestImportRetained(t *testing.T) {
 	c := pb.NewRetainServiceClient(start(t, f, nil, as(adminID)))
 	if _, err := c.ImportRetained(t.Context(), &pb.ImportRetainedRequest{
 		Topic: "t", Mountpoint: "mp", Payload: []byte("x"), Qos: 2, Expiry: 60,
-		Properties: &pb.MessageProperties{ContentType: new(""), PayloadFormat: new(uint32(1)), CorrelationData: []byte{}, UserProperties: []*pb.UserProperty{{Name: "a", Value: "b"}}},
+		Properties: &pb.MessageProperties{
+			ContentType: new(""), PayloadFormat: new(uint32(1)), CorrelationData: []byte{},
+			UserProperties: []*pb.UserProperty{{Name: "a", Value: "b"}},
+		},
 	}); err != nil {
 		t.Fatal(err)
 	}
 	m := f.retained[0]
 	want := &message.Message{Mountpoint: "mp", Topic: "t", Payload: []byte("x"), QoS: 2, Expires: m.Expires, Properties: &message.Properties{
-		EmptyContentType: true, HasFormat: true, PayloadFormat: 1, HasCorrelation: true, CorrelationData: []byte{}, User: []message.UserProperty{{Name: "a", Value: "b"}},
+		EmptyContentType: true, HasFormat: true, PayloadFormat: 1, HasCorrelation: true,
+		CorrelationData: []byte{}, User: []message.UserProperty{{Name: "a", Value: "b"}},
 	}}
 	if diff := cmp.Diff(want, m, cmpopts.IgnoreUnexported(message.Message{})); diff != "" || m.Expires == 0 {
 		t.Error(diff)

@@ -26,11 +26,15 @@ func TestNamedMetricsAndTheirHistory(t *testing.T) {
 	if len(resp.GetMetrics()) != 1 || resp.GetMetrics()[0].GetValue() != 5 {
 		t.Errorf("%v", resp.GetMetrics())
 	}
-	want := []*pb.MetricSeries{{Name: "queued", Type: pb.MetricType_METRIC_TYPE_GAUGE, Values: []int64{7, 7}}, {Name: "in", Type: pb.MetricType_METRIC_TYPE_COUNTER, Values: []int64{5, 5}}}
+	want := []*pb.MetricSeries{
+		{Name: "queued", Type: pb.MetricType_METRIC_TYPE_GAUGE, Values: []int64{7, 7}},
+		{Name: "in", Type: pb.MetricType_METRIC_TYPE_COUNTER, Values: []int64{5, 5}},
+	}
 	if d := cmp.Diff(want, resp.GetHistory().GetSeries(), protocmp.Transform()); d != "" || len(resp.GetHistory().GetTimes()) != 2 {
 		t.Errorf("%v %s", resp.GetHistory().GetTimes(), d)
 	}
-	if resp, err = pb.NewMetricsServiceClient(conn).ShowMetrics(t.Context(), &pb.ShowMetricsRequest{}); err != nil || len(resp.GetMetrics()) < 2 || resp.History != nil {
+	resp, err = pb.NewMetricsServiceClient(conn).ShowMetrics(t.Context(), &pb.ShowMetricsRequest{})
+	if err != nil || len(resp.GetMetrics()) < 2 || resp.History != nil {
 		t.Errorf("%v, %v", resp, err)
 	}
 }

@@ -57,12 +57,14 @@ func TestRetained(t *testing.T) {
 		expired uint64
 		first   string
 	}{
-		"all":         {&pb.ShowRetainedRequest{Fields: topic}, 201, 1, "a/000"},
-		"filter":      {&pb.ShowRetainedRequest{Fields: topic, TopicFilter: "+/00+"}, 0, 0, ""},
-		"wildcard":    {&pb.ShowRetainedRequest{Fields: topic, TopicFilter: "a/#", Filters: []*pb.Filter{eq("mountpoint", "")}}, 199, 1, "a/000"},
-		"mountpoint":  {&pb.ShowRetainedRequest{Fields: topic, Filters: []*pb.Filter{eq("mountpoint", "mp")}}, 1, 0, "a/001"},
-		"by size":     {&pb.ShowRetainedRequest{Fields: topic, OrderBy: []*pb.Order{{Field: "payload_size", Descending: true}}}, 201, 1, "a/006"},
-		"comparisons": {&pb.ShowRetainedRequest{Fields: topic, Filters: []*pb.Filter{{Field: "payload_size", Operator: pb.Filter_OPERATOR_GREATER, Value: "5"}}}, 28, 0, "a/006"},
+		"all":        {&pb.ShowRetainedRequest{Fields: topic}, 201, 1, "a/000"},
+		"filter":     {&pb.ShowRetainedRequest{Fields: topic, TopicFilter: "+/00+"}, 0, 0, ""},
+		"wildcard":   {&pb.ShowRetainedRequest{Fields: topic, TopicFilter: "a/#", Filters: []*pb.Filter{eq("mountpoint", "")}}, 199, 1, "a/000"},
+		"mountpoint": {&pb.ShowRetainedRequest{Fields: topic, Filters: []*pb.Filter{eq("mountpoint", "mp")}}, 1, 0, "a/001"},
+		"by size":    {&pb.ShowRetainedRequest{Fields: topic, OrderBy: []*pb.Order{{Field: "payload_size", Descending: true}}}, 201, 1, "a/006"},
+		"comparisons": {&pb.ShowRetainedRequest{
+			Fields: topic, Filters: []*pb.Filter{{Field: "payload_size", Operator: pb.Filter_OPERATOR_GREATER, Value: "5"}},
+		}, 28, 0, "a/006"},
 	} {
 		want := tc.total
 		if tc.req.GetTopicFilter() == "+/00+" {

@@ -320,7 +320,8 @@ func TestOlderMemberLacksFields(t *testing.T) {
 
 func TestSilentMemberDoesNotHoldUpTheList(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		stuck := &fake{name: "n2", sessions: []*session.Info{online("c", "", 1)}, subs: func(ctx context.Context, _ message.SessionID) ([]message.Subscription, error) {
+		sessions := []*session.Info{online("c", "", 1)}
+		stuck := &fake{name: "n2", sessions: sessions, subs: func(ctx context.Context, _ message.SessionID) ([]message.Subscription, error) {
 			<-ctx.Done()
 			return nil, ctx.Err()
 		}}

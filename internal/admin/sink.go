@@ -52,7 +52,8 @@ func (v sinkService) findSink(ctx context.Context, req groupspec.Named) (*groupi
 	case err != nil:
 		return nil, err
 	case len(found) > 1:
-		return nil, missing("topic", fmt.Sprintf("several sinks have this name, with the groups %.200q and %.200q; specify the topic, and the mountpoint if there is one",
+		return nil, missing("topic", fmt.Sprintf(
+			"several sinks have this name, with the groups %.200q and %.200q; specify the topic, and the mountpoint if there is one",
 			found[0].Key, found[1].Key))
 	case len(found) == 1:
 		return found[0], nil

@@ -176,7 +176,8 @@ func TestBans(t *testing.T) {
 		}
 	}
 	added, err := c.AddBan(t.Context(), &pb.AddBanRequest{Address: "192.0.2.7/24", Reason: "why"})
-	if err != nil || added.GetReplaced() || added.GetBan().GetAddress() != "192.0.2.0/24" || added.GetBan().GetCreatedBy() != "tester" || added.GetBan().GetExpiresAt() != nil {
+	if err != nil || added.GetReplaced() || added.GetBan().GetAddress() != "192.0.2.0/24" ||
+		added.GetBan().GetCreatedBy() != "tester" || added.GetBan().GetExpiresAt() != nil {
 		t.Errorf("%v, %v", added, err)
 	}
 	if again, err := c.AddBan(t.Context(), &pb.AddBanRequest{Address: "192.0.2.9/24"}); err != nil || !again.GetReplaced() {

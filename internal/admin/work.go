@@ -88,9 +88,11 @@ func (w workService) findGroup(ctx context.Context, req *pb.TakeJobsRequest) (*g
 	case err != nil:
 		return nil, err
 	case d.IsHistory():
-		return nil, invalidArgument("name", fmt.Sprintf(`the group %.200q is a history, which has no workers; use "group copy" to give its messages to a group`, d.Name))
+		return nil, invalidArgument("name",
+			fmt.Sprintf(`the group %.200q is a history, which has no workers; use "group copy" to give its messages to a group`, d.Name))
 	case d.IsSink():
-		return nil, invalidArgument("name", fmt.Sprintf("the group %.200q belongs to a sink, which must get all of its jobs; declare another group for the topic", d.Name))
+		return nil, invalidArgument("name",
+			fmt.Sprintf("the group %.200q belongs to a sink, which must get all of its jobs; declare another group for the topic", d.Name))
 	}
 	return d, nil
 }

@@ -104,12 +104,14 @@ func serveTwoMembers(t *testing.T, lines ...string) (a, b *Broker, conn *grpc.Cl
 		t.Fatal(err)
 	}
 	lines = append(lines, everyModule, "distributed_cookie = a-cookie-of-some-length")
-	a = serveBroker(t, append([]string{"nodename = a@127.0.0.1", "admin.listener = " + address, "admin.certfile = " + certFile, "admin.keyfile = " + keyFile}, lines...)...)
+	listening := []string{"nodename = a@127.0.0.1", "admin.listener = " + address, "admin.certfile = " + certFile, "admin.keyfile = " + keyFile}
+	a = serveBroker(t, append(listening, lines...)...)
 	b = serveBroker(t, append([]string{"nodename = b@127.0.0.1"}, lines...)...)
 	if _, err := b.members.Joiner.Join(t.Context(), "a@"+a.address, func(pb.JoinPhase, string) {}); err != nil {
 		t.Fatal(err)
 	}
-	return a, b, dialAdmin(t, "passthrough:///"+address, credentials.NewTLS(&tls.Config{RootCAs: ca.Pool(), ServerName: "localhost", MinVersion: tls.VersionTLS13}))
+	trust := &tls.Config{RootCAs: ca.Pool(), ServerName: "localhost", MinVersion: tls.VersionTLS13}
+	return a, b, dialAdmin(t, "passthrough:///"+address, credentials.NewTLS(trust))
 }
 
 func dialAdmin(t *testing.T, target string, creds credentials.TransportCredentials) *grpc.ClientConn {

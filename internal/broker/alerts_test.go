@@ -61,7 +61,9 @@ func listAlertCases(t *testing.T) []alertCase {
 			l.loseJob()
 			l.awaitMetric("group_dead_letters")
 		}},
-		{name: "too many dead letters", alerts: "GroupHasDeadLetters GroupStopped MessagesLost", settings: []string{"max_dead_letters = 1"}, cause: func(l *alertLab) {
+		{name: "too many dead letters", alerts: "GroupHasDeadLetters GroupStopped MessagesLost", settings: []string{
+			"max_dead_letters = 1",
+		}, cause: func(l *alertLab) {
 			l.check(l.meta.PutGroup(l.t.Context(), nil, new(groupinfo.NewDeclaration(groupinfo.Key{Name: "g", Filter: "jobs"}))))
 			l.loseJob()
 			l.awaitMetric("group_dead_letters_full")
@@ -110,10 +112,13 @@ func listAlertCases(t *testing.T) []alertCase {
 			l.disk.isNextSyncSlow.Store(true)
 			l.queueMessages(l.Broker, 1)
 		}},
-		{name: "no majority", alerts: "BrokerWithoutMajority NoNodeAcceptsClients NodeNotReady PublishesRefused SecondCopyMissing", continues: true, cause: func(l *alertLab) {
-			l.losePeer().write(&packet.Publish{QoS: 1, PacketID: 1, Topic: "jobs"})
-			l.awaitMetric("mqtt_publish_error")
-		}},
+		{
+			name: "no majority", alerts: "BrokerWithoutMajority NoNodeAcceptsClients NodeNotReady PublishesRefused SecondCopyMissing", continues: true,
+			cause: func(l *alertLab) {
+				l.losePeer().write(&packet.Publish{QoS: 1, PacketID: 1, Topic: "jobs"})
+				l.awaitMetric("mqtt_publish_error")
+			},
+		},
 		{name: "witness down", alerts: "BrokerWithoutMajority NoNodeAcceptsClients NodeNotReady WitnessUnreachable", cause: func(l *alertLab) {
 			l.stopPeer(l.addPeer("cluster.role = witness"))
 		}},

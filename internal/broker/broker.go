@@ -309,7 +309,8 @@ func (b *Broker) openData() (err error) {
 		return err
 	}
 	b.txns = txn.NewWithClock(b.store, b.clock)
-	b.metrics.CounterFunc("queue_transactions", "Transactions that have read or changed the queues, the spool or the shared groups of the node.", b.txns.CountBegun)
+	b.metrics.CounterFunc("queue_transactions",
+		"Transactions that have read or changed the queues, the spool or the shared groups of the node.", b.txns.CountBegun)
 	return nil
 }
 

@@ -94,7 +94,10 @@ func failInTheUsualWays(t *testing.T, b *Broker, id string) {
 	closed(c)
 	c = join()
 	last := dial()
-	last.write(&packet.Connect{Version: 4, ClientID: id, CleanStart: true, Username: "ann", HasUsername: true, Password: []byte("secret"), HasPassword: true, KeepAlive: 1})
+	last.write(&packet.Connect{
+		Version: 4, ClientID: id, CleanStart: true, Username: "ann", HasUsername: true,
+		Password: []byte("secret"), HasPassword: true, KeepAlive: 1,
+	})
 	closed(c)
 	if a, ok := last.read().(*packet.Connack); !ok || a.Reason.Failed() {
 		t.Fatalf("%+v", a)

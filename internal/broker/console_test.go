@@ -56,7 +56,8 @@ func TestConsoleWithCertificates(t *testing.T) {
 	if path, text := browse(t, browser("", ""), base); path != "/console/login" || strings.Contains(text, "Your certificate") {
 		t.Errorf("without a certificate: %s %s", path, text)
 	}
-	if path, text := browse(t, browser("device-7", ""), base); path != "/console/login" || !strings.Contains(text, "Your certificate, device-7, does not grant a role") {
+	if path, text := browse(t, browser("device-7", ""), base); path != "/console/login" ||
+		!strings.Contains(text, "Your certificate, device-7, does not grant a role") {
 		t.Errorf("with a device's certificate: %s %s", path, text)
 	}
 	ann := browser("ann", "operator")
@@ -71,7 +72,8 @@ func TestConsoleWithCertificates(t *testing.T) {
 	}
 	resp.Body.Close()
 	entries, err := b.auditLog().Read(audit.Query{Limit: 10, Method: "SessionService/DisconnectSession"})
-	if err != nil || len(entries) != 1 || entries[0].Caller != "certificate ann" || !strings.HasPrefix(entries[0].Remote, "127.0.0.1:") || entries[0].Code != "OK" {
+	if err != nil || len(entries) != 1 || entries[0].Caller != "certificate ann" ||
+		!strings.HasPrefix(entries[0].Remote, "127.0.0.1:") || entries[0].Code != "OK" {
 		t.Errorf("%+v, %v", entries, err)
 	}
 	guest := browser("", "")
@@ -92,7 +94,8 @@ func TestConsoleWithCertificates(t *testing.T) {
 // itself.
 func TestOpenConsole(t *testing.T) {
 	b := serveBroker(t, "http_module.console.auth.mode = noauth", "listener.http.default.http_modules = [console]")
-	if path, text := browse(t, http.DefaultClient, "http://"+addressOf(t, b, "listener.http.default")+"/console"); path != "/console/" || strings.Contains(text, "Log out") {
+	if path, text := browse(t, http.DefaultClient, "http://"+addressOf(t, b, "listener.http.default")+"/console"); path != "/console/" ||
+		strings.Contains(text, "Log out") {
 		t.Errorf("%s %s", path, text)
 	}
 	l := &listener.Config{Key: listener.Key{Type: "http", Name: "default"}, Network: "tcp", Address: "0.0.0.0:1"}

@@ -40,7 +40,8 @@ func secretLines(t *testing.T) (lines []string) {
 func TestReportWithoutSecrets(t *testing.T) {
 	dir := t.TempDir()
 	lines := secretLines(t)
-	b := testBrokerWith(t, logging.Options{Console: "file", ConsoleFile: logging.File{Path: filepath.Join(dir, "console.log")}}, func() []string { return lines }, dir)
+	logs := logging.Options{Console: "file", ConsoleFile: logging.File{Path: filepath.Join(dir, "console.log")}}
+	b := testBrokerWith(t, logs, func() []string { return lines }, dir)
 	runBroker(t, b)
 	c := dialClient(t, "tcp", addressOf(t, b, "listener.tcp.default"))
 	c.connect(4, "in-the-log", "ann", "hidden")

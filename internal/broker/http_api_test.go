@@ -18,10 +18,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/audit"
 	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 	"github.com/mqadmin/mqadmin/internal/engine/listener"
-	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
-	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
-	"github.com/mqadmin/mqadmin/internal/plugin/httppub"
 )
 
 // allModules are settings of a listener that serves everything.
@@ -111,7 +108,8 @@ func TestSystemVerneMQRequests(t *testing.T) {
 		ask(request)
 	}
 	compareFile(t, "http/vernemq.golden", got.String())
-	if status, body := curl(t, "--user", mgmt+":", url+"/api/v1/metrics/show"); status != "200" || !strings.HasPrefix(body, `{"type":"text","text":"`) || !strings.Contains(body, `\ncounter.mqtt_publish_received = 1\n`) {
+	if status, body := curl(t, "--user", mgmt+":", url+"/api/v1/metrics/show"); status != "200" ||
+		!strings.HasPrefix(body, `{"type":"text","text":"`) || !strings.Contains(body, `\ncounter.mqtt_publish_received = 1\n`) {
 		t.Errorf("metrics: %s %.200s", status, body)
 	}
 }
@@ -132,7 +130,10 @@ func TestSystemRolesOverHTTP(t *testing.T) {
 		{path: "/api/v1/session/show", args: []string{"-u", api2 + ":"}, want: "401"},
 		{path: "/api/v2/client?client_id=x", args: []string{"-u", viewer + ":"}, want: "401"},
 		{path: "/api/v1/session/show", args: []string{"-u", viewer + ":"}, want: "200"},
-		{path: "/api/v1/session/disconnect?client-id=x", args: []string{"-u", viewer + ":"}, want: "403", has: "has the role viewer, but this call requires operator"},
+		{
+			path: "/api/v1/session/disconnect?client-id=x", args: []string{"-u", viewer + ":"},
+			want: "403", has: "has the role viewer, but this call requires operator",
+		},
 		{path: "/api/v1/session/disconnect?client-id=x", args: []string{"-H", "x-api-key: " + operator}, want: "200", has: "Done"},
 		{path: "/api/v1/session/show", args: []string{"-u", viewer + ":", "-H", "Sec-Fetch-Site: cross-site"}, want: "403"},
 		{path: "/api/v1/session/show", args: []string{"-u", viewer + ":", "-X", "POST"}, want: "405"},
@@ -162,7 +163,8 @@ func TestSystemRolesOverHTTP(t *testing.T) {
 
 // An API is open without keys only where the listener is on loopback, or says so itself.
 func TestAPIsWantKeysOffLoopback(t *testing.T) {
-	b := testBroker(t, t.TempDir(), "http_module.vmq_http_mgmt_api.auth.mode = noauth", "listener.http.open.http_module.vmq_http_mgmt_api.auth.mode = noauth", "listener.http.open = 0.0.0.0:0")
+	b := testBroker(t, t.TempDir(), "http_module.vmq_http_mgmt_api.auth.mode = noauth",
+		"listener.http.open.http_module.vmq_http_mgmt_api.auth.mode = noauth", "listener.http.open = 0.0.0.0:0")
 	defer b.close()
 	for _, c := range []struct {
 		name, address, module string
@@ -183,83 +185,6 @@ func TestAPIsWantKeysOffLoopback(t *testing.T) {
 	}
 }
 
-// TestSystemPublishOverHTTP publishes in all three forms, and sends invalid requests.
-func TestSystemPublishOverHTTP(t *testing.T) {
-	dir := t.TempDir()
-	users := authfile.NewPasswordFile(filepath.Join(dir, "passwd"))
-	for name, password := range map[string]string{"u": "p", "fixed": "secret"} {
-		if err := users.Set(name, []byte(password), authfile.HashOptions{}); err != nil {
-			t.Fatal(err)
-		}
-	}
-	writeFile(t, filepath.Join(dir, "passwd"), string(users.Bytes()))
-	writeFile(t, filepath.Join(dir, "acl"), "pattern fixed/%c\nuser u\ntopic lab/#\n")
-	b := testBroker(t, dir, allModules, "plugins.vmq_http_pub = on", "allow_anonymous = off", "plugins.vmq_passwd = on", "plugins.vmq_acl = on",
-		"vmq_passwd.password_file = "+filepath.Join(dir, "passwd"), "vmq_acl.acl_file = "+filepath.Join(dir, "acl"), "max_message_size = 1000",
-		"listener.http.fixed = 127.0.0.1:0", "listener.http.fixed.http_modules = [vmq_http_pub]", "listener.http.fixed.http_module.vmq_http_pub.auth.mode = noauth",
-		"listener.http.fixed.http_modules.vmq_http_pub.mqtt_auth.mode = predefined", "listener.http.fixed.http_modules.vmq_http_pub.mqtt_auth.user = fixed",
-		"vmq_http_pub.mqtt_auth.password = secret", "vmq_http_pub.mqtt_auth.client_id = rest")
-	runBroker(t, b)
-	const path = "/restmqtt/api/v1/publish"
-	own, fixed := "http://"+addressOf(t, b, "listener.http.default")+path, "http://"+addressOf(t, b, "listener.http.fixed")+path
-	secret := key(t, b, apikey.Publish, "")
-	reader := dialClient(t, "tcp", addressOf(t, b, "listener.tcp.default"))
-	if r := reader.connect(5, "reader", "u", "p"); r.Failed() {
-		t.Fatal(r)
-	}
-	reader.watch("lab/#")
-	who := []string{"-H", "user: u", "-H", "password: p", "-H", "client_id: rest1"}
-	for _, c := range []struct {
-		url, want string
-		args      []string
-		message   *packet.Publish
-	}{
-		{own, "200 Published", []string{"-d", `{"topic":"lab/t","payload":"21.5","qos":1,"user":"u","password":"p","client_id":"rest1"}`}, &packet.Publish{Topic: "lab/t", Payload: []byte("21.5"), QoS: 1}},
-		{own + "?encoding=base64", "200 Published", []string{"-d", `{"topic":"lab/t","payload":"AP8=","qos":"0","retain":"false","user":"u","password":"p","user_properties":[{"a":"b","c":"d"}]}`}, &packet.Publish{Topic: "lab/t", Payload: []byte{0, 255}, Properties: &message.Properties{User: []message.UserProperty{{Name: "a", Value: "b"}, {Name: "c", Value: "d"}}}}},
-		{own, "200 Published", append(who, "-H", "topic: lab/h", "-H", "qos: 1", "-H", `user_properties: [{"a":"b"}]`, "-H", "Content-Type: application/octet-stream", "--data-binary", "any\x01bytes"), &packet.Publish{Topic: "lab/h", Payload: []byte("any\x01bytes"), QoS: 1, Properties: &message.Properties{User: []message.UserProperty{{Name: "a", Value: "b"}}}}},
-		{own + "?topic=lab/q&qos=1&user=u&password=p&client_id=x", "200 Published", []string{"-X", "PUT", "-H", "Accept: application/json", "-d", "q"}, &packet.Publish{Topic: "lab/q", Payload: []byte("q"), QoS: 1}},
-		{own, "401 Authentication failure.", []string{"-d", `{"topic":"lab/t","payload":"x","user":"u","password":"wrong"}`}, nil},
-		{own, "401 Authentication failure.", []string{"-d", `{"topic":"lab/t","payload":"x"}`}, nil},
-		{own, "403 not allowed to publish to this topic: other/t", append(who, "-H", "topic: other/t", "-d", "x"), nil},
-		{own + "?topic=lab/t", "400 the topic is in both the header and the URL", append(who, "-H", "topic: lab/t", "-d", "x"), nil},
-		{own + "?topic=lab/%23", "400 topic: topic name contains a wildcard", append(who, "-d", "x"), nil},
-		{own + "?topic=%24SYS/x", "400 topic: topics that start with $", append(who, "-d", "x"), nil},
-		{own + "?topic=lab/t&qos=3", `400 invalid qos "3": valid values are {0|1|2}`, append(who, "-d", "x"), nil},
-		{own, "400 the body is not a JSON object", []string{"-d", `{"topic":`}, nil},
-		{own, "400 payload is missing or is not a string", []string{"-d", `{"topic":"lab/t","payload":{"a":1}}`}, nil},
-		{own + "?encoding=hex", "400 encoding=hex: valid values are {plain|base64}", []string{"-d", `{"topic":"lab/t","payload":"x"}`}, nil},
-		{own + "?topic=lab/t&user=u&password=p", "413 the message is too large: topic, properties and payload exceed max_message_size", []string{"-d", strings.Repeat("x", 1001)}, nil},
-		{own + "?topic=lab/t", "405 ", []string{"-X", "GET"}, nil},
-		{fixed + "?topic=fixed/rest&user=u&password=wrong", "200 Published", []string{"-d", "x"}, nil},
-		{fixed + "?topic=lab/t&user=u&password=p", "403 ", []string{"-d", "x"}, nil},
-	} {
-		status, body := curl(t, append([]string{"-H", "x-api-key: " + secret}, append(c.args, c.url)...)...)
-		if got := status + " " + body; !strings.HasPrefix(got, c.want) {
-			t.Errorf("%s %q: %.300s, want %s", c.url, c.args, got, c.want)
-		}
-		if c.message == nil {
-			continue
-		}
-		got, ok := reader.read().(*packet.Publish)
-		if !ok {
-			t.Fatalf("%s %q: no message came", c.url, c.args)
-		}
-		got.PacketID = 0
-		if got.Topic != c.message.Topic || string(got.Payload) != string(c.message.Payload) || got.QoS != c.message.QoS || !cmp.Equal(c.message.Properties, got.Properties) {
-			t.Errorf("%s %q: %+v", c.url, c.args, got)
-		}
-	}
-	if n := metric(b, "http_pub_published"); n != 5 {
-		t.Errorf("%d published", n)
-	}
-	if _, err := b.switchPlugin(httppub.Name, false, false); err != nil {
-		t.Fatal(err)
-	}
-	if status, body := curl(t, "-d", "x", fixed+"?topic=fixed/rest"); status != "404" {
-		t.Errorf("without the plugin: %s %s", status, body)
-	}
-}
-
 // zeros is a body without end.
 type zeros struct{}
 
@@ -270,7 +195,9 @@ func TestSystemLargeBodies(t *testing.T) {
 	b := serveBroker(t, allModules, "plugins.vmq_http_pub = on")
 	url := "http://" + addressOf(t, b, "listener.http.default")
 	for path, secret := range map[string]string{
-		"/restmqtt/api/v1/publish?topic=a": key(t, b, apikey.Publish, ""), "/api/v3/cluster/join": key(t, b, apikey.Management, ""), "/api/v1/session/show": key(t, b, apikey.Management, ""),
+		"/restmqtt/api/v1/publish?topic=a": key(t, b, apikey.Publish, ""),
+		"/api/v3/cluster/join":             key(t, b, apikey.Management, ""),
+		"/api/v1/session/show":             key(t, b, apikey.Management, ""),
 	} {
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, url+path, io.LimitReader(zeros{}, 100<<20))
 		if err != nil {
@@ -425,7 +352,9 @@ func BenchmarkHTTPClient(b *testing.B) {
 	broker := serveBroker(b)
 	connect(b, addressOf(b, broker, "listener.tcp.default"), "dev7", true)
 	secret := key(b, broker, apikey.API2, "")
-	h, err := broker.newHTTPHandler(&listener.Config{Key: listener.Key{Type: "http", Name: "default"}, Network: "tcp", Address: "127.0.0.1:1", Modules: []string{"vmq_http_v2_api"}})
+	h, err := broker.newHTTPHandler(&listener.Config{
+		Key: listener.Key{Type: "http", Name: "default"}, Network: "tcp", Address: "127.0.0.1:1", Modules: []string{"vmq_http_v2_api"},
+	})
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -65,7 +65,8 @@ func TestEveryRESTErrorIsJSON(t *testing.T) {
 			Error struct{ Code, Message string }
 		}
 		err := json.Unmarshal([]byte(text), &body)
-		if resp.StatusCode != c.status || resp.Header.Get("Content-Type") != "application/json" || err != nil || body.Error.Code != c.code || body.Error.Message == "" {
+		if resp.StatusCode != c.status || resp.Header.Get("Content-Type") != "application/json" ||
+			err != nil || body.Error.Code != c.code || body.Error.Message == "" {
 			t.Errorf("%s %s: %s, %s: %s", c.method, c.path, resp.Status, resp.Header.Get("Content-Type"), text)
 		}
 	}

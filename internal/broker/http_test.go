@@ -22,7 +22,8 @@ func curl(t *testing.T, args ...string) (status, body string) {
 	if err != nil {
 		t.Skip("needs curl, to ask as others do")
 	}
-	out, err := exec.CommandContext(t.Context(), path, append([]string{"--silent", "--show-error", "--max-time", "20", "--write-out", "\n%{http_code}"}, args...)...).CombinedOutput()
+	options := []string{"--silent", "--show-error", "--max-time", "20", "--write-out", "\n%{http_code}"}
+	out, err := exec.CommandContext(t.Context(), path, append(options, args...)...).CombinedOutput()
 	if err != nil {
 		t.Fatalf("curl %q: %v: %s", args, err, out)
 	}

@@ -53,7 +53,8 @@ func failJob(t *testing.T, b *Broker, group string, qos byte, action string, tex
 }
 
 func TestMQTTWorkerGivesItsReason(t *testing.T) {
-	b := serveBroker(t, append(openACL(t), "max_job_error_size = 20", "listener.http.default.http_modules = [console]", "http_module.console.auth.mode = noauth")...)
+	b := serveBroker(t, append(openACL(t), "max_job_error_size = 20",
+		"listener.http.default.http_modules = [console]", "http_module.console.auth.mode = noauth")...)
 	full := strings.Repeat("x", 20)
 	for i, tc := range []struct {
 		action       string

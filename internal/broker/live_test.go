@@ -78,7 +78,10 @@ func bridgeLiveCases() map[string]liveCase {
 	seen := func(b *Broker) any {
 		var out []string
 		for _, s := range b.bridgeSet().List() {
-			out = append(out, fmt.Sprint(s.Config.Name, s.Config.Network, s.Config.Address, s.Config.Mountpoint, s.Config.ClientID, s.Config.CleanStart, s.Config.KeepAlive, s.Config.Username, s.Config.Password.Reveal(), s.Config.Version, s.Config.Private, s.Config.Retry, s.Config.MaxWaiting, s.Config.Rules))
+			out = append(out, fmt.Sprint(
+				s.Config.Name, s.Config.Network, s.Config.Address, s.Config.Mountpoint, s.Config.ClientID, s.Config.CleanStart, s.Config.KeepAlive,
+				s.Config.Username, s.Config.Password.Reveal(), s.Config.Version, s.Config.Private, s.Config.Retry, s.Config.MaxWaiting, s.Config.Rules,
+			))
 			out = append(out, fmt.Sprint(s.Config.MaxInflight, s.Config.MaxRate, s.Config.AnswerTimeout, s.Config.MaxAttempts))
 			if s.Config.TLS != nil {
 				out = append(out, fmt.Sprintf("%+v", *s.Config.TLS))
@@ -331,7 +334,10 @@ func TestSetRefusesBrokenFiles(t *testing.T) {
 	writeFile(t, bad, "topic a\nnonsense")
 	b := testBroker(t, dir, "plugins.vmq_acl = on", "vmq_acl.acl_file = "+good)
 	defer b.close()
-	for path, want := range map[string]string{bad: bad + ":2: expected a line that starts with topic, user or pattern", filepath.Join(dir, "none"): "no such file"} {
+	for path, want := range map[string]string{
+		bad:                        bad + ":2: expected a line that starts with topic, user or pattern",
+		filepath.Join(dir, "none"): "no such file",
+	} {
 		for _, try := range []bool{true, false} {
 			_, err := b.adminConfig(nil).Settings.Set(t.Context(), admin.SetRequest{Changes: []admin.Change{{Key: "vmq_acl.acl_file", Value: path}}, ValidateOnly: try})
 			if err == nil || !strings.Contains(err.Error(), want) || b.live.Config().String("vmq_acl.acl_file") != good {
@@ -350,9 +356,15 @@ func TestSetIsAllOrNothing(t *testing.T) {
 		reason  pb.ErrorReason
 		text    string
 	}{
-		{[]admin.Change{{Key: "max_client_id_size", Value: "60"}, {Key: "max_message_rate", Value: "x"}}, pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "max_message_rate: expected an integer"},
+		{
+			[]admin.Change{{Key: "max_client_id_size", Value: "60"}, {Key: "max_message_rate", Value: "x"}},
+			pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "max_message_rate: expected an integer",
+		},
 		{[]admin.Change{{Key: "max_client_id_size", Value: "60"}, {Key: "nodename", Value: "a@b"}}, pb.ErrorReason_ERROR_REASON_SETTING_NEEDS_RESTART, "restart"},
-		{[]admin.Change{{Key: "max_client_id_size", Value: "60"}, {Key: "max_client_id_sise", Value: "1"}}, pb.ErrorReason_ERROR_REASON_SETTING_UNKNOWN, "did you mean max_client_id_size"},
+		{
+			[]admin.Change{{Key: "max_client_id_size", Value: "60"}, {Key: "max_client_id_sise", Value: "1"}},
+			pb.ErrorReason_ERROR_REASON_SETTING_UNKNOWN, "did you mean max_client_id_size",
+		},
 	} {
 		_, err := api.Set(t.Context(), admin.SetRequest{Changes: tc.changes})
 		e, ok := errors.AsType[*apierror.Error](err)
@@ -360,7 +372,8 @@ func TestSetIsAllOrNothing(t *testing.T) {
 			t.Errorf("%v", err)
 		}
 	}
-	if got, err := api.Set(t.Context(), admin.SetRequest{Changes: []admin.Change{{Key: "max_client_id_size", Value: "60"}}, ValidateOnly: true}); err != nil || got[0].Value != "60" || got[0].Former != "50" {
+	validation := admin.SetRequest{Changes: []admin.Change{{Key: "max_client_id_size", Value: "60"}}, ValidateOnly: true}
+	if got, err := api.Set(t.Context(), validation); err != nil || got[0].Value != "60" || got[0].Former != "50" {
 		t.Error(got, err)
 	}
 	if n := b.settings.load().MaxClientIDSize; n != 50 {

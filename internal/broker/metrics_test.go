@@ -74,7 +74,8 @@ func metricsBroker(t *testing.T) *Broker {
 	t.Helper()
 	cert, key := certtest.SelfSigned("broker").Files(t)
 	b := serveBroker(t, "listener.ssl.s = 127.0.0.1:0", "listener.ssl.certfile = "+cert, "listener.ssl.keyfile = "+key,
-		"plugins.vmq_passwd = on", "plugins.vmq_acl = on", "plugins.vmq_webhooks = on", "plugins.vmq_jwt = on", "vmq_jwt.key_file = none", "plugins.vmq_diversity = on",
+		"plugins.vmq_passwd = on", "plugins.vmq_acl = on", "plugins.vmq_webhooks = on",
+		"plugins.vmq_jwt = on", "vmq_jwt.key_file = none", "plugins.vmq_diversity = on",
 		"plugins.vmq_bridge = on", "vmq_bridge.tcp.hq = 127.0.0.1:1")
 	addBrokenSink(t, b)
 	poll.Until(t, "the link to another member", func() bool {

@@ -156,12 +156,16 @@ func TestTokenIsRenewed(t *testing.T) {
 	}
 	secret := filepath.Join(t.TempDir(), "secret")
 	writeFile(t, secret, tokenSecret)
-	b := serveBroker(t, "allow_anonymous = off", "authentication_methods = OAUTH2-JWT", "plugins.vmq_jwt = on", "vmq_jwt.secret_file = "+secret, "vmq_jwt.leeway = 0")
+	b := serveBroker(t, "allow_anonymous = off", "authentication_methods = OAUTH2-JWT",
+		"plugins.vmq_jwt = on", "vmq_jwt.secret_file = "+secret, "vmq_jwt.leeway = 0")
 	c := dialClient(t, "tcp", addressOf(t, b, "listener.tcp.default"))
 	claims := func(user, topic string, life time.Duration) []byte {
 		return []byte(token(t, jwtlib.MapClaims{"sub": user, "exp": float64(time.Now().Add(life).UnixMilli()) / 1000, "publish_acl": []string{topic}}))
 	}
-	c.write(&packet.Connect{Version: 5, ClientID: "c", CleanStart: true, HasAuthMethod: true, AuthMethod: "OAUTH2-JWT", AuthData: claims("ann", "a", 3*time.Second)})
+	c.write(&packet.Connect{
+		Version: 5, ClientID: "c", CleanStart: true, HasAuthMethod: true,
+		AuthMethod: "OAUTH2-JWT", AuthData: claims("ann", "a", 3*time.Second),
+	})
 	if ack, ok := c.read().(*packet.Connack); !ok || ack.Reason != 0 {
 		t.Fatalf("%+v", ack)
 	}

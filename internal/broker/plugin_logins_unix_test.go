@@ -37,7 +37,8 @@ func TestSystemLoginsThroughARestart(t *testing.T) {
 	execute(`CREATE TABLE vmq_auth_acl (mountpoint varchar(10), client_id varchar(128), username varchar(128), password varchar(128),
 		publish_acl json, subscribe_acl json, PRIMARY KEY (mountpoint, client_id, username))`)
 	execute("CREATE EXTENSION pgcrypto")
-	execute(`INSERT INTO vmq_auth_acl VALUES ('', '*', 'meter', crypt('pw', gen_salt('bf', 4)), '[{"pattern":"m/%c"}]', '[{"pattern":"m/#"},{"pattern":"old/%u"}]')`)
+	execute(`INSERT INTO vmq_auth_acl VALUES ('', '*', 'meter', crypt('pw', gen_salt('bf', 4)), ` +
+		`'[{"pattern":"m/%c"}]', '[{"pattern":"m/#"},{"pattern":"old/%u"}]')`)
 
 	log := filepath.Join(t.TempDir(), "console.log")
 	lines := []string{

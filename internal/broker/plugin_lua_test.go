@@ -42,7 +42,8 @@ func TestScriptOfManual(t *testing.T) {
 	}
 	writeFile(t, filepath.Join(dir, "lua", "broken.lua"), "hooks = {\n")
 	writeFile(t, filepath.Join(dir, "lua", "notes.txt"), "no script")
-	writeFile(t, filepath.Join(dir, "lua", "rename.lua"), `hooks = {auth_on_publish = function(p) if p.topic == "old" then return {topic = "home/anna/new"} end end}`)
+	writeFile(t, filepath.Join(dir, "lua", "rename.lua"),
+		`hooks = {auth_on_publish = function(p) if p.topic == "old" then return {topic = "home/anna/new"} end end}`)
 	log := filepath.Join(dir, "console.log")
 	lines := []string{
 		"allow_anonymous = off", "plugins.vmq_diversity = on", "vmq_diversity.script_dir = " + filepath.Join(dir, "lua"),

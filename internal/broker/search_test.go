@@ -90,7 +90,10 @@ func TestReceiversOfATopic(t *testing.T) {
 		enter(t, b, id, packet.Connect{CleanStart: true}).watch(filter)
 	}
 	conn := b.connectIdentity(admin.Identity{Name: "test", Role: adminRole}, "")
-	for name, want := range map[string]string{"lab/t": "a lab/+, b $share/g/lab/#", "lab/t/1": "b $share/g/lab/#", "lab/+": "a lab/+, b $share/g/lab/#", "lab/#": "b $share/g/lab/#", "x": ""} {
+	for name, want := range map[string]string{
+		"lab/t": "a lab/+, b $share/g/lab/#", "lab/t/1": "b $share/g/lab/#",
+		"lab/+": "a lab/+, b $share/g/lab/#", "lab/#": "b $share/g/lab/#", "x": "",
+	} {
 		stream, err := pb.NewSessionServiceClient(conn).ShowSessions(t.Context(), &pb.ShowSessionsRequest{Fields: []string{"client_id", "topic"}, Receives: name})
 		if err != nil {
 			t.Fatal(err)

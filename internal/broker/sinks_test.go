@@ -44,7 +44,8 @@ func TestClientsGetNoJobsOfASink(t *testing.T) {
 	b := serveBroker(t, openACL(t)...)
 	early := enter(t, b, "early", packet.Connect{CleanStart: true})
 	early.subscribe("$share/s/jobs")
-	if _, notes := runAdmin(t, b, "", "sink", "add", "name=s", "topic=jobs", "type=http", "url="+service.URL); !strings.Contains(notes, `has members, such as "early"`) {
+	_, notes := runAdmin(t, b, "", "sink", "add", "name=s", "topic=jobs", "type=http", "url="+service.URL)
+	if !strings.Contains(notes, `has members, such as "early"`) {
 		t.Errorf("sink add: %s", notes)
 	}
 	if out, notes := runAdmin(t, b, "sinks: [{name: s, topic: jobs, type: http, url: '"+service.URL+"'}]", "apply", "-f", "-"); !strings.Contains(out, "1 sink") {
@@ -68,7 +69,11 @@ func TestClientsGetNoJobsOfASink(t *testing.T) {
 
 func TestSecretsOfSinksAreInNoOutput(t *testing.T) {
 	dir, address := t.TempDir(), startHangingUp(t)
-	lines := []string{"log.audit = on", "http_module.console.auth.mode = noauth", "listener.http.default.http_modules = [console,vmq_status_http,vmq_metrics_http]"}
+	lines := []string{
+		"log.audit = on",
+		"http_module.console.auth.mode = noauth",
+		"listener.http.default.http_modules = [console,vmq_status_http,vmq_metrics_http]",
+	}
 	logFile := filepath.Join(dir, "console.log")
 	options := logging.Options{Console: "file", ConsoleFile: logging.File{Path: logFile}}
 	b := runBroker(t, testBrokerWith(t, options, func() []string { return lines }, dir))
@@ -87,7 +92,11 @@ func TestSecretsOfSinksAreInNoOutput(t *testing.T) {
 		"sink add name=db topic=a type=postgres timeout=1s url=postgres://ann:"+secretMarker+"@"+address+"/iot", "pub topic=a message=job",
 		"sink add name=stream topic=a type=kafka timeout=1s url=kafka://ann:"+secretMarker+"@"+address+","+address+"?sasl=scram-sha-512",
 		"sink set name=web secret-file="+key, "sink set name=db url-file=postgres://ann:"+secretMarker+"@"+address)
-	for _, mistake := range []string{"host=db password=" + secretMarker, "postgres://ann:" + secretMarker + "%zz@" + address, "ann:" + secretMarker + "@" + address} {
+	for _, mistake := range []string{
+		"host=db password=" + secretMarker,
+		"postgres://ann:" + secretMarker + "%zz@" + address,
+		"ann:" + secretMarker + "@" + address,
+	} {
 		run(mistake, "sink set name=db url-file=-", "sink set name=stream url-file=-", "sink set name=web url-file=-",
 			"sink set name=web secret-file=-", "sink set name=web headers-file=- --dry-run")
 	}

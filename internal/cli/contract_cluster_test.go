@@ -149,7 +149,8 @@ func (c *contractCluster) executeWords(words []string, stdin string, adjust func
 	var stdout, stderr strings.Builder
 	env := map[string]string{"MQADMIN_SOCKET": c.nodes[0].socket(), "XDG_CONFIG_HOME": c.variables["dir"], "NO_COLOR": "1"}
 	f := &command.Factory{
-		Name: "mqadmin", IO: command.IO{In: strings.NewReader(stdin), Out: &stdout, Err: &stderr, ErrTTY: true}, Getenv: func(name string) string { return env[name] },
+		Name: "mqadmin", IO: command.IO{In: strings.NewReader(stdin), Out: &stdout, Err: &stderr, ErrTTY: true},
+		Getenv: func(name string) string { return env[name] },
 	}
 	command.Connect(f)
 	defer f.Close()

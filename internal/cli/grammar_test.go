@@ -156,7 +156,10 @@ func TestSpellingsAreEqual(t *testing.T) {
 		{"config show -k a", "config show a", "config list key=a"},
 		{"apply -f cluster.yaml", "cluster apply cluster.yaml", "cluster apply file=cluster.yaml"},
 		{"backup rate=1 --partial", "backup create file=rate=1 partial=true"},
-		{"trace topic topic=a/# mountpoint=m --for 1m", "trace topic=a/# mountpoint=m --for 1m", "trace --for 1m mountpoint=m topic=a/#", "trace topic a/# mountpoint=m"},
+		{
+			"trace topic topic=a/# mountpoint=m --for 1m", "trace topic=a/# mountpoint=m --for 1m",
+			"trace --for 1m mountpoint=m topic=a/#", "trace topic a/# mountpoint=m",
+		},
 		{"trace client client-id=a", "trace client-id=a", "trace client_id=a"},
 		{"losses show --since 24h", "loss list since=1d --timeout 1min"},
 	}

@@ -94,7 +94,8 @@ func TestMigrationSkipsOwnBridges(t *testing.T) {
 	}
 	old.Unlock()
 	rows, notes := runMigrate(t, n, old, "--only=sessions")
-	if diff := cmp.Diff([]migrated{{Kind: "sessions", Created: 2}}, rows); diff != "" || !strings.Contains(notes, `"link"`) || !strings.Contains(notes, "for 2 clients") {
+	diff := cmp.Diff([]migrated{{Kind: "sessions", Created: 2}}, rows)
+	if diff != "" || !strings.Contains(notes, `"link"`) || !strings.Contains(notes, "for 2 clients") {
 		t.Errorf("%s\n-want +got:\n%s", notes, diff)
 	}
 }

@@ -18,7 +18,10 @@ func TestMistakesOfABeginnerAreExplained(t *testing.T) {
 		t.Skip("slow; not with -short")
 	}
 	cert, key := certtest.NewCA().Issue("broker", certtest.Hosts("127.0.0.1")).Files(t)
-	settings := []string{"allow_anonymous = off", "plugins.vmq_acl = off", "listener.ssl.default = 127.0.0.1:0", "listener.ssl.certfile = " + cert, "listener.ssl.keyfile = " + key}
+	settings := []string{
+		"allow_anonymous = off", "plugins.vmq_acl = off", "listener.ssl.default = 127.0.0.1:0",
+		"listener.ssl.certfile = " + cert, "listener.ssl.keyfile = " + key,
+	}
 	used, asked := newRealNode(t, 1, settings...), newRealNode(t, 2, settings...)
 	joinPair(t, used, asked)
 	run(t, used, "group", "add", "name=billing", "topic=plant/jobs/#")

@@ -168,8 +168,14 @@ func (b *broker) Show() *pb.ShowClusterResponse {
 	return &pb.ShowClusterResponse{
 		Node: nodeName, Leader: nodeName, HasQuorum: true, ClusterId: message.ClusterID(7).String(),
 		Members: []*pb.Member{
-			{Node: nodeName, NodeId: message.NodeID(1).String(), Address: "192.168.100.123:44053", Version: "1.0.0", Role: pb.MemberRole_MEMBER_ROLE_LEADER, Running: true},
-			{Node: "VerneMQ@192.168.100.124", NodeId: message.NodeID(2).String(), Address: "192.168.100.124:44053", Version: "1.0.0", Role: pb.MemberRole_MEMBER_ROLE_VOTER},
+			{
+				Node: nodeName, NodeId: message.NodeID(1).String(), Address: "192.168.100.123:44053",
+				Version: "1.0.0", Role: pb.MemberRole_MEMBER_ROLE_LEADER, Running: true,
+			},
+			{
+				Node: "VerneMQ@192.168.100.124", NodeId: message.NodeID(2).String(),
+				Address: "192.168.100.124:44053", Version: "1.0.0", Role: pb.MemberRole_MEMBER_ROLE_VOTER,
+			},
 		},
 	}
 }
@@ -230,7 +236,9 @@ func (b *broker) PlanRecovery(_ context.Context, node string) (*pb.PlanRecoveryR
 }
 
 func (b *broker) Status() *pb.GetNodeStatusResponse {
-	return &pb.GetNodeStatusResponse{Node: nodeName, Version: "1.0.0", Ready: true, NumOnline: 2, Applied: 42, StartedAt: timestamppb.New(time.Unix(1700000000, 0))}
+	return &pb.GetNodeStatusResponse{
+		Node: nodeName, Version: "1.0.0", Ready: true, NumOnline: 2, Applied: 42, StartedAt: timestamppb.New(time.Unix(1700000000, 0)),
+	}
 }
 
 func (b *broker) Ping() *pb.PingNodeResponse {

@@ -9,7 +9,11 @@ import (
 // The flags for the connection work with commands that have a key of the same name. Each line gets as far
 // as the connection, which fails in a way that shows the flags that it was given.
 func TestKeysDoNotHideFlagsOfTheProgram(t *testing.T) {
-	const remote, socket, keyFile = "--address requires a client certificate", "cannot reach a broker at /nonexistent/socket", "loading the client certificate: open"
+	const (
+		remote  = "--address requires a client certificate"
+		socket  = "cannot reach a broker at /nonexistent/socket"
+		keyFile = "loading the client certificate: open"
+	)
 	for line, want := range map[string]string{
 		"--address 127.0.0.1:1 ban add client-id=x":                            remote,
 		"ban delete client-id=x --address=127.0.0.1:1":                         remote,

@@ -56,7 +56,8 @@ func TestNodeAndAll(t *testing.T) {
 		{
 			line: "node ping -a -o json", absent: "b@h", code: 3,
 			stdout: `{"type":"table","table":[{"Node":"a@h","Result":"pong"},{"Node":"c@h","Result":"pong"}]}` + "\n",
-			stderr: `{"error":{"code":"PARTIAL","message":"node ping: the result is incomplete, because of errors on b@h (lost the connection to the broker: b@h is away)"}}` + "\n",
+			stderr: `{"error":{"code":"PARTIAL","message":"node ping: the result is incomplete, ` +
+				`because of errors on b@h (lost the connection to the broker: b@h is away)"}}` + "\n",
 		},
 		{line: "node ping -a", absent: "all", code: 5, stderr: "error: node ping: lost the connection to the broker: a@h is away\n"},
 		{

@@ -16,7 +16,10 @@ import (
 func TestRemoteBrokerNeedsMutualTLS(t *testing.T) {
 	ca, stranger := certtest.NewCA(), certtest.NewCA()
 	b := &broker{reg: metrics.New()}
-	srv, err := admin.New(admin.Config{Name: nodeName, Cluster: b, Joiner: b, Leaver: b, Recovery: b, Owners: b, Node: b, Sessions: b, LocalSessions: b, Retained: retained{}, Routes: routes{}, Metrics: b.reg, Logger: slog.New(slog.DiscardHandler)})
+	srv, err := admin.New(admin.Config{
+		Name: nodeName, Cluster: b, Joiner: b, Leaver: b, Recovery: b, Owners: b, Node: b, Sessions: b, LocalSessions: b,
+		Retained: retained{}, Routes: routes{}, Metrics: b.reg, Logger: slog.New(slog.DiscardHandler),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,9 +40,15 @@ func TestRemoteBrokerNeedsMutualTLS(t *testing.T) {
 		code int
 		text string // in stderr
 	}{
-		"allowed":          {"metrics reset --server-name localhost --cacert " + caFile + " --cert " + goodCert + " --key " + goodKey, 0, ""},
-		"role too low":     {"cluster join a@h --server-name localhost --cacert " + caFile + " --cert " + goodCert + " --key " + goodKey, 4, "certificate ops has the role operator, but this call requires admin"},
-		"no role":          {"node ping --server-name localhost --cacert " + caFile + " --cert " + noneCert + " --key " + noneKey, 4, "use an API key with the role viewer"},
+		"allowed": {"metrics reset --server-name localhost --cacert " + caFile + " --cert " + goodCert + " --key " + goodKey, 0, ""},
+		"role too low": {
+			"cluster join a@h --server-name localhost --cacert " + caFile + " --cert " + goodCert + " --key " + goodKey,
+			4, "certificate ops has the role operator, but this call requires admin",
+		},
+		"no role": {
+			"node ping --server-name localhost --cacert " + caFile + " --cert " + noneCert + " --key " + noneKey,
+			4, "use an API key with the role viewer",
+		},
 		"other authority":  {"node ping --server-name localhost --cacert " + caFile + " --cert " + badCert + " --key " + badKey, 5, "error: node ping: "},
 		"wrong broker":     {"node ping --server-name localhost --cacert " + stranger.File(t) + " --cert " + goodCert + " --key " + goodKey, 5, "unknown authority"},
 		"wrong name":       {"node ping --cacert " + caFile + " --cert " + goodCert + " --key " + goodKey, 5, "cannot reach a broker at 127.0.0.1:"},

@@ -169,21 +169,31 @@ func TestFollowingMessagesOnAPair(t *testing.T) {
 			{packet.Publish{Topic: "work", QoS: 2, PacketID: 900, Payload: []byte("a long payload")}, []string{
 				`n1@127.0.0.1 PUBLISH "work" at QoS 2 from client "shop", address 127.0.0.1`, "payload: a long pay…", `given to group "g" for "work"`,
 			}},
-			{packet.Publish{Topic: "work", QoS: 2, PacketID: 900, Dup: true, Payload: []byte("a long payload")}, []string{"a repetition of an accepted message, which is not routed again"}},
+			{
+				packet.Publish{Topic: "work", QoS: 2, PacketID: 900, Dup: true, Payload: []byte("a long payload")},
+				[]string{"a repetition of an accepted message, which is not routed again"},
+			},
 			{packet.Publish{Topic: "jobs/invoice", QoS: 1}, []string{`given to group "billing" for "jobs/#" (no worker)`}},
 			{packet.Publish{Topic: "orders", QoS: 1}, []string{`given to sink "archive" for "orders" (paused)`}},
 			{packet.Publish{Topic: "Jobs/invoice", QoS: 1}, []string{"matched by nobody", `the filter "jobs/#" of group "billing" differs only in letter case`}},
 			{packet.Publish{Topic: "secret/x", QoS: 1}, []string{`denied by the rule deny "secret/#" for all clients`}},
-			{packet.Publish{Topic: "state", QoS: 1, Retain: true, Payload: []byte("on")}, []string{"payload: on", "matched by nobody", `given to group "past" for "state"`, "retained"}},
+			{
+				packet.Publish{Topic: "state", QoS: 1, Retain: true, Payload: []byte("on")},
+				[]string{"payload: on", "matched by nobody", `given to group "past" for "state"`, "retained"},
+			},
 			{packet.Publish{Topic: "state", QoS: 1, Retain: true, Payload: []byte("far too long")}, []string{"refused: the message is too large to be retained"}},
-			{packet.Publish{Topic: "state", Retain: true, Payload: []byte("far too long")}, []string{"not retained: the message is too large to be retained; see max_retained_message_size"}},
+			{
+				packet.Publish{Topic: "state", Retain: true, Payload: []byte("far too long")},
+				[]string{"not retained: the message is too large to be retained; see max_retained_message_size"},
+			},
 			{packet.Publish{Topic: "small", QoS: 1}, []string{`given to group "small" for "small" (no worker)`}},
 			{packet.Publish{Topic: "small", QoS: 1}, []string{"refused: the group $share/small/small is full; try again later"}},
 			{packet.Publish{Topic: "plant/7", QoS: 1}, []string{
 				"given to the clean sessions of n2@127.0.0.1", `given to session "oven" on n1@127.0.0.1, subscribed at QoS 1 (offline)`,
 			}},
 			{packet.Publish{Topic: "plant/7/door", QoS: 2}, []string{
-				`n2@127.0.0.1 ARRIVED "plant/7/door" at QoS 2 from client "shop"`, "forwarded by n1@127.0.0.1", `given to session "screen" on n2@127.0.0.1, subscribed at QoS 1`,
+				`n2@127.0.0.1 ARRIVED "plant/7/door" at QoS 2 from client "shop"`, "forwarded by n1@127.0.0.1",
+				`given to session "screen" on n2@127.0.0.1, subscribed at QoS 1`,
 			}},
 			{packet.Publish{Topic: "$delayed/0/jobs/later", QoS: 1}, []string{`given to group "billing" for "jobs/#" (no worker)`}},
 		} {
@@ -222,7 +232,8 @@ func TestFollowingMessagesOnAPair(t *testing.T) {
 		if got := run(t, b, "route", "show", "jobs/invoice", "--format=json"); !strings.Contains(got, `[{"topic":"jobs/#","node":null,"group":"billing"}]`) {
 			t.Errorf("route show:\n%s", got)
 		}
-		if got := run(t, b, "routes", "list") + run(t, b, "route", "show", "work") + run(t, b, "route", "show", "state"); strings.Contains(got, "jobs") || strings.Contains(got, "no worker") {
+		got := run(t, b, "routes", "list") + run(t, b, "route", "show", "work") + run(t, b, "route", "show", "state")
+		if strings.Contains(got, "jobs") || strings.Contains(got, "no worker") {
 			t.Errorf("a group is listed as idle where it does not belong:\n%s", got)
 		}
 	})

@@ -58,8 +58,10 @@ func (s setup) check(t *testing.T) {
 		t.Fatal(err)
 	}
 	files := disk{
-		"/proc/net/route": "Iface Destination Gateway Flags RefCnt Use Metric Mask\neth0 0000090A 00000000 0001 0 0 0 00FFFFFF\neth1 00000000 0100000A 0003 0 0 0 00000000\n",
-		"/etc/hosts":      "# hosts\n127.0.0.1 localhost\n10.9.0.7\tmq-1" + podDomain + "\tmq-1\n",
+		"/proc/net/route": "Iface Destination Gateway Flags RefCnt Use Metric Mask\n" +
+			"eth0 0000090A 00000000 0001 0 0 0 00FFFFFF\n" +
+			"eth1 00000000 0100000A 0003 0 0 0 00000000\n",
+		"/etc/hosts": "# hosts\n127.0.0.1 localhost\n10.9.0.7\tmq-1" + podDomain + "\tmq-1\n",
 	}
 	maps.Copy(files, s.files)
 	o := files.withStat()
@@ -190,13 +192,19 @@ func TestContainerCluster(t *testing.T) {
 			env: []string{node}, files: disk{"/vernemq/etc/vm.args": "-name VerneMQ@10.0.0.99\n-setcookie secret\n"},
 			values: map[string]string{CookieKey: "secret", "nodename": "VerneMQ@10.0.0.7", clusterListener: "0.0.0.0:44053"}, warning: "named after its IP address",
 		},
-		"compose":    {env: []string{node, goodCookie, "DOCKER_VERNEMQ_COMPOSE=1", "DOCKER_VERNEMQ_NODENAME=vmq1"}, values: map[string]string{seedsKey: "vmq0", "nodename": "VerneMQ@vmq1"}},
+		"compose": {
+			env:    []string{node, goodCookie, "DOCKER_VERNEMQ_COMPOSE=1", "DOCKER_VERNEMQ_NODENAME=vmq1"},
+			values: map[string]string{seedsKey: "vmq0", "nodename": "VerneMQ@vmq1"},
+		},
 		"empty seed": {env: []string{"DOCKER_VERNEMQ_DISCOVERY_NODE="}, values: map[string]string{seedsKey: ""}},
 		"swarm": {
 			env:    []string{node, goodCookie, "DOCKER_VERNEMQ_SWARM=1", "HOSTNAME=mq-1"},
 			values: map[string]string{seedsKey: "tasks.vmq0", "nodename": "VerneMQ@10.9.0.7"}, warning: "remains a member",
 		},
-		"pod": {env: []string{pods, goodCookie, "MY_POD_NAME=mq-1"}, values: map[string]string{seedsKey: seeds, "nodename": "VerneMQ@mq-1" + podDomain}, warning: "label selectors"},
+		"pod": {
+			env:    []string{pods, goodCookie, "MY_POD_NAME=mq-1"},
+			values: map[string]string{seedsKey: seeds, "nodename": "VerneMQ@mq-1" + podDomain}, warning: "label selectors",
+		},
 		"pod with its own domain": {
 			env:    []string{pods, goodCookie, "HOSTNAME=mq-1", "DOCKER_VERNEMQ_KUBERNETES_SUBDOMAIN=nodes", "DOCKER_VERNEMQ_KUBERNETES_CLUSTER_NAME=k8s.example"},
 			values: map[string]string{"nodename": "VerneMQ@mq-1.nodes.iot.svc.k8s.example"},
@@ -222,7 +230,10 @@ func TestContainerFiles(t *testing.T) {
 		"part of the data": {files: disk{mounts: mounted("/vernemq/data/msgstore")}, warning: "mount a volume at /vernemq/data itself"},
 		"own directory":    {env: []string{"BROKER_DATA_DIR=/d"}, files: disk{mounts: mounted("/vernemq/data")}, values: map[string]string{"data_dir": "/d"}},
 		"users":            {env: []string{eula, "DOCKER_VERNEMQ_USER_ANN=a"}, values: map[string]string{passwords: "/var/lib/mqadmin/vmq.passwd"}},
-		"relative path":    {env: []string{"DOCKER_VERNEMQ_VMQ_DIVERSITY__SCRIPT_DIR=./share/lua"}, values: map[string]string{"vmq_diversity.script_dir": "/vernemq/share/lua"}},
+		"relative path": {
+			env:    []string{"DOCKER_VERNEMQ_VMQ_DIVERSITY__SCRIPT_DIR=./share/lua"},
+			values: map[string]string{"vmq_diversity.script_dir": "/vernemq/share/lua"},
+		},
 		"file that VerneMQ's image has used": {
 			files: disk{"/vernemq/etc/vernemq.conf": "nodename = VerneMQ@127.0.0.1\ndistributed_cookie = vmq\nlog.console = file\nvmq_acl.acl_file = ./etc/a.acl\n" +
 				"listener.tcp.default = 127.0.0.1:1883\nlistener.vmq.clustering = 0.0.0.0:44053\n" +

@@ -20,17 +20,26 @@ func TestFilesWithSecretsThatOthersCanReadAreNamed(t *testing.T) {
 		open  []string // those of mode 0644; the others have 0640
 		want  string   // the file that is named
 	}{
-		"closed":        {files: map[string]string{"broker.conf": cookie}},
-		"open":          {files: map[string]string{"broker.conf": cookie}, open: []string{"broker.conf"}, want: "broker.conf"},
-		"no secret":     {files: map[string]string{"broker.conf": "max_client_id_size = 50\n"}, open: []string{"broker.conf"}},
-		"an include":    {files: map[string]string{"broker.conf": "include more\n", "more": cookie}, open: []string{"broker.conf", "more"}, want: "more"},
-		"read in place": {files: map[string]string{"broker.conf": "distributed_cookie = $(<c)\n", "c": "0123456789abcdef"}, open: []string{"broker.conf", "c"}, want: "c"},
-		"a JWT secret":  {files: map[string]string{"broker.conf": "plugins.vmq_jwt = on\nvmq_jwt.secret_file = DIR/jwt\n", "jwt": "secret"}, open: []string{"jwt"}, want: "jwt"},
+		"closed":     {files: map[string]string{"broker.conf": cookie}},
+		"open":       {files: map[string]string{"broker.conf": cookie}, open: []string{"broker.conf"}, want: "broker.conf"},
+		"no secret":  {files: map[string]string{"broker.conf": "max_client_id_size = 50\n"}, open: []string{"broker.conf"}},
+		"an include": {files: map[string]string{"broker.conf": "include more\n", "more": cookie}, open: []string{"broker.conf", "more"}, want: "more"},
+		"read in place": {
+			files: map[string]string{"broker.conf": "distributed_cookie = $(<c)\n", "c": "0123456789abcdef"},
+			open:  []string{"broker.conf", "c"}, want: "c",
+		},
+		"a JWT secret": {
+			files: map[string]string{"broker.conf": "plugins.vmq_jwt = on\nvmq_jwt.secret_file = DIR/jwt\n", "jwt": "secret"},
+			open:  []string{"jwt"}, want: "jwt",
+		},
 		"in a URL": {
 			files: map[string]string{"broker.conf": "plugins.vmq_jwt = on\nvmq_jwt.jwks_url = https://u:p@example.com/keys\n"},
 			open:  []string{"broker.conf"}, want: "broker.conf",
 		},
-		"a private key": {files: map[string]string{"broker.conf": "admin.keyfile = DIR/key\n", "key": "-----BEGIN X-----\n-----END X-----\n"}, open: []string{"key"}, want: "key"},
+		"a private key": {
+			files: map[string]string{"broker.conf": "admin.keyfile = DIR/key\n", "key": "-----BEGIN X-----\n-----END X-----\n"},
+			open:  []string{"key"}, want: "key",
+		},
 	} {
 		dir := t.TempDir()
 		for file, text := range tc.files {
@@ -58,7 +67,8 @@ func TestFilesWithSecretsThatOthersCanReadAreNamed(t *testing.T) {
 		if tc.want != "" {
 			want = 1
 		}
-		if len(got) != want || want > 0 && !strings.HasSuffix(got[0], "(mode 0644); run: chmod o= "+filepath.Join(dir, tc.want)) || strings.Contains(strings.Join(got, ""), "0123456789") {
+		if len(got) != want || want > 0 && !strings.HasSuffix(got[0], "(mode 0644); run: chmod o= "+filepath.Join(dir, tc.want)) ||
+			strings.Contains(strings.Join(got, ""), "0123456789") {
 			t.Errorf("%s: %q", name, got)
 		}
 	}

@@ -27,11 +27,15 @@ func TestErlangFiles(t *testing.T) {
 			files:  args("## node\r\n+P 1 -name\u00a0VerneMQ@192.0.2.7 # here\r\n-setcookie\r\n 'a#$(b'\r\n-env A -1\r\n"),
 			values: map[string]string{"nodename": "VerneMQ@192.0.2.7", CookieKey: "a#$(b"}, warning: "no Erlang virtual machine: +P -env",
 		}},
-		"join":             {"", setup{files: args(`-eval "vmq_server_cmd:node_join('VerneMQ@192.0.2.8')"`), values: map[string]string{seedsKey: "VerneMQ@192.0.2.8"}}},
+		"join": {"", setup{
+			files: args(`-eval "vmq_server_cmd:node_join('VerneMQ@192.0.2.8')"`), values: map[string]string{seedsKey: "VerneMQ@192.0.2.8"},
+		}},
 		"other expression": {"", setup{files: args(`-eval "a:b()"`), warning: "-eval"}},
 		"variable wins":    {"", setup{env: []string{"BROKER_NODENAME=a@b"}, files: args("-name c@d"), values: map[string]string{"nodename": "a@b"}}},
 		"public cookie":    {"", setup{files: args("-setcookie vmq"), values: map[string]string{CookieKey: ""}, warning: "public default"}},
-		"two cookies":      {"distributed_cookie = a", setup{files: args("-setcookie b"), values: map[string]string{CookieKey: "a"}, warning: "-setcookie has no effect"}},
+		"two cookies": {"distributed_cookie = a", setup{
+			files: args("-setcookie b"), values: map[string]string{CookieKey: "a"}, warning: "-setcookie has no effect",
+		}},
 		"cookie with dash": {"", setup{files: args("-setcookie -abc"), values: map[string]string{CookieKey: "-abc"}}},
 		"name without @":   {"", setup{files: args("-sname mq"), warning: "name@host"}},
 		"no value":         {"", setup{files: args("-name\n+K true"), err: "vm.args:1:1: -name: expected one value"}},
@@ -46,7 +50,9 @@ func TestErlangFiles(t *testing.T) {
 func TestFilesThatVerneMQAccepts(t *testing.T) {
 	const open, mountpoint = "listener.tcp.a = 0.0.0.0:1883\n", "listener.tcp.a.mountpoint"
 	for text, s := range map[string]setup{
-		open + "listener.tcp.b = 127.0.0.1:1883":                                {listeners: "tcp=0.0.0.0:1883 vmq=127.0.0.1:44053", warning: "listener.tcp.b is not opened"},
+		open + "listener.tcp.b = 127.0.0.1:1883": {
+			listeners: "tcp=0.0.0.0:1883 vmq=127.0.0.1:44053", warning: "listener.tcp.b is not opened",
+		},
 		open + "listener.tcp.b = [::]:1883":                                     {listeners: "tcp=0.0.0.0:1883 vmq=127.0.0.1:44053"},
 		open + "listener.tcp.b = 0.0.0.0:1883\nlistener.tcp.b.mountpoint = b":   {warning: "listener.tcp.a is not opened"},
 		open + "listener.tcp.b = 127.0.0.1:1883\nlistener.tcp.b.mountpoint = b": {err: "both listen on port 1883"},

@@ -28,7 +28,8 @@ func TestTokenSettingsAreChecked(t *testing.T) {
 		"vmq_jwt.secret_encoding = latin":                false,
 	} {
 		_, err := Parse("test.conf", []byte("plugins.vmq_jwt = on\n"+line+"\n"), Options{})
-		if key, _, _ := strings.Cut(line, " "); (err == nil) != ok || err != nil && !strings.Contains(err.Error(), "test.conf:2:") || err != nil && !strings.Contains(err.Error(), key) {
+		key, _, _ := strings.Cut(line, " ")
+		if (err == nil) != ok || err != nil && !strings.Contains(err.Error(), "test.conf:2:") || err != nil && !strings.Contains(err.Error(), key) {
 			t.Errorf("%s: %v", line, err)
 		}
 	}

@@ -61,7 +61,8 @@ func TestWebhooks(t *testing.T) {
 			}
 		case err != nil:
 			t.Errorf("%s: %v", text, err)
-		case strings.Contains(text, "pw") && (c.Show("vmq_webhooks.a.endpoint") != "http://xxxxx:xxxxx@h/x?a=xxxxx" || c.String("vmq_webhooks.a.endpoint") != "http://u:pw@h/x?a=b"):
+		case strings.Contains(text, "pw") &&
+			(c.Show("vmq_webhooks.a.endpoint") != "http://xxxxx:xxxxx@h/x?a=xxxxx" || c.String("vmq_webhooks.a.endpoint") != "http://u:pw@h/x?a=b"):
 			t.Errorf("%s: %s", text, c.Show("vmq_webhooks.a.endpoint"))
 		}
 	}
@@ -79,7 +80,8 @@ func TestDockerVariables(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if c.Int("max_client_id_size") != 77 || !c.hasAddress("127.0.0.1:1999") || c.String("nodename") != "VerneMQ@10.0.0.7" || c.String("cluster.seeds") != "10.0.0.8" {
+	if c.Int("max_client_id_size") != 77 || !c.hasAddress("127.0.0.1:1999") ||
+		c.String("nodename") != "VerneMQ@10.0.0.7" || c.String("cluster.seeds") != "10.0.0.8" {
 		t.Errorf("%d, %v, %s", c.Int("max_client_id_size"), c.Listeners(), c.String("nodename"))
 	}
 	var warned []string
@@ -97,7 +99,8 @@ func TestDockerVariables(t *testing.T) {
 // Two listeners at one port of which one takes every address cannot both be opened.
 func TestPortsTwice(t *testing.T) {
 	for text, want := range map[string]string{
-		"listener.tcp.a = 0.0.0.0:1883\nlistener.ws.b = 127.0.0.1:1883":    "listener.tcp.a and listener.ws.b both listen on port 1883, and 0.0.0.0 includes all addresses",
+		"listener.tcp.a = 0.0.0.0:1883\nlistener.ws.b = 127.0.0.1:1883": "listener.tcp.a and listener.ws.b both listen on port 1883, " +
+			"and 0.0.0.0 includes all addresses",
 		"listener.tcp.a = [::1]:1883\nlistener.ws.b = [::]:1883":           ":: includes all addresses",
 		"listener.tcp.a = 127.0.0.1:1883\nadmin.listener = 127.0.0.1:1883": "both listen on 127.0.0.1:1883",
 		"listener.tcp.a = 127.0.0.1:1883\nlistener.ws.b = 127.0.0.2:1883":  "",

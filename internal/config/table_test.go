@@ -155,9 +155,10 @@ listener.ws.c.proxy_xff_support = off
 		t.Errorf("turned off: %+v", l[2].Forwarded)
 	}
 	for line, want := range map[string]string{
-		"plugins.vmq_acl = off\nlistener.tcp.a.authz_plugins = vmq_acl": "x.conf:3:1: listener.tcp.a.authz_plugins lists vmq_acl, which is not enabled: set plugins.vmq_acl = on, or remove it from the list",
-		"listener.tcp.a.auth_plugins = vmq_passwd, vmq_passwd":          "x.conf:2:1: listener.tcp.a.auth_plugins lists vmq_passwd twice",
-		"listener.tcp.a.auth_plugins = a.b":                             `x.conf:2:1: listener.tcp.a.auth_plugins: unknown plugin "a.b"`,
+		"plugins.vmq_acl = off\nlistener.tcp.a.authz_plugins = vmq_acl": "x.conf:3:1: listener.tcp.a.authz_plugins lists vmq_acl, " +
+			"which is not enabled: set plugins.vmq_acl = on, or remove it from the list",
+		"listener.tcp.a.auth_plugins = vmq_passwd, vmq_passwd": "x.conf:2:1: listener.tcp.a.auth_plugins lists vmq_passwd twice",
+		"listener.tcp.a.auth_plugins = a.b":                    `x.conf:2:1: listener.tcp.a.auth_plugins: unknown plugin "a.b"`,
 		"listener.ws.b = 127.0.0.1:2\nlistener.ws.b.proxy_xff_support = on": "x.conf:2:1: listener.ws.b accepts X-Forwarded-For, but no proxy is trusted: " +
 			"set listener.ws.b.proxy_xff_trusted_intermediate to the addresses of the proxies",
 		"listener.ws.proxy_xff_trusted_intermediate = proxy": `x.conf:2:46: listener.ws.proxy_xff_trusted_intermediate: ` +
@@ -192,7 +193,8 @@ listener.ssl.eccs = [sect571r1, secp384r1, x25519]
 	}
 	want := &TLS{
 		CAFile: "ca", CertFile: "/c", KeyFile: "/k", MinVersion: tls.VersionTLS13, MaxVersion: tls.VersionTLS13, Depth: 1,
-		Ciphers: []string{"ECDHE-A", "ECDHE-B"}, Curves: []tls.CurveID{tls.CurveP384, tls.X25519}, RequireCertificate: true, UseIdentityAsUsername: true, HandshakeTimeout: Never,
+		Ciphers: []string{"ECDHE-A", "ECDHE-B"}, Curves: []tls.CurveID{tls.CurveP384, tls.X25519},
+		RequireCertificate: true, UseIdentityAsUsername: true, HandshakeTimeout: Never,
 	}
 	if d := cmp.Diff(want, c.Listeners()[0].TLS); d != "" {
 		t.Error(d)
@@ -279,8 +281,10 @@ func FuzzParse(f *testing.F) {
 	}
 	f.Add(string(seed))
 	for _, s := range []string{
-		"a\\.b = 1", "nodename = '''a@b'''", "include x", "include *", "retry_interval = $(retry_interval)", "retry_interval=$(systree_interval)\nsystree_interval=$(retry_interval)",
-		"listener.tcp.a.b = 1", "listener..=1", "= 1", "'", "'''", "nodename=a@b'", "graphite_host = $(", "graphite_host = $(<", "\ufeffnodename = a@$(graphite_host)#\r\n",
+		"a\\.b = 1", "nodename = '''a@b'''", "include x", "include *", "retry_interval = $(retry_interval)",
+		"retry_interval=$(systree_interval)\nsystree_interval=$(retry_interval)",
+		"listener.tcp.a.b = 1", "listener..=1", "= 1", "'", "'''", "nodename=a@b'",
+		"graphite_host = $(", "graphite_host = $(<", "\ufeffnodename = a@$(graphite_host)#\r\n",
 	} {
 		f.Add(s)
 	}
@@ -337,7 +341,8 @@ func TestMetricSettings(t *testing.T) {
 
 func TestSkippedCiphersCauseAWarning(t *testing.T) {
 	d := disk{"/c": "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"}
-	c, err := Parse("/x", []byte("listener.ssl.a = 127.0.0.1:8883\nlistener.ssl.certfile = /c\nlistener.ssl.keyfile = /c\nlistener.ssl.ciphers = HIGH:RC4-SHA"), d.options())
+	text := []byte("listener.ssl.a = 127.0.0.1:8883\nlistener.ssl.certfile = /c\nlistener.ssl.keyfile = /c\nlistener.ssl.ciphers = HIGH:RC4-SHA")
+	c, err := Parse("/x", text, d.options())
 	if err != nil {
 		t.Fatal(err)
 	}

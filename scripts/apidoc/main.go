@@ -26,9 +26,16 @@ Generated from the comments in ` + "`proto/`" + ` by ` + "`make proto`" + `; do 
 
 | endpoint | authentication |
 |---|---|
-| ` + "`admin.socket`" + `, a unix socket | The kernel identifies the caller. The role admin is given to root, to the user that runs the broker, and to members of ` + "`admin.socket.group`" + `. On Windows, this file contains the name of a named pipe, which administrators can open instead of root. Open it with ` + "`SECURITY_IDENTIFICATION`" + `, and check its owner. |
-| HTTP listeners with the module ` + "`rest_api`" + ` | The caller sends an API key with the scope mgmt. Each call below shows its HTTP method and path. [The OpenAPI document](../../internal/admin/rest/openapi.json) lists all REST calls. The broker also serves that document at ` + "`/api/v3/openapi.json`" + `. |
-| ` + "`admin.listener`" + `, TLS 1.3 | The caller presents a client certificate or an API key. The certificate must be signed by a CA in ` + "`admin.cafile`" + `, and its organizational unit (OU) must be the name of a role. The API key must have the scope mgmt, and is sent as the gRPC metadata ` + "`authorization: Bearer KEY`" + `. |
+| ` + "`admin.socket`" + `, a unix socket | The kernel identifies the caller. ` +
+	`The role admin is given to root, to the user that runs the broker, and to members of ` + "`admin.socket.group`" + `. ` +
+	`On Windows, this file contains the name of a named pipe, which administrators can open instead of root. ` +
+	`Open it with ` + "`SECURITY_IDENTIFICATION`" + `, and check its owner. |
+| HTTP listeners with the module ` + "`rest_api`" + ` | The caller sends an API key with the scope mgmt. ` +
+	`Each call below shows its HTTP method and path. [The OpenAPI document](../../internal/admin/rest/openapi.json) lists all REST calls. ` +
+	`The broker also serves that document at ` + "`/api/v3/openapi.json`" + `. |
+| ` + "`admin.listener`" + `, TLS 1.3 | The caller presents a client certificate or an API key. ` +
+	`The certificate must be signed by a CA in ` + "`admin.cafile`" + `, and its organizational unit (OU) must be the name of a role. ` +
+	`The API key must have the scope mgmt, and is sent as the gRPC metadata ` + "`authorization: Bearer KEY`" + `. |
 
 Every call requires a role. The roles are viewer, operator and admin, in order of increasing permissions.
 To have another node handle a call, send the gRPC metadata ` + "`mqadmin-node: NAME`" + `. The broker also serves the gRPC health

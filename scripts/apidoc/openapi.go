@@ -59,7 +59,8 @@ func writeOpenAPI(file string, services []protoreflect.ServiceDescriptor) error 
 		}},
 	}
 	b, err := json.MarshalIndent(object{
-		"openapi": "3.0.3", "info": object{"title": "mqadmin", "version": "v3", "description": about, "license": object{"name": "see the file LICENSE of the broker"}},
+		"openapi":  "3.0.3",
+		"info":     object{"title": "mqadmin", "version": "v3", "description": about, "license": object{"name": "see the file LICENSE of the broker"}},
 		"servers":  []object{{"url": "/"}},
 		"security": []object{{"bearer": []string{}}, {"basic": []string{}}, {"key": []string{}}},
 		"paths":    o.paths,

@@ -218,7 +218,9 @@ func measureOthers(ctx context.Context, s *bench.Suite, t bench.Times, want *reg
 }
 
 // measureGrowth measures the cost of large numbers, and of ten times as many.
-func measureGrowth(ctx context.Context, s *bench.Suite, dir string, o options, want *regexp.Regexp, out io.Writer) (rows []bench.GrowthRow, ratios []bench.Ratio, err error) {
+func measureGrowth(
+	ctx context.Context, s *bench.Suite, dir string, o options, want *regexp.Regexp, out io.Writer,
+) (rows []bench.GrowthRow, ratios []bench.Ratio, err error) {
 	if want.MatchString(bench.GrowthName) {
 		sizes := bench.OrdinarySizes
 		if o.quick {

@@ -109,7 +109,8 @@ func TestArchive(t *testing.T) {
 		archive.get(t, d, &m)
 		var c config
 		archive.get(t, m.Config, &c)
-		if d.Platform.Architecture != arch || c.Architecture != arch || c.Config.User != "10000:10000" || c.Config.StopSignal != "SIGTERM" || len(c.Config.Healthcheck.Test) == 0 {
+		if d.Platform.Architecture != arch || c.Architecture != arch || c.Config.User != "10000:10000" ||
+			c.Config.StopSignal != "SIGTERM" || len(c.Config.Healthcheck.Test) == 0 {
 			t.Errorf("%s: %+v", arch, c)
 		}
 		layer := must(io.ReadAll(must(gzip.NewReader(bytes.NewReader(archive.blob(t, m.Layers[0]))))))

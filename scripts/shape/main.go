@@ -22,7 +22,8 @@ import (
 )
 
 func main() {
-	heart := flag.String("packages", "engine/session,engine/queue,cluster/router,cluster,cluster/handover,cluster/meta,cluster/meta/state,cluster/peer", "packages below internal/, with commas between")
+	heart := flag.String("packages", "engine/session,engine/queue,cluster/router,cluster,cluster/handover,cluster/meta,cluster/meta/state,cluster/peer",
+		"packages below internal/, with commas between")
 	worst := flag.Int("worst", 5, "how many offenders of each figure are named")
 	flag.Parse()
 	names := strings.Split(*heart, ",")

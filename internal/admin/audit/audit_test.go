@@ -95,7 +95,8 @@ func TestATornLineIsLeftOut(t *testing.T) {
 // shown from then on.
 func TestALineThatIsTooLongIsNamed(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit.log")
-	long := `{"time":"2026-01-01T00:00:00Z","node":"n","caller":"key 1","method":"S/M","code":"NotFound","error":"` + strings.Repeat("x", 3*maxLine) + `","took_ns":1}`
+	long := `{"time":"2026-01-01T00:00:00Z","node":"n","caller":"key 1","method":"S/M","code":"NotFound","error":"` +
+		strings.Repeat("x", 3*maxLine) + `","took_ns":1}`
 	if err := os.WriteFile(path, []byte(long+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -105,7 +106,8 @@ func TestALineThatIsTooLongIsNamed(t *testing.T) {
 	}
 	defer l.Close()
 	big := entry(1)
-	big.Arguments, big.Error, big.Caller, big.Target = strings.Repeat("\x01", 1<<20), strings.Repeat("ü", 1<<20), strings.Repeat("c", 1<<20), strings.Repeat("t", 1<<20)
+	big.Arguments, big.Error = strings.Repeat("\x01", 1<<20), strings.Repeat("ü", 1<<20)
+	big.Caller, big.Target = strings.Repeat("c", 1<<20), strings.Repeat("t", 1<<20)
 	for _, e := range []Entry{big, entry(2)} {
 		if err := l.Add(e); err != nil {
 			t.Fatal(err)

@@ -122,8 +122,9 @@ func (s *Console) client(r *request) error {
 			{Field: "mountpoint", Operator: pb.Filter_OPERATOR_EQUAL, Value: p.Mountpoint},
 		}})
 	}
-	found, err := ask(pageRows, "", "node", "is_online", "statename", "clean_session", "deliver_mode", "is_plugin", "queue_started_at", "offline_messages", "online_messages", "dropped_messages",
-		"offline_since", "offline_reason", "missing_nodes", "user", "peer_host", "peer_port", "protocol", "waiting_acks", "waiting_acks_bytes", "session_started_at",
+	found, err := ask(pageRows, "", "node", "is_online", "statename", "clean_session", "deliver_mode", "is_plugin", "queue_started_at",
+		"offline_messages", "online_messages", "dropped_messages", "offline_since", "offline_reason", "missing_nodes",
+		"user", "peer_host", "peer_port", "protocol", "waiting_acks", "waiting_acks_bytes", "session_started_at",
 		"keep_alive", "session_expiry", "messages_received", "messages_sent", "bytes_received", "bytes_sent", "last_packet_at")
 	if err != nil {
 		return err
@@ -158,7 +159,8 @@ func (s *Console) client(r *request) error {
 func (p *clientPage) showQueue(r *request) error {
 	fields := []string{"state", "qos", "topic", "payload", "payload_size"}
 	err := p.readQueue(r, append(fields, "queued_at"))
-	if e := apierror.FromStatus(status.Convert(err)); e != nil && e.Reason == pb.ErrorReason_ERROR_REASON_UNKNOWN_FIELD { // the session is on a node of an older release
+	e := apierror.FromStatus(status.Convert(err))
+	if e != nil && e.Reason == pb.ErrorReason_ERROR_REASON_UNKNOWN_FIELD { // the session is on a node of an older release
 		return p.readQueue(r, fields)
 	}
 	return err
@@ -188,7 +190,8 @@ func (s *Console) purge(r *request) error {
 // disconnect ends a client's connection, and its session if the form says so.
 func (s *Console) disconnect(r *request) error {
 	mountpoint, id, cleanup := r.formText("mountpoint"), r.formText("id"), r.PostForm.Get("cleanup") != ""
-	resp, err := pb.NewSessionServiceClient(r.conn).DisconnectSession(r.Context(), &pb.DisconnectSessionRequest{ClientId: id, Mountpoint: mountpoint, Cleanup: cleanup})
+	req := &pb.DisconnectSessionRequest{ClientId: id, Mountpoint: mountpoint, Cleanup: cleanup}
+	resp, err := pb.NewSessionServiceClient(r.conn).DisconnectSession(r.Context(), req)
 	if err != nil {
 		return err
 	}
@@ -218,7 +221,8 @@ func (s *Console) disconnectSelected(r *request) error {
 			continue
 		}
 		mountpoint, id := clientOf(values)
-		resp, err := pb.NewSessionServiceClient(r.conn).DisconnectSession(r.Context(), &pb.DisconnectSessionRequest{ClientId: id, Mountpoint: mountpoint, Cleanup: cleanup})
+		req := &pb.DisconnectSessionRequest{ClientId: id, Mountpoint: mountpoint, Cleanup: cleanup}
+		resp, err := pb.NewSessionServiceClient(r.conn).DisconnectSession(r.Context(), req)
 		switch {
 		case status.Code(err) == codes.PermissionDenied:
 			return err

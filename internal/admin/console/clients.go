@@ -212,7 +212,8 @@ func (p *clientSearch) countClients(r *request, view *pb.ShowClusterResponse, re
 
 // countSessions returns the number of matching rows. It fails if more than the given number of nodes do not respond.
 func (r *request) countSessions(ctx context.Context, receives string, filters []*pb.Filter, missingNodes int) (int64, bool) {
-	found, err := newInternalRequest(ctx, r.conn).showSessions(&pb.ShowSessionsRequest{Fields: []string{"client_id"}, Limit: 1, Receives: receives, Filters: filters})
+	req := &pb.ShowSessionsRequest{Fields: []string{"client_id"}, Limit: 1, Receives: receives, Filters: filters}
+	found, err := newInternalRequest(ctx, r.conn).showSessions(req)
 	return int64(found.Summary.GetTotal()), err == nil && len(found.Summary.GetFailures()) <= missingNodes && found.Summary.GetSkipped() == 0
 }
 

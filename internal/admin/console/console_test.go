@@ -149,10 +149,14 @@ func TestLogin(t *testing.T) {
 	keys := keyRing()
 	c := newConsole(&api{}, keys, 1)
 	stranger := &visitor{t: t, h: c}
-	if resp := stranger.send(http.MethodGet, Path+"clients?q=a", nil); resp.StatusCode != http.StatusSeeOther || resp.Header.Get("Location") != Path+"login?next=%2Fconsole%2Fclients%3Fq%3Da" {
+	if resp := stranger.send(http.MethodGet, Path+"clients?q=a", nil); resp.StatusCode != http.StatusSeeOther ||
+		resp.Header.Get("Location") != Path+"login?next=%2Fconsole%2Fclients%3Fq%3Da" {
 		t.Errorf("%s %s", resp.Status, resp.Header.Get("Location"))
 	}
-	for next, want := range map[string]string{"": Path, Path + "clients?q=a": Path + "clients?q=a", "https://example.org/console/": Path, "//example.org/console/": Path, "/status": Path, "/console/\\x": Path} {
+	for next, want := range map[string]string{
+		"": Path, Path + "clients?q=a": Path + "clients?q=a", "https://example.org/console/": Path,
+		"//example.org/console/": Path, "/status": Path, "/console/\\x": Path,
+	} {
 		if resp := (&visitor{t: t, h: c}).send(http.MethodPost, Path+"login", url.Values{"key": {" boss\n"}, "next": {next}}); resp.Header.Get("Location") != want {
 			t.Errorf("behind the login with next=%q: %s", next, resp.Header.Get("Location"))
 		}
@@ -236,7 +240,8 @@ func TestForgedRequests(t *testing.T) {
 	}
 	all := form(token)
 	all.Set("cleanup", "1")
-	if resp := v.send(http.MethodPost, Path+"client/disconnect", all); !strings.HasSuffix(resp.Header.Get("Location"), "done=deleted") || !a.ended[1].GetCleanup() {
+	if resp := v.send(http.MethodPost, Path+"client/disconnect", all); !strings.HasSuffix(resp.Header.Get("Location"), "done=deleted") ||
+		!a.ended[1].GetCleanup() {
 		t.Errorf("%s, %v", resp.Header.Get("Location"), a.ended)
 	}
 }
@@ -260,7 +265,8 @@ func TestActions(t *testing.T) {
 		t.Errorf("%v, %v", a.purged, a.unbanned)
 	}
 	client, address := a.banned[0], a.banned[1]
-	if life := time.Until(client.GetExpiresAt().AsTime()); client.GetClientId() != "c1" || client.GetMountpoint() != "m" || client.GetReason() != "floods" || life < 23*time.Hour || life > 24*time.Hour {
+	if life := time.Until(client.GetExpiresAt().AsTime()); client.GetClientId() != "c1" || client.GetMountpoint() != "m" || client.GetReason() != "floods" ||
+		life < 23*time.Hour || life > 24*time.Hour {
 		t.Errorf("%v", client)
 	}
 	if address.GetAddress() != "192.0.2.0/24" || address.GetClientId() != "" || address.ExpiresAt != nil {
@@ -282,7 +288,10 @@ func TestStrangeNames(t *testing.T) {
 	values := regexp.MustCompile(`="[^"]*"|>[^<]*</textarea`)
 	examples := regexp.MustCompile(`placeholder="[^"]*"`)
 	inline := regexp.MustCompile(`(?i)<[^>]*\s(style|on[a-z]+)=|<script>|<style`)
-	for _, id := range []string{`<script>alert(1)</script>`, `"><img src=x onerror=alert(1)>`, `' onclick='x`, `{{.}}`, strings.Repeat("é<", 500), "a\u202eb\x00\n", "</title></textarea>"} {
+	for _, id := range []string{
+		`<script>alert(1)</script>`, `"><img src=x onerror=alert(1)>`, `' onclick='x`,
+		`{{.}}`, strings.Repeat("é<", 500), "a\u202eb\x00\n", "</title></textarea>",
+	} {
 		c := newConsole(&api{id: id}, keyRing(), 1)
 		v := enter(t, c, "boss")
 		quoted := url.QueryEscape(id)
@@ -346,7 +355,8 @@ func TestProblems(t *testing.T) {
 	_, text := enter(t, newConsole(&api{id: "c1"}, keyRing(), 1), "boss").page("")
 	last := -1
 	for _, want := range []string{
-		"n2 has been down for 1 h 0 min", "manual/recovery#when-a-majority-is-lost-for-good", "The disk of n1 is nearly full: 20 B free of 1000 B", "bad.pem cannot be read: c1, on n1",
+		"n2 has been down for 1 h 0 min", "manual/recovery#when-a-majority-is-lost-for-good",
+		"The disk of n1 is nearly full: 20 B free of 1000 B", "bad.pem cannot be read: c1, on n1",
 		"n1 dropped 20 messages in the last ten minutes", "The queue of c1 is full: 5 messages wait", "A certificate expires in 7 days: c1 in cert.pem, on n1",
 	} {
 		i := strings.Index(text, want)

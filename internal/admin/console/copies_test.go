@@ -66,7 +66,8 @@ func (copyingAPI) ShowMetrics(context.Context, *pb.ShowMetricsRequest) (*pb.Show
 }
 
 func (a copyingAPI) ShowSettings(context.Context, *pb.ShowSettingsRequest) (*pb.ShowSettingsResponse, error) {
-	return &pb.ShowSettingsResponse{Nodes: []*pb.NodeSettings{{Node: "n1", Settings: []*pb.Setting{{Key: "message_store.without_copy", Value: a.withoutCopy}}}}}, nil
+	settings := []*pb.Setting{{Key: "message_store.without_copy", Value: a.withoutCopy}}
+	return &pb.ShowSettingsResponse{Nodes: []*pb.NodeSettings{{Node: "n1", Settings: settings}}}, nil
 }
 
 func TestNodeThatRefusesMessagesWithoutACopyIsAProblem(t *testing.T) {

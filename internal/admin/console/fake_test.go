@@ -79,7 +79,10 @@ type api struct {
 
 func (a *api) ShowCluster(context.Context, *pb.ShowClusterRequest) (*pb.ShowClusterResponse, error) {
 	return &pb.ShowClusterResponse{Node: "n1", Leader: "n1", HasQuorum: true, Members: []*pb.Member{
-		{Node: "n1", Running: true, Role: pb.MemberRole_MEMBER_ROLE_LEADER, Version: "1.0", Sessions: new(int64(3)), Queued: new(int64(4)), Ready: new(true), Since: timestamppb.Now()},
+		{
+			Node: "n1", Running: true, Role: pb.MemberRole_MEMBER_ROLE_LEADER, Version: "1.0",
+			Sessions: new(int64(3)), Queued: new(int64(4)), Ready: new(true), Since: timestamppb.Now(),
+		},
 		{Node: "n2", Since: timestamppb.New(time.Now().Add(-time.Hour))},
 	}}, a.err
 }
@@ -87,7 +90,8 @@ func (a *api) ShowCluster(context.Context, *pb.ShowClusterRequest) (*pb.ShowClus
 func (a *api) row() *pb.SessionRow {
 	return &pb.SessionRow{
 		ClientId: &a.id, User: &a.id, Node: new("n1"), IsOnline: new(true), PeerHost: new("192.0.2.1"), PeerPort: new(uint32(5)), Protocol: new(uint32(5)),
-		Topic: &a.id, Qos: new(uint32(1)), RoutingKey: &a.id, Payload: []byte(a.id), MsgQos: new(uint32(1)), WaitingAcks: new(int64(2)), OnlineMessages: new(int64(5)),
+		Topic: &a.id, Qos: new(uint32(1)), RoutingKey: &a.id, Payload: []byte(a.id),
+		MsgQos: new(uint32(1)), WaitingAcks: new(int64(2)), OnlineMessages: new(int64(5)),
 		KeepAlive: new(uint32(90)), SessionExpiry: new(uint32(7200)),
 	}
 }
@@ -121,11 +125,16 @@ func (a *api) ShowMetrics(context.Context, *pb.ShowMetricsRequest) (*pb.ShowMetr
 		{Name: "disk_free_bytes", Value: 20},
 		{Name: "vm_memory_total", Value: 1 << 20},
 		{Name: "cluster_link_delay_microseconds", Value: 1500, Labels: []*pb.Label{{Name: "peer", Value: "n2"}}},
-	}, History: &pb.MetricHistory{Times: []int64{0, 10_000}, Series: []*pb.MetricSeries{{Name: "queue_message_drop", Type: pb.MetricType_METRIC_TYPE_COUNTER, Values: []int64{5, 25}}}}}, nil
+	}, History: &pb.MetricHistory{
+		Times:  []int64{0, 10_000},
+		Series: []*pb.MetricSeries{{Name: "queue_message_drop", Type: pb.MetricType_METRIC_TYPE_COUNTER, Values: []int64{5, 25}}},
+	}}, nil
 }
 
 func (a *api) ShowListeners(context.Context, *pb.ShowListenersRequest) (*pb.ShowListenersResponse, error) {
-	return &pb.ShowListenersResponse{Listeners: []*pb.Listener{{Name: "listener.tcp.default", Type: "mqtt", Status: "running", Address: "127.0.0.1", Port: 1883}}}, nil
+	return &pb.ShowListenersResponse{Listeners: []*pb.Listener{
+		{Name: "listener.tcp.default", Type: "mqtt", Status: "running", Address: "127.0.0.1", Port: 1883},
+	}}, nil
 }
 
 func (a *api) ShowCertificates(context.Context, *pb.ShowCertificatesRequest) (*pb.ShowCertificatesResponse, error) {
@@ -146,11 +155,14 @@ func (a *api) ShowRoutes(_ *pb.ShowRoutesRequest, s grpc.ServerStreamingServer[p
 }
 
 func (a *api) ShowRetained(_ *pb.ShowRetainedRequest, s grpc.ServerStreamingServer[pb.ShowRetainedResponse]) error {
-	return s.Send(&pb.ShowRetainedResponse{Rows: []*pb.RetainedRow{{Topic: &a.id, Payload: []byte{1, 2, 0xff}, Publisher: &a.id}}, Summary: &pb.ShowRetainedSummary{}})
+	rows := []*pb.RetainedRow{{Topic: &a.id, Payload: []byte{1, 2, 0xff}, Publisher: &a.id}}
+	return s.Send(&pb.ShowRetainedResponse{Rows: rows, Summary: &pb.ShowRetainedSummary{}})
 }
 
 func (a *api) ShowAudit(_ *pb.ShowAuditRequest, s grpc.ServerStreamingServer[pb.ShowAuditResponse]) error {
-	return s.Send(&pb.ShowAuditResponse{Entries: []*pb.AuditEntry{{Time: timestamppb.Now(), Caller: a.id, Method: "SessionService/DisconnectSession", Arguments: a.id, Code: "OK"}}})
+	return s.Send(&pb.ShowAuditResponse{Entries: []*pb.AuditEntry{
+		{Time: timestamppb.Now(), Caller: a.id, Method: "SessionService/DisconnectSession", Arguments: a.id, Code: "OK"},
+	}})
 }
 
 func (a *api) ShowQueue(_ *pb.ShowQueueRequest, s grpc.ServerStreamingServer[pb.ShowQueueResponse]) error {
@@ -164,11 +176,18 @@ func (a *api) PurgeQueue(_ context.Context, r *pb.PurgeQueueRequest) (*pb.PurgeQ
 }
 
 func (a *api) ShowLosses(_ context.Context, r *pb.ShowLossesRequest) (*pb.ShowLossesResponse, error) {
-	return &pb.ShowLossesResponse{Total: 7, Losses: []*pb.Loss{{Reason: "queue_full", ClientId: a.id, Topic: a.id, Node: "n1", Messages: 5, Last: timestamppb.Now()}}, Others: &pb.Loss{Messages: 2}, MissingNodes: []string{"n2"}}, nil
+	return &pb.ShowLossesResponse{
+		Total:        7,
+		Losses:       []*pb.Loss{{Reason: "queue_full", ClientId: a.id, Topic: a.id, Node: "n1", Messages: 5, Last: timestamppb.Now()}},
+		Others:       &pb.Loss{Messages: 2},
+		MissingNodes: []string{"n2"},
+	}, nil
 }
 
 func (a *api) WatchEvents(_ *pb.WatchEventsRequest, s grpc.ServerStreamingServer[pb.WatchEventsResponse]) error {
-	return s.Send(&pb.WatchEventsResponse{Event: &pb.Event{Time: timestamppb.Now(), Type: pb.EventType_EVENT_TYPE_CLIENT_REFUSED, ClientId: a.id, User: a.id, Reason: a.id, Topic: a.id}})
+	return s.Send(&pb.WatchEventsResponse{Event: &pb.Event{
+		Time: timestamppb.Now(), Type: pb.EventType_EVENT_TYPE_CLIENT_REFUSED, ClientId: a.id, User: a.id, Reason: a.id, Topic: a.id,
+	}})
 }
 
 func (a *api) ShowUnmatched(context.Context, *pb.ShowUnmatchedRequest) (*pb.ShowUnmatchedResponse, error) {

@@ -246,7 +246,8 @@ func previewUpTo(limit int, b []byte, size int64) payload {
 			head = head[:len(head)-1]
 		}
 	}
-	isText := utf8.Valid(head) && !strings.ContainsFunc(string(head), func(r rune) bool { return unicode.IsControl(r) && !strings.ContainsRune(layoutControls, r) })
+	isBinary := func(r rune) bool { return unicode.IsControl(r) && !strings.ContainsRune(layoutControls, r) }
+	isText := utf8.Valid(head) && !strings.ContainsFunc(string(head), isBinary)
 	if isText {
 		return payload{Text: escapeHidden(string(head), layoutControls), More: size - int64(len(head))}
 	}

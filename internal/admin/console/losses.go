@@ -23,8 +23,13 @@ type lossPage struct {
 
 // lossKeys are the choices of By, and spans those of Since.
 var (
-	lossKeys = map[string]pb.LossKey{"reason": pb.LossKey_LOSS_KEY_REASON, "client": pb.LossKey_LOSS_KEY_CLIENT, "topic": pb.LossKey_LOSS_KEY_TOPIC, "node": pb.LossKey_LOSS_KEY_NODE}
-	spans    = map[string]time.Duration{"15m": 15 * time.Minute, "1h": time.Hour, "24h": 24 * time.Hour, "7d": 7 * 24 * time.Hour, "30d": loss.MaxSince}
+	lossKeys = map[string]pb.LossKey{
+		"reason": pb.LossKey_LOSS_KEY_REASON,
+		"client": pb.LossKey_LOSS_KEY_CLIENT,
+		"topic":  pb.LossKey_LOSS_KEY_TOPIC,
+		"node":   pb.LossKey_LOSS_KEY_NODE,
+	}
+	spans = map[string]time.Duration{"15m": 15 * time.Minute, "1h": time.Hour, "24h": 24 * time.Hour, "7d": 7 * 24 * time.Hour, "30d": loss.MaxSince}
 )
 
 // Tabs are links to the same losses by other keys.

@@ -93,7 +93,8 @@ func downProblem(view *pb.ShowClusterResponse, m *pb.Member) problem {
 	}
 	p := problem{
 		kind: finding.NodeDown, Manual: remedy.NodeDown,
-		severity: unavailable, Text: m.GetNode() + " " + absence(m), Help: describeLink(m) + describeQueues(m) + "Start the broker on that node, even if it has a new disk.",
+		severity: unavailable, Text: m.GetNode() + " " + absence(m),
+		Help: describeLink(m) + describeQueues(m) + "Start the broker on that node, even if it has a new disk.",
 	}
 	if m.GetWitness() && view.GetHasQuorum() {
 		p.severity, p.Help = upcoming, "It is a witness, so clients notice nothing until another node fails. "+p.Help

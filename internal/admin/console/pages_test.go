@@ -42,7 +42,10 @@ func TestFormsCallTheAPI(t *testing.T) {
 		{"users/set", "name=ann&client=ann-*", "done=unchanged", &pb.SetUserRequest{Name: "ann", ClientId: "ann-*"}},
 		{"users/password", "name=ann&password=p", "done=unchanged", &pb.SetPasswordRequest{Name: "ann", Password: "p"}},
 		{"users/delete", "name64=YQpi", "The plugin is turned off.", &pb.DeleteUserRequest{Name: "a\nb"}},
-		{"permissions/add", "user=ann&topic=a/%23&access=read&from=user", "user?name=ann&done=rule-added", &pb.AddRuleRequest{User: "ann", Topic: "a/#", Access: "read"}},
+		{
+			"permissions/add", "user=ann&topic=a/%23&access=read&from=user", "user?name=ann&done=rule-added",
+			&pb.AddRuleRequest{User: "ann", Topic: "a/#", Access: "read"},
+		},
 		{"permissions/add", "topic=a&access=read", "permissions?done=", &pb.AddRuleRequest{Topic: "a", Access: "read"}},
 		{"permissions/add", "all=1&topic=a&access=read", "permissions?done=", &pb.AddRuleRequest{AllClients: true, Topic: "a", Access: "read"}},
 		{"permissions/delete", "topic=a", "done=rule-deleted", &pb.DeleteRuleRequest{AllClients: true, Topic: "a"}},

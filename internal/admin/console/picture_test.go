@@ -24,7 +24,10 @@ func TestSystemPicturesOfDocs(t *testing.T) {
 	t.Cleanup(srv.Close)
 	b := browser.Start(t, srv.URL+Path)
 	for _, p := range []struct{ name, path, last string }{ // last is the lowest part that is in the picture
-		{"overview", "", "#history"}, {"refused", "events?kind=refused", "#events"}, {"client", "client?id=oven", "#messages"}, {"losses", "losses?by=client", "#losses"},
+		{"overview", "", "#history"},
+		{"refused", "events?kind=refused", "#events"},
+		{"client", "client?id=oven", "#messages"},
+		{"losses", "losses?by=client", "#losses"},
 	} {
 		b.Picture("sample-"+p.name, p.path)
 		if update {

@@ -133,7 +133,9 @@ func (s *Console) fail(r *request, code int, text string) {
 var statusOf = map[codes.Code]int{
 	codes.InvalidArgument: http.StatusBadRequest, codes.Unauthenticated: http.StatusUnauthorized, codes.PermissionDenied: http.StatusForbidden,
 	codes.NotFound: http.StatusNotFound, codes.FailedPrecondition: http.StatusConflict, codes.Aborted: http.StatusConflict,
-	codes.AlreadyExists: http.StatusConflict, codes.Unimplemented: http.StatusNotImplemented, codes.ResourceExhausted: http.StatusTooManyRequests, codes.Unavailable: http.StatusServiceUnavailable, codes.DeadlineExceeded: http.StatusGatewayTimeout,
+	codes.AlreadyExists: http.StatusConflict, codes.Unimplemented: http.StatusNotImplemented,
+	codes.ResourceExhausted: http.StatusTooManyRequests, codes.Unavailable: http.StatusServiceUnavailable,
+	codes.DeadlineExceeded: http.StatusGatewayTimeout,
 }
 
 // statusOfError is the HTTP status of an error of the admin API.

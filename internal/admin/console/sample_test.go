@@ -33,7 +33,10 @@ func refusals() []float64 { return []float64{19, 6.2, 5.1, 0.5} }
 
 func (s *sample) ShowCluster(context.Context, *pb.ShowClusterRequest) (*pb.ShowClusterResponse, error) {
 	member := func(name string, role pb.MemberRole, sessions, queued int64) *pb.Member {
-		return &pb.Member{Node: name, Running: true, Ready: new(true), Role: role, Version: "1.0.0", Sessions: &sessions, Queued: &queued, Since: minutesAgo(26 * 24 * 60)}
+		return &pb.Member{
+			Node: name, Running: true, Ready: new(true), Role: role, Version: "1.0.0",
+			Sessions: &sessions, Queued: &queued, Since: minutesAgo(26 * 24 * 60),
+		}
 	}
 	return &pb.ShowClusterResponse{Node: host123, Leader: host123, HasQuorum: true, Members: []*pb.Member{
 		member(host123, pb.MemberRole_MEMBER_ROLE_LEADER, 372, 35), member(host124, pb.MemberRole_MEMBER_ROLE_VOTER, 361, 8),
@@ -111,7 +114,8 @@ func (s *sample) ShowSessions(r *pb.ShowSessionsRequest, stream grpc.ServerStrea
 	millis := func(minutes float64) *int64 { return new(minutesAgo(minutes).AsTime().UnixMilli()) }
 	rows := []*pb.SessionRow{{
 		ClientId: new("oven"), Node: new(host124), IsOnline: new(false), OfflineMessages: new(int64(1)), QueueSize: new(int64(1)), OfflineSince: millis(21),
-		OfflineReason: new("keep-alive timeout: no packet received for 1.5 times 1m0s"), QueueStartedAt: millis(9 * 24 * 60), Topic: new("plant/7/#"), Qos: new(uint32(1)),
+		OfflineReason:  new("keep-alive timeout: no packet received for 1.5 times 1m0s"),
+		QueueStartedAt: millis(9 * 24 * 60), Topic: new("plant/7/#"), Qos: new(uint32(1)),
 		SessionExpiry: new(uint32(7 * 86400)),
 	}}
 	if r.GetFilters() == nil {
@@ -161,7 +165,10 @@ func (s *sample) WatchEvents(r *pb.WatchEventsRequest, stream grpc.ServerStreami
 	events := []*pb.Event{
 		{Time: minutesAgo(187), Type: pb.EventType_EVENT_TYPE_CLIENT_CONNECTED, Address: "192.168.100.31:49870"},
 		{Time: minutesAgo(55), Type: pb.EventType_EVENT_TYPE_CLIENT_CONNECTED, Address: "192.168.100.31:50122"},
-		{Time: minutesAgo(21), Type: pb.EventType_EVENT_TYPE_CLIENT_DISCONNECTED, Reason: "keep-alive timeout: no packet received for 1.5 times 1m0s", Address: "192.168.100.31:50122"},
+		{
+			Time: minutesAgo(21), Type: pb.EventType_EVENT_TYPE_CLIENT_DISCONNECTED,
+			Reason: "keep-alive timeout: no packet received for 1.5 times 1m0s", Address: "192.168.100.31:50122",
+		},
 	}
 	for _, e := range events {
 		e.ClientId, e.User, e.Node = "oven", "plant", host124

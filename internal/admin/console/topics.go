@@ -58,7 +58,8 @@ func (s *Console) topics(r *request) error {
 	switch {
 	case p.Topic != "":
 		p.Receivers, err = r.showSessions(&pb.ShowSessionsRequest{
-			Fields: []string{"client_id", "mountpoint", "node", "is_online", "topic", "qos"}, Receives: p.Topic, Limit: pageRows, PageOnly: true, PageToken: q.Get("receivers"),
+			Fields:   []string{"client_id", "mountpoint", "node", "is_online", "topic", "qos"},
+			Receives: p.Topic, Limit: pageRows, PageOnly: true, PageToken: q.Get("receivers"),
 		})
 		if err == nil {
 			err = p.findIdleGroups(r)

@@ -82,7 +82,8 @@ func (s *Console) permissions(r *request) error {
 	if err != nil {
 		return err
 	}
-	p := permissionPage{ruleList: rules, Check: &pb.CheckAccessRequest{User: q.Get("user"), ClientId: q.Get("client"), Topic: q.Get("topic"), Access: q.Get("access")}}
+	check := &pb.CheckAccessRequest{User: q.Get("user"), ClientId: q.Get("client"), Topic: q.Get("topic"), Access: q.Get("access")}
+	p := permissionPage{ruleList: rules, Check: check}
 	if p.Check.GetTopic() != "" {
 		p.Decision, err = pb.NewUserServiceClient(r.conn).CheckAccess(r.Context(), p.Check)
 		if p.CheckError, err = separateMistake(err); err != nil {

@@ -65,7 +65,8 @@ func describeLimit(node string, l *pb.FullLimit) *pb.Problem {
 }
 
 func describeRetained(l *pb.FullLimit) *pb.Problem {
-	topics, command := fmt.Sprintf("those on %.200q", l.GetConsumer()), "mqadmin retain show "+shellword.Quote("--topic="+l.GetConsumer())+" --topic --payload_size"
+	topics := fmt.Sprintf("those on %.200q", l.GetConsumer())
+	command := "mqadmin retain show " + shellword.Quote("--topic="+l.GetConsumer()) + " --topic --payload_size"
 	if mountpoint := l.GetMountpoint(); mountpoint != "" {
 		topics += fmt.Sprintf(" in the mountpoint %q", mountpoint)
 		command += " " + shellword.Quote("--mountpoint="+mountpoint)

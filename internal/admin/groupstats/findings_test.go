@@ -45,7 +45,10 @@ func TestFindings(t *testing.T) {
 			{groupinfo.Report{Key: declared, Members: idle, Retrying: 3, NextRetry: start.Add(time.Minute)}, "retrying", "retry 3 failed jobs, starting in 60 s"},
 			{groupinfo.Report{Key: declared, Members: idle, Retrying: 10, MaxMessages: 10}, "!full retrying", "at its limit"},
 			{
-				groupinfo.Report{Key: declared, Waiting: 5, InFlight: 1, Members: members{{Online: true, QoS: 1, InFlight: 1, OldestDispatch: hourAgo, IsPublishing: true}}},
+				groupinfo.Report{
+					Key: declared, Waiting: 5, InFlight: 1,
+					Members: members{{Online: true, QoS: 1, InFlight: 1, OldestDispatch: hourAgo, IsPublishing: true}},
+				},
 				"publishing", "wait for room",
 			},
 		} {

@@ -60,7 +60,9 @@ func TestVerdictOfTwoNodes(t *testing.T) {
 			})
 			consumer := startMonitor(t, nil, func(s int64) []groupinfo.Report {
 				// The first member was idle until now, which must not count as silence.
-				members := []groupinfo.MemberReport{{ClientID: "a", Online: true, QoS: 1, Completed: uint64(c.out * s), InFlight: 1, LastAck: start, OldestDispatch: time.Now()}}
+				members := []groupinfo.MemberReport{
+					{ClientID: "a", Online: true, QoS: 1, Completed: uint64(c.out * s), InFlight: 1, LastAck: start, OldestDispatch: time.Now()},
+				}
 				if c.isHung {
 					members = append(members, groupinfo.MemberReport{ClientID: "worker-3", Online: true, QoS: 1, InFlight: 8, OldestDispatch: start})
 				}

@@ -124,7 +124,8 @@ func judgePause(g *pb.Group) *pb.GroupFinding {
 		return nil
 	}
 	return &pb.GroupFinding{
-		Kind: "paused", Text: "The group is paused.", Help: `It accepts jobs, but sends none until "mqadmin group resume".`, Command: formatCommand("group resume name", g),
+		Kind: "paused", Text: "The group is paused.", Help: `It accepts jobs, but sends none until "mqadmin group resume".`,
+		Command: formatCommand("group resume name", g),
 	}
 }
 
@@ -146,7 +147,8 @@ func judgeMembers(g *pb.Group, isPartial bool) *pb.GroupFinding {
 	}
 	if !g.GetDeclared() && g.GetMembers() == 0 && !isPartial { // as after the loss of the metadata
 		f.Text += " The group is not declared, so it does not keep new messages."
-		f.Help = `If it was a sink or a declared group, add it again with "mqadmin sink add" or "mqadmin group add". ` + strings.Replace(f.GetHelp(), "Start", "Otherwise start", 1)
+		f.Help = `If it was a sink or a declared group, add it again with "mqadmin sink add" or "mqadmin group add". ` +
+			strings.Replace(f.GetHelp(), "Start", "Otherwise start", 1)
 	}
 	return f
 }
@@ -178,7 +180,10 @@ func judgeTrend(g *pb.Group) *pb.GroupFinding {
 		if g.GetFullInSeconds() > 0 {
 			text += ", and reaches its limit in " + FormatSeconds(g.GetFullInSeconds())
 		}
-		return &pb.GroupFinding{Kind: "growing", IsProblem: isServed(g) && g.GetOldestSeconds() >= burstSeconds, Text: text + ".", Help: addWindowAdvice(adviseWorkers(g), g)}
+		return &pb.GroupFinding{
+			Kind: "growing", IsProblem: isServed(g) && g.GetOldestSeconds() >= burstSeconds,
+			Text: text + ".", Help: addWindowAdvice(adviseWorkers(g), g),
+		}
 	case g.EmptyInSeconds != nil:
 		return &pb.GroupFinding{Kind: "shrinking", Text: fmt.Sprintf("The backlog shrinks by %s, and will be empty in %s.",
 			formatRate(g.GetOutRate()-g.GetInRate()), FormatSeconds(g.GetEmptyInSeconds()))}
@@ -241,7 +246,8 @@ func Summarize(g *pb.Group) string {
 }
 
 func describeState(g *pb.Group) string {
-	kind := strings.NewReplacer("no_members", "no members online", KindQoS0, "QoS 0 member", "publishing", "next stage full", "_", " ").Replace(g.GetVerdict()[0].GetKind())
+	labels := strings.NewReplacer("no_members", "no members online", KindQoS0, "QoS 0 member", "publishing", "next stage full", "_", " ")
+	kind := labels.Replace(g.GetVerdict()[0].GetKind())
 	var forecast string
 	switch {
 	case g.GetFullInSeconds() > 0:

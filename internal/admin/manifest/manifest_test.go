@@ -46,7 +46,9 @@ func TestRoundTrip(t *testing.T) {
 func TestEmptyAndMissingSections(t *testing.T) {
 	text, _ := new(Manifest).Marshal()
 	for text, want := range map[string]*Manifest{
-		text:                           {Users: []User{}, Rules: []Rule{}, Bans: []Ban{}, APIKeys: []APIKey{}, Groups: []Group{}, Sinks: []Sink{}, Settings: []Setting{}},
+		text: {
+			Users: []User{}, Rules: []Rule{}, Bans: []Ban{}, APIKeys: []APIKey{}, Groups: []Group{}, Sinks: []Sink{}, Settings: []Setting{},
+		},
 		"\ufeff---\r\nbans: []\r\n---": {Bans: []Ban{}},
 		`{"users": [{"name": 007}]}`:   {Users: []User{{Line: 1, Name: "007"}}},
 	} {

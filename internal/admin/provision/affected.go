@@ -64,7 +64,10 @@ func (s *Service) reportAffected(ctx context.Context, p *plan) {
 	isRevoked := users.NewRevocationCheck(p.view.Accounts(), after)
 	var all, suspended, orphaned, connected, excluded impact.Count
 	isComplete := search.Run(ctx, s.sessions, func(row *pb.SessionRow) {
-		c := &hook.Client{ID: message.SessionID{Mountpoint: row.GetMountpoint(), ClientID: row.GetClientId()}, Username: row.GetUser(), HasUsername: row.GetUser() != ""}
+		c := &hook.Client{
+			ID:       message.SessionID{Mountpoint: row.GetMountpoint(), ClientID: row.GetClientId()},
+			Username: row.GetUser(), HasUsername: row.GetUser() != "",
+		}
 		if byUser[c.Username]&revokesUser != 0 {
 			if all.Add(row); !row.GetCleanSession() {
 				orphaned.Add(row)

@@ -10,7 +10,8 @@ import (
 func TestMatcherIsARegularExpression(t *testing.T) {
 	texts := []string{"", "a", "ab", "AB", "xab", "abx", "ab\n", "\nab", "a.b", "b\xffa", "\uFFFD", "\xff", "^ab", "ab$", "ab\nab"}
 	for _, expr := range []string{
-		"", "a", "^ab", "ab$", "^ab$", `\Aab\z`, "(?i)ab", "(?m)^ab$", "(?s)ab", "a.b", `a\.b`, "^", "$", "^$", "ab|x", "(ab)", "[a]b", "^^ab", "ab$$", "�", `\^ab`, `\xff`, "a^b", `\bab`,
+		"", "a", "^ab", "ab$", "^ab$", `\Aab\z`, "(?i)ab", "(?m)^ab$", "(?s)ab", "a.b", `a\.b`, "^", "$",
+		"^$", "ab|x", "(ab)", "[a]b", "^^ab", "ab$$", "�", `\^ab`, `\xff`, "a^b", `\bab`,
 	} {
 		match, err := newMatcher(t.Context(), expr, new(regexpBudget(1000)))
 		if err != nil {

@@ -15,7 +15,9 @@ import (
 func TestEveryFieldOfARowCanBeFilled(t *testing.T) {
 	src := source{
 		session: &session.Info{Info: queue.Info{StartedAt: time.Unix(1, 0), History: queue.History{OfflineSince: time.Unix(1, 0), OfflineReason: "x"}}},
-		conn:    &session.Connection{Traffic: session.Traffic{LastPacket: time.Unix(1, 0)}, StartedAt: time.Unix(1, 0), HandoverWait: &session.HandoverWait{Node: "n2"}},
+		conn: &session.Connection{
+			Traffic: session.Traffic{LastPacket: time.Unix(1, 0)}, StartedAt: time.Unix(1, 0), HandoverWait: &session.HandoverWait{Node: "n2"},
+		},
 		sub:     &message.Subscription{},
 		msg:     &msgstore.Stored{Message: &message.Message{}},
 		missing: []string{"n2"},

@@ -79,7 +79,9 @@ func TestSafeToStopWithTwoCopies(t *testing.T) {
 		"holds a current copy":    {'b', 'a', current, ""},
 		"own copy catches up":     {'a', 'b', behind, "the second copy of a on b is still catching up"},
 		"another copy catches up": {'b', 'c', behind, "the second copy of b on c is still catching up"},
-		"own holder is down":      {'a', 'e', holderDown, "the second copy of a is on e, which is down (another node gets a copy after message_store.new_copy_after)"},
+		"own holder is down": {
+			'a', 'e', holderDown, "the second copy of a is on e, which is down (another node gets a copy after message_store.new_copy_after)",
+		},
 		"another holder is down":  {'b', 'e', holderDown, ""},
 		"stands in":               {'e', 'a', current, "a has the only available copy of the queues of e, which is down (start or remove that node first)"},
 		"another node stands in":  {'e', 'b', current, ""},

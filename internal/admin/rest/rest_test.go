@@ -102,21 +102,38 @@ func endpointOf(t *testing.T, call string) *endpoint {
 
 // Requests become messages, from all places where their fields can be.
 func TestRequests(t *testing.T) {
+	const sessionQuery = "fields=client_id&fields=topic&limit=5&row_timeout=1.5s&filters=user%3Dbob&filters=queue_size%3E=10" +
+		"&order_by=-queue_size&order_by=user&local_only"
 	for _, c := range []struct {
 		call, query, body string
 		path              map[string]string
 		want              proto.Message
 		fails             string
 	}{
-		{call: "ShowSessions", query: "fields=client_id&fields=topic&limit=5&row_timeout=1.5s&filters=user%3Dbob&filters=queue_size%3E=10&order_by=-queue_size&order_by=user&local_only", want: &pb.ShowSessionsRequest{
+		{call: "ShowSessions", query: sessionQuery, want: &pb.ShowSessionsRequest{
 			Fields: []string{"client_id", "topic"}, Limit: 5, RowTimeout: durationpb.New(1500 * time.Millisecond), LocalOnly: true,
-			Filters: []*pb.Filter{{Field: "user", Operator: pb.Filter_OPERATOR_EQUAL, Value: "bob"}, {Field: "queue_size", Operator: pb.Filter_OPERATOR_GREATER_OR_EQUAL, Value: "10"}},
+			Filters: []*pb.Filter{
+				{Field: "user", Operator: pb.Filter_OPERATOR_EQUAL, Value: "bob"},
+				{Field: "queue_size", Operator: pb.Filter_OPERATOR_GREATER_OR_EQUAL, Value: "10"},
+			},
 			OrderBy: []*pb.Order{{Field: "queue_size", Descending: true}, {Field: "user"}},
 		}},
-		{call: "DisconnectSession", body: `{"client_id":"other"}`, path: map[string]string{"client_id": "a/b"}, fails: `the parameter "client_id" is given more than once`},
-		{call: "DisconnectSession", body: `{"client_id":"a/b","cleanup":true}`, path: map[string]string{"client_id": "a/b"}, want: &pb.DisconnectSessionRequest{ClientId: "a/b", Cleanup: true}},
-		{call: "DeleteListener", query: "address.address=127.0.0.1&address.port=1884", want: &pb.DeleteListenerRequest{Address: &pb.ListenerAddress{Address: "127.0.0.1", Port: 1884}}},
-		{call: "ShowMetrics", query: "aggregate=true&labels=mqtt_version%3D5", want: &pb.ShowMetricsRequest{Aggregate: true, Labels: []*pb.Label{{Name: "mqtt_version", Value: "5"}}}},
+		{
+			call: "DisconnectSession", body: `{"client_id":"other"}`, path: map[string]string{"client_id": "a/b"},
+			fails: `the parameter "client_id" is given more than once`,
+		},
+		{
+			call: "DisconnectSession", body: `{"client_id":"a/b","cleanup":true}`, path: map[string]string{"client_id": "a/b"},
+			want: &pb.DisconnectSessionRequest{ClientId: "a/b", Cleanup: true},
+		},
+		{
+			call: "DeleteListener", query: "address.address=127.0.0.1&address.port=1884",
+			want: &pb.DeleteListenerRequest{Address: &pb.ListenerAddress{Address: "127.0.0.1", Port: 1884}},
+		},
+		{
+			call: "ShowMetrics", query: "aggregate=true&labels=mqtt_version%3D5",
+			want: &pb.ShowMetricsRequest{Aggregate: true, Labels: []*pb.Label{{Name: "mqtt_version", Value: "5"}}},
+		},
 		{call: "ShowMetrics", query: "aggregate=perhaps", fails: "aggregate=perhaps: expected true or false"},
 		{call: "ShowMetrics", query: "nonsense", fails: `there is no parameter "nonsense"`},
 		{call: "ShowSessions", query: "limit.x=1", fails: `there is no parameter "limit.x"`},
@@ -153,10 +170,17 @@ func TestAnswers(t *testing.T) {
 	}{
 		{&pb.ShowSessionsResponse{}, `{"rows":[],"failures":[]}`},
 		{
-			&pb.ShowSessionsResponse{Rows: []*pb.SessionRow{{ClientId: new("a\"\n"), QueueSize: new(int64(1 << 40)), Payload: []byte{255}}}, Summary: &pb.ShowSessionsSummary{Shown: 1}},
-			`{"rows":[{"client_id":"a\"\n","queue_size":1099511627776,"payload":"/w=="}],"summary":{"shown":1,"total":0,"skipped":0,"failures":[],"next_page_token":"","before":0},"failures":[]}`,
+			&pb.ShowSessionsResponse{
+				Rows:    []*pb.SessionRow{{ClientId: new("a\"\n"), QueueSize: new(int64(1 << 40)), Payload: []byte{255}}},
+				Summary: &pb.ShowSessionsSummary{Shown: 1},
+			},
+			`{"rows":[{"client_id":"a\"\n","queue_size":1099511627776,"payload":"/w=="}],` +
+				`"summary":{"shown":1,"total":0,"skipped":0,"failures":[],"next_page_token":"","before":0},"failures":[]}`,
 		},
-		{&pb.ApiKey{Id: "x", ExpiresAt: timestamppb.New(time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC))}, `{"id":"x","scope":"","key_role":"","expires_at":"2026-01-02T03:04:05Z","expired":false,"created_by":"","name":"","groups":[]}`},
+		{
+			&pb.ApiKey{Id: "x", ExpiresAt: timestamppb.New(time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC))},
+			`{"id":"x","scope":"","key_role":"","expires_at":"2026-01-02T03:04:05Z","expired":false,"created_by":"","name":"","groups":[]}`,
+		},
 	} {
 		b, err := marshal(c.m.ProtoReflect())
 		var plain bytes.Buffer

@@ -94,7 +94,9 @@ func TestReceiversOfOneMessageAreBounded(t *testing.T) {
 }
 
 func TestTheAPIHasEveryFate(t *testing.T) {
-	for _, fate := range []tap.Fate{tap.Routed, tap.Unmatched, tap.Denied, tap.Refused, tap.Waiting, tap.Delayed, tap.Repeated, tap.Consumed, tap.Arrived, tap.Lost} {
+	for _, fate := range []tap.Fate{
+		tap.Routed, tap.Unmatched, tap.Denied, tap.Refused, tap.Waiting, tap.Delayed, tap.Repeated, tap.Consumed, tap.Arrived, tap.Lost,
+	} {
 		if ConvertRecord(&tap.Record{Fate: fate}).GetFate() == 0 {
 			t.Error(fate)
 		}

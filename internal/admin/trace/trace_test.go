@@ -66,7 +66,10 @@ func TestPacketsInVerneMQsWords(t *testing.T) {
 	will := &packet.Will{Topic: "w", QoS: 1, Retain: true, Payload: []byte("gone")}
 	got, err := traced(t, Options{ID: message.SessionID{ClientID: "c"}, RateMax: 100, Payload: 5}, func(_ *Tracer, s *sessions, stop context.CancelFunc) {
 		s.show(true,
-			&packet.Connect{Version: packet.V5, ClientID: "c\x1b", Username: "ann", HasUsername: true, Password: []byte("hunter2"), HasPassword: true, KeepAlive: 60, ReceiveMaximum: 65535, RequestProblem: true, Will: will},
+			&packet.Connect{
+				Version: packet.V5, ClientID: "c\x1b", Username: "ann", HasUsername: true, Password: []byte("hunter2"),
+				HasPassword: true, KeepAlive: 60, ReceiveMaximum: 65535, RequestProblem: true, Will: will,
+			},
 			&packet.Connect{Version: 4, ClientID: "c", CleanStart: true},
 			&packet.Subscribe{PacketID: 1, Subscriptions: []message.Subscription{{Filter: "a/#", QoS: 2}, {Filter: "b"}}},
 			&packet.Unsubscribe{PacketID: 2, Filters: []string{"a/#"}},
@@ -117,24 +120,35 @@ func TestPacketsInVerneMQsWords(t *testing.T) {
 func TestFieldsOfPackets(t *testing.T) {
 	user := []message.UserProperty{{Name: "k", Value: "v"}}
 	for want, p := range map[string]packet.Packet{
-		"session_expiry_interval: 0; receive_maximum: 5; maximum_packet_size: 6; topic_alias_maximum: 7; request_response_information: 1; request_problem_information: 0; " +
-			`authentication_method: "SCRAM"; user_property: "k": "v"; will will_delay_interval: 8; will message_expiry_interval: 9; will payload_format_indicator: 1`: &packet.Connect{
+		"session_expiry_interval: 0; receive_maximum: 5; maximum_packet_size: 6; topic_alias_maximum: 7; " +
+			"request_response_information: 1; request_problem_information: 0; " +
+			`authentication_method: "SCRAM"; user_property: "k": "v"; will will_delay_interval: 8; ` +
+			`will message_expiry_interval: 9; will payload_format_indicator: 1`: &packet.Connect{
 			Version: packet.V5, HasSessionExpiry: true, ReceiveMaximum: 5, MaximumPacketSize: 6, TopicAliasMaximum: 7, RequestResponse: true,
 			AuthMethod: "SCRAM", HasAuthMethod: true, AuthData: []byte("hunter2"), User: user,
 			Will: &packet.Will{Topic: "w", Delay: 8, Expiry: 9, HasExpiry: true, Properties: &message.Properties{HasFormat: true, PayloadFormat: 1}},
 		},
-		"session_expiry_interval: 1; receive_maximum: 2; maximum_qos: 1; retain_available: 0; maximum_packet_size: 3; " + `assigned_client_identifier: "a"; topic_alias_maximum: 4; ` +
+		"session_expiry_interval: 1; receive_maximum: 2; maximum_qos: 1; retain_available: 0; maximum_packet_size: 3; " +
+			`assigned_client_identifier: "a"; topic_alias_maximum: 4; ` +
 			"wildcard_subscription_available: 0; subscription_identifiers_available: 0; shared_subscription_available: 0; server_keep_alive: 0; " +
 			`response_information: "i"; server_reference: "r"; authentication_method: "m"; reason_string: "s"; user_property: "k": "v"`: &packet.Connack{
-			SessionExpiry: 1, HasSessionExpiry: true, ReceiveMaximum: 2, MaximumQoS: 1, HasMaximumQoS: true, NoRetain: true, MaximumPacketSize: 3, AssignedClientID: "a", TopicAliasMaximum: 4,
-			NoWildcard: true, NoSubscriptionID: true, NoShared: true, HasServerKeepAlive: true, ResponseInfo: "i", ServerReference: "r", AuthMethod: "m", ReasonString: "s", User: user,
+			SessionExpiry: 1, HasSessionExpiry: true, ReceiveMaximum: 2, MaximumQoS: 1, HasMaximumQoS: true,
+			NoRetain: true, MaximumPacketSize: 3, AssignedClientID: "a", TopicAliasMaximum: 4,
+			NoWildcard: true, NoSubscriptionID: true, NoShared: true, HasServerKeepAlive: true,
+			ResponseInfo: "i", ServerReference: "r", AuthMethod: "m", ReasonString: "s", User: user,
 		},
-		"topic_alias: 1; message_expiry_interval: 0; subscription_identifier: 2; subscription_identifier: 3": &packet.Publish{TopicAlias: 1, HasExpiry: true, SubscriptionIDs: []uint32{2, 3}},
-		`reason_string: "s"; user_property: "k": "v"`:                                                        &packet.Ack{Kind: packet.TypePuback, ReasonString: "s", User: user},
+		"topic_alias: 1; message_expiry_interval: 0; subscription_identifier: 2; subscription_identifier: 3": &packet.Publish{
+			TopicAlias: 1, HasExpiry: true, SubscriptionIDs: []uint32{2, 3},
+		},
+		`reason_string: "s"; user_property: "k": "v"`: &packet.Ack{
+			Kind: packet.TypePuback, ReasonString: "s", User: user,
+		},
 		`q:1, t: "a", nl: 1, rap: 1, rh: 2; subscription_identifier: 9; user_property: "k": "v"`: &packet.Subscribe{
 			Subscriptions: []message.Subscription{{Filter: "a", QoS: 1, NoLocal: true, RetainAsPublished: true, RetainHandling: 2, Identifier: 9}}, User: user,
 		},
-		`session_expiry_interval: 5; server_reference: "r"; reason_string: "s"`: &packet.Disconnect{SessionExpiry: 5, HasSessionExpiry: true, ServerReference: "r", ReasonString: "s"},
+		`session_expiry_interval: 5; server_reference: "r"; reason_string: "s"`: &packet.Disconnect{
+			SessionExpiry: 5, HasSessionExpiry: true, ServerReference: "r", ReasonString: "s",
+		},
 	} {
 		details := (&run{}).event(session.TracedPacket{Version: packet.V5, Packet: p}).Details
 		got := strings.TrimSpace(strings.ReplaceAll(" "+strings.Join(details, "; "), " p: ", " "))

@@ -51,7 +51,8 @@ const node = (more) => ({ num_online: 1, num_offline: 2, msg_in: 100, msg_out: 5
   queue_unhandled: 1, num_queued: 4, num_subscriptions: 7, num_retained: 8, matches_local: 3, matches_remote: 1, version: '1.0',
   mystatus: [{ a: true, b: true }], listeners: [{ type: 'mqtt', status: 'running', ip: '::', port: 1883 }], ...more });
 assert.deepEqual(page.issues({ a: node(), b: node() }), []);
-assert.deepEqual(page.issues({ a: node({ version: '2.0', mystatus: [{ a: true, b: false }], listeners: [{ type: 'mqtts', status: 'suspended', ip: '::', port: 8883 }] }), c: node() }), [
+assert.deepEqual(page.issues({ a: node({ version: '2.0', mystatus: [{ a: true, b: false }], `+
+		`listeners: [{ type: 'mqtts', status: 'suspended', ip: '::', port: 8883 }] }), c: node() }), [
   ['info', 'a', 'MQTTS listener (:::8883) is suspended'], ['danger', 'b', 'b is not reachable.'],
   ['warning', 'all', 'Different versions (1.0, 2.0) run in the same cluster']]);
 assert.equal(page.queued(node()), 4);

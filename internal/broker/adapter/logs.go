@@ -33,7 +33,8 @@ var levelSettings = map[string]string{"console": "log.console.level", "syslog": 
 func (l Logs) SetLevel(ctx context.Context, logger, level string, dryRun bool) (changed bool, err error) {
 	i := slices.IndexFunc(l.Log.Handlers(), func(h logging.Handler) bool { return h.Name == logger && h.Level() != "" })
 	if i < 0 {
-		return false, apierror.New(pb.ErrorReason_ERROR_REASON_LOGGER_UNKNOWN, fmt.Sprintf("the logger %q does not exist, or its level cannot be changed", logger), "logger", logger)
+		text := fmt.Sprintf("the logger %q does not exist, or its level cannot be changed", logger)
+		return false, apierror.New(pb.ErrorReason_ERROR_REASON_LOGGER_UNKNOWN, text, "logger", logger)
 	}
 	if key := levelSettings[logger]; key != "" {
 		set, err := l.Settings.Set(ctx, admin.SetRequest{Changes: []admin.Change{{Key: key, Value: level}}, ValidateOnly: dryRun})

@@ -81,7 +81,8 @@ func (n Node) Status() *pb.GetNodeStatusResponse {
 	}
 	for _, l := range n.Listeners() {
 		st.Listeners = append(st.Listeners, &pb.NodeListener{
-			Type: l.Type, State: l.Status, Address: l.Address, Port: int32(l.Port), Mountpoint: l.Mountpoint, MaxConnections: int32(min(l.MaxConnections, math.MaxInt32)),
+			Type: l.Type, State: l.Status, Address: l.Address, Port: int32(l.Port),
+			Mountpoint: l.Mountpoint, MaxConnections: int32(min(l.MaxConnections, math.MaxInt32)),
 		})
 	}
 	return st

@@ -100,7 +100,8 @@ func TestChkconfigWarnsOfForeignAddress(t *testing.T) {
 		t.Fatal(err)
 	}
 	var out, errs bytes.Buffer
-	code := Main(t.Context(), []string{"broker", "chkconfig", "--config", conf, "--data-dir", dir, "--run-dir", dir, "--log-dir", dir}, Stdio{Out: &out, Err: &errs})
+	args := []string{"broker", "chkconfig", "--config", conf, "--data-dir", dir, "--run-dir", dir, "--log-dir", dir}
+	code := Main(t.Context(), args, Stdio{Out: &out, Err: &errs})
 	if code != 0 || strings.Count(errs.String(), "would fail") != 1 || !strings.Contains(errs.String(), "on this machine: listener.tcp.a") {
 		t.Errorf("exit code %d: %s%s", code, out.String(), errs.String())
 	}

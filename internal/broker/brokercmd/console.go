@@ -90,7 +90,9 @@ func (c *command) console(cmd *cobra.Command) (err error) {
 		}
 	}
 	for {
-		b, err := broker.New(broker.Options{Config: cfg, Logger: log, Reread: c.load, Commands: c.stdio.Commands, Waiting: notify.Waiting, Extension: c.stdio.Program})
+		b, err := broker.New(broker.Options{
+			Config: cfg, Logger: log, Reread: c.load, Commands: c.stdio.Commands, Waiting: notify.Waiting, Extension: c.stdio.Program,
+		})
 		if errors.Is(err, broker.ErrReopen) {
 			log.Error("the broker cannot start yet", "error", err)
 			continue

@@ -101,7 +101,10 @@ func TestLeaveParsing(t *testing.T) {
 	}{
 		{[]string{"node=n"}, leaveOptions{node: "n", interval: 5, timeout: 60}},
 		{[]string{"node=n", "-k", "-i", "1", "-t", "2"}, leaveOptions{node: "n", killSessions: true, interval: 1, timeout: 2}},
-		{[]string{"--kill-sessions", "node=n", "--accept-risk=quorum-loss"}, leaveOptions{node: "n", killSessions: true, interval: 5, timeout: 60, acceptRisk: "quorum-loss"}},
+		{
+			[]string{"--kill-sessions", "node=n", "--accept-risk=quorum-loss"},
+			leaveOptions{node: "n", killSessions: true, interval: 5, timeout: 60, acceptRisk: "quorum-loss"},
+		},
 	} {
 		var got leaveOptions
 		f, _, _ := clitest.Factory(t, &clitest.API{})

@@ -49,7 +49,10 @@ func TestExitCodes(t *testing.T) {
 			t.Errorf("%v: %d, want %d", err, got, want)
 		}
 	}
-	for _, n := range []int{ExitOK, ExitFailed, ExitUsage, ExitPartial, ExitNotAllowed, ExitUnreachable, ExitTimeout, ExitRefused, ExitCheck, ExitInterrupted, ExitTerminated} {
+	for _, n := range []int{
+		ExitOK, ExitFailed, ExitUsage, ExitPartial, ExitNotAllowed, ExitUnreachable,
+		ExitTimeout, ExitRefused, ExitCheck, ExitInterrupted, ExitTerminated,
+	} {
 		if !strings.Contains(ExitCodes, fmt.Sprintf("  %-4d ", n)) {
 			t.Errorf("help exit-codes does not tell about %d", n)
 		}

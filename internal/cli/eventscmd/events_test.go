@@ -28,7 +28,8 @@ func TestOutput(t *testing.T) {
 	for _, format := range output.Formats() {
 		f, stdout, stderr := clitest.Factory(t, api)
 		f.Format = format
-		if err := clitest.Execute(t, newEvents(f), "--follow", "type=client_refused,member_lost", "client-id=c", "--user=u", "node=a@h", "--limit=0", "--since=1h"); err != nil {
+		err := clitest.Execute(t, newEvents(f), "--follow", "type=client_refused,member_lost", "client-id=c", "--user=u", "node=a@h", "--limit=0", "--since=1h")
+		if err != nil {
 			t.Error(err)
 		}
 		clitest.Golden(t, "events."+format, stdout.String())

@@ -70,7 +70,8 @@ func explainAge(f *pb.Filter) []string {
 	if op := f.GetOperator(); !isAge || op != pb.Filter_OPERATOR_GREATER && op != pb.Filter_OPERATOR_GREATER_OR_EQUAL {
 		return nil
 	}
-	return []string{fmt.Sprintf("%[1]s>%[2]s selects times less than %[3]s ago; for older ones write '%[1]s<%[2]s', and to avoid this warning write '%[1]s>-%[2]s'",
+	return []string{fmt.Sprintf("%[1]s>%[2]s selects times less than %[3]s ago; for older ones write '%[1]s<%[2]s', "+
+		"and to avoid this warning write '%[1]s>-%[2]s'",
 		f.GetField(), f.GetValue(), command.DescribeAge(age))}
 }
 

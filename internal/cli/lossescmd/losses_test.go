@@ -35,7 +35,8 @@ func TestOutput(t *testing.T) {
 			f, stdout, _ := clitest.Factory(t, api)
 			f.Format, f.Wide = format, true
 			err := clitest.Execute(t, newShow(f), "by="+by, "--since", "10m", "--limit=7")
-			if e := command.Explain(t.Context(), err, "mqadmin", ""); e.Code != command.ExitPartial || e.Message != "the result is incomplete, because of errors on c@h (no answer)" {
+			e := command.Explain(t.Context(), err, "mqadmin", "")
+			if e.Code != command.ExitPartial || e.Message != "the result is incomplete, because of errors on c@h (no answer)" {
 				t.Errorf("%v", err)
 			}
 			clitest.Golden(t, by+"."+format, stdout.String())
@@ -56,7 +57,8 @@ func TestLostDiskAndOutdatedMember(t *testing.T) {
 		},
 	}})
 	e := command.Explain(t.Context(), clitest.Execute(t, newShow(f)), "mqadmin", "")
-	if e.Code != command.ExitPartial || e.Message != "the result is incomplete, because of errors on down@h (no answer), old@h (its version is too old for this command)" {
+	if e.Code != command.ExitPartial ||
+		e.Message != "the result is incomplete, because of errors on down@h (no answer), old@h (its version is too old for this command)" {
 		t.Errorf("%+v", e)
 	}
 	if !strings.Contains(stdout.String(), "| disk_lost | unknown number, 1500 sessions |") || !strings.Contains(stderr.String(), "dead@h") {

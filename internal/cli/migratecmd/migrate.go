@@ -86,7 +86,10 @@ func New(f *command.Factory) *cobra.Command {
 		},
 	}
 	kv.Bind(cmd,
-		kv.Arg{Key: "vernemq", Usage: "host:port of an MQTT listener of the old broker, or mqtts://host:port for TLS; separate those of several nodes with commas", Value: &o.vernemq, Required: true},
+		kv.Arg{
+			Key: "vernemq", Value: &o.vernemq, Required: true,
+			Usage: "host:port of an MQTT listener of the old broker, or mqtts://host:port for TLS; separate those of several nodes with commas",
+		},
 		kv.Arg{Key: "api", Usage: "URL of VerneMQ's HTTP API (default http://host:" + apiPort + ")", Value: &o.api},
 		kv.Arg{Key: "client-id", Usage: "client id for connecting to VerneMQ (default: a random id)", Value: &o.clientID})
 	fs := cmd.Flags()

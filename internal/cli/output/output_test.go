@@ -176,7 +176,8 @@ func TestJSONIsSafeToPrintAndKeepsTheValue(t *testing.T) {
 // hostile are strings that are easily misread.
 var hostile = []string{
 	"", "true", "No", "null", "~", "1", "0x1f", "1e3", ".inf", "2026-01-01", "- a", "? a", "a: b", "a #b", "#a", "&a", "*a", "!a", "|", ">", "%a",
-	"@a", "`a", "{a}", "[a]", "a,b", "'a'", `"a"`, `\`, "a\nb", "\t", " a ", "\x1b[2J", "\u202e\u2028\u0085", "\U000e0001", "日本", "=1+1", "---", "<<", "\ufffe", "a\uffff", "\ufdd0\U0001ffff",
+	"@a", "`a", "{a}", "[a]", "a,b", "'a'", `"a"`, `\`, "a\nb", "\t", " a ", "\x1b[2J", "\u202e\u2028\u0085",
+	"\U000e0001", "日本", "=1+1", "---", "<<", "\ufffe", "a\uffff", "\ufdd0\U0001ffff",
 }
 
 func TestYAMLKeepsEveryValue(t *testing.T) {

@@ -92,7 +92,8 @@ func TestAMissingNodeMakesTheAnswerPartial(t *testing.T) {
 		return nil
 	}})
 	err := clitest.Execute(t, newShow(f, nil), "--client_id")
-	if got := command.Explain(t.Context(), err, "mqadmin", ""); got.Code != command.ExitPartial || got.Message != "the result is incomplete, because of errors on n3 (link is down)" {
+	got := command.Explain(t.Context(), err, "mqadmin", "")
+	if got.Code != command.ExitPartial || got.Message != "the result is incomplete, because of errors on n3 (link is down)" {
 		t.Errorf("got %+v", got)
 	}
 	if out.Len() == 0 {

@@ -55,8 +55,9 @@ type refusals struct{ refused, byProcess, unanswered, failed *metrics.Counter }
 
 func newRefusals(r *metrics.Registry, of metrics.Label) refusals {
 	return refusals{
-		refused:   r.Counter("listener_connections_refused", "Connections refused because of max_connections or the limit on open files.", of),
-		byProcess: r.Counter("listener_connections_refused_by_file_limit", "Connections refused because the process had reached its limit on open files (ulimit -n).", of),
+		refused: r.Counter("listener_connections_refused", "Connections refused because of max_connections or the limit on open files.", of),
+		byProcess: r.Counter("listener_connections_refused_by_file_limit",
+			"Connections refused because the process had reached its limit on open files (ulimit -n).", of),
 		unanswered: r.Counter("listener_refusals_unanswered", "Connections that the listener closed without a response, because "+
 			"it was already busy refusing too many others (max_connection_refusals).", of),
 		failed: r.Counter("listener_connections_failed", "Connections that failed before the MQTT handshake, because of an error "+

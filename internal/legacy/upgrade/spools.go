@@ -78,7 +78,8 @@ func (c *spools) convertFrame(f *frame, cluster message.ClusterID) error {
 		}
 	}
 	if f.kind != typeDirect && c.hasCleanSubscriber(f) {
-		return c.addEntry(outbox.Target{Kind: outbox.ToCleanSessions, Node: f.node}, f, msgstore.Entry{To: msgstore.Address{Selector: msgstore.SelectByIndex(f.applied)}})
+		entry := msgstore.Entry{To: msgstore.Address{Selector: msgstore.SelectByIndex(f.applied)}}
+		return c.addEntry(outbox.Target{Kind: outbox.ToCleanSessions, Node: f.node}, f, entry)
 	}
 	if len(f.recipients) == 0 {
 		c.countEnded(message.SessionID{Mountpoint: f.message.Mountpoint}, f.message)

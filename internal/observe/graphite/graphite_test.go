@@ -206,7 +206,8 @@ func TestAServerThatReadsNothingHoldsNothingUp(t *testing.T) {
 		s := &server{settings: defaults()}
 		reg := registry()
 		var dials atomic.Int64
-		p := New(Config{Settings: func() Settings { return s.settings }, Samples: reg.Samples, Metrics: reg, Dial: func(context.Context, string, string) (net.Conn, error) {
+		settings := func() Settings { return s.settings }
+		p := New(Config{Settings: settings, Samples: reg.Samples, Metrics: reg, Dial: func(context.Context, string, string) (net.Conn, error) {
 			dials.Add(1)
 			client, _ := net.Pipe()
 			return deaf{client}, nil

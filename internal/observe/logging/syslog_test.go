@@ -141,7 +141,10 @@ func TestLevelsOfLoggers(t *testing.T) {
 	if err := l.SetLevel("console", slog.LevelInfo); err == nil {
 		t.Error("there is no console")
 	}
-	for l, want := range map[slog.Level]int{slog.LevelDebug: 7, slog.LevelInfo: 6, LevelNotice: 5, slog.LevelWarn: 4, slog.LevelError: 3, LevelCritical: 2, LevelAlert: 1, LevelEmergency: 0} {
+	for l, want := range map[slog.Level]int{
+		slog.LevelDebug: 7, slog.LevelInfo: 6, LevelNotice: 5, slog.LevelWarn: 4,
+		slog.LevelError: 3, LevelCritical: 2, LevelAlert: 1, LevelEmergency: 0,
+	} {
 		if got := severity(l); got != want {
 			t.Errorf("%v: %d, want %d", l, got, want)
 		}

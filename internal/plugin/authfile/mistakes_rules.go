@@ -27,7 +27,8 @@ func AddRuleMistakes(lines []ACLLine) {
 func (l *ACLLine) FindRuleMistakes() []string {
 	mistakes := []string{describeAccessWordMistake(l.Filter), describeFilterMistake(l.Filter), DescribeNameMistake(l.User)}
 	if l.Deny && !l.Read && topic.IsShared(topic.ExpandQueue(l.Filter)) {
-		mistakes = append(mistakes, fmt.Sprintf("denying only writing on %.100q has no effect, because clients publish to the topic without the group's prefix", l.Filter))
+		mistakes = append(mistakes,
+			fmt.Sprintf("denying only writing on %.100q has no effect, because clients publish to the topic without the group's prefix", l.Filter))
 	}
 	if l.Deny && l.Read && l.Write && l.User == "" && l.Filter == "#" {
 		mistakes = append(mistakes, "this rule denies all topics to all clients, including those with a user name, and no other rule can allow them; "+

@@ -27,7 +27,8 @@ func TestSCRAMExample(t *testing.T) {
 	p.scram.WithNonceGenerator(func() string { return "%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0" })
 	a := &hook.Auth{Method: SCRAMMethod, Data: []byte("n,,n=user,r=rOprNGfwEbeRWgbNEkqO")}
 	ans, res := p.OnAuth(t.Context(), a)
-	if want := "r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096"; !res.Allowed() || !ans.Continue || string(ans.Data) != want {
+	want := "r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096"
+	if !res.Allowed() || !ans.Continue || string(ans.Data) != want {
 		t.Fatalf("%+v %s", res, ans.Data)
 	}
 	a.State = ans.State

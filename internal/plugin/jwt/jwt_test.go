@@ -195,8 +195,11 @@ func TestWrongTokens(t *testing.T) {
 	for name, c := range map[string]struct {
 		token, cause string
 	}{
-		"right":                     {whole, ""},
-		"of another issuer":         {signed(map[string]any{"iss": "https://evil.example.com"}), `from the issuer "https://evil.example.com", but vmq_jwt.issuer is https://id.example.com`},
+		"right": {whole, ""},
+		"of another issuer": {
+			signed(map[string]any{"iss": "https://evil.example.com"}),
+			`from the issuer "https://evil.example.com", but vmq_jwt.issuer is https://id.example.com`,
+		},
 		"without issuer":            {signed(map[string]any{"iss": nil}), `vmq_jwt.issuer is`},
 		"for another audience":      {signed(map[string]any{"aud": "shop"}), `for the audience "shop", but vmq_jwt.audience is mqtt`},
 		"from tomorrow (nbf)":       {signed(map[string]any{"nbf": tomorrow}), "not valid before 2"},
@@ -204,7 +207,10 @@ func TestWrongTokens(t *testing.T) {
 		"expired":                   {signed(map[string]any{"exp": yesterday}), "the client needs a new one"},
 		"expired within the leeway": {signed(map[string]any{"exp": time.Now().Add(-5 * time.Second).Unix()}), ""},
 		"not signed":                {sign(t, "none", "", jwtlib.UnsafeAllowNoneSignatureType, good(nil)), "alg none"},
-		"public key as secret":      {sign(t, "HS256", "", []byte(public), good(nil)), "signed with HS256, but there is no key for this algorithm; the algorithm requires a secret in vmq_jwt.secret_file"},
+		"public key as secret": {
+			sign(t, "HS256", "", []byte(public), good(nil)),
+			"signed with HS256, but there is no key for this algorithm; the algorithm requires a secret in vmq_jwt.secret_file",
+		},
 		"public key as secret, DER": {sign(t, "HS256", "", []byte(strings.TrimSpace(public)), good(nil)), "signed with HS256"},
 		"unknown key id":            {sign(t, "RS256", "k9", rsaKey, good(nil)), `(kid "k9")`},
 		"another algorithm":         {sign(t, "ES256", "", signers()["ES256"], good(nil)), "signed with ES256"},
@@ -231,7 +237,8 @@ func TestWrongTokens(t *testing.T) {
 				}
 				return
 			}
-			if res.Verdict != hook.Refuse || res.Reason != packet.BadUserNameOrPassword || res.Text != "" || !strings.HasPrefix(res.Cause, "vmq_jwt: ") || !strings.Contains(res.Cause, c.cause) {
+			if res.Verdict != hook.Refuse || res.Reason != packet.BadUserNameOrPassword || res.Text != "" ||
+				!strings.HasPrefix(res.Cause, "vmq_jwt: ") || !strings.Contains(res.Cause, c.cause) {
 				t.Errorf("%+v, want %s", res, c.cause)
 			}
 			for part := range strings.SplitSeq(c.token, ".") {
@@ -336,11 +343,13 @@ func TestTokenWithoutRights(t *testing.T) {
 	if !res.Allowed() || publish(t, p, r, "a") != hook.Next || subscribe(t, p, r, "a") != hook.Next {
 		t.Fatal(res)
 	}
-	if d := m.MaxConnectionLifetime; d == nil || *d < time.Hour || *d > time.Hour+time.Minute || !strings.Contains(m.LifetimeCause, "vmq_jwt: the token has expired") {
+	if d := m.MaxConnectionLifetime; d == nil || *d < time.Hour || *d > time.Hour+time.Minute ||
+		!strings.Contains(m.LifetimeCause, "vmq_jwt: the token has expired") {
 		t.Errorf("%+v", m)
 	}
 	p.Configure(defaults(func(s *Settings) { s.SecretFile, s.EndExpired, s.RequireExpiry = "s", false, true }))
-	if _, m, res = connect(t, p, sign(t, "HS256", "", []byte(secret), map[string]any{"sub": "ann", "exp": time.Now().Add(time.Hour).Unix()})); !res.Allowed() || m.MaxConnectionLifetime != nil {
+	_, m, res = connect(t, p, sign(t, "HS256", "", []byte(secret), map[string]any{"sub": "ann", "exp": time.Now().Add(time.Hour).Unix()}))
+	if !res.Allowed() || m.MaxConnectionLifetime != nil {
 		t.Errorf("%+v, %+v", m, res)
 	}
 	if _, _, res = connect(t, p, sign(t, "HS256", "", []byte(secret), map[string]any{"sub": "ann"})); !strings.Contains(res.Cause, "vmq_jwt.require_expiry") {
@@ -407,7 +416,8 @@ func TestBadFiles(t *testing.T) {
 
 func BenchmarkAuthOnPublish(b *testing.B) {
 	p := newPlugin(b, files{"s": secret}, func(s *Settings) { s.SecretFile = "s" })
-	r, _, res := connect(b, p, sign(b, "HS256", "", []byte(secret), map[string]any{"sub": "ann", "publish_acl": []any{"site/%u/set", "site/%u/status", "dev/%c/#"}}))
+	claims := map[string]any{"sub": "ann", "publish_acl": []any{"site/%u/set", "site/%u/status", "dev/%c/#"}}
+	r, _, res := connect(b, p, sign(b, "HS256", "", []byte(secret), claims))
 	if !res.Allowed() {
 		b.Fatal(res)
 	}

@@ -178,7 +178,8 @@ func TestIssuerAway(t *testing.T) {
 					t.Errorf("the last keys are not in force: %+v", res)
 				}
 				_, _, res := connect(t, p, renewed)
-				if res.Verdict != hook.Refuse || res.Reason != packet.ServerUnavailable || !strings.Contains(res.Cause, failure.want) || strings.Contains(res.Cause, "sesame") {
+				if res.Verdict != hook.Refuse || res.Reason != packet.ServerUnavailable ||
+					!strings.Contains(res.Cause, failure.want) || strings.Contains(res.Cause, "sesame") {
 					t.Errorf("%+v", res)
 				}
 				i.away.Store(false)

@@ -58,7 +58,10 @@ func TestSystemMongo(t *testing.T) {
 	hash := hashed(t, "pw")
 	pattern := func(p string) []any { return []any{map[string]any{"pattern": p, "max_qos": 1}} }
 	_, err = db.Insert(t.Context(), "vmq_acl_auth",
-		map[string]any{"mountpoint": "", "client_id": "*", "username": "meter", "passhash": hash, "publish_acl": pattern("m/%c/#"), "subscribe_acl": pattern("cmd/%c")},
+		map[string]any{
+			"mountpoint": "", "client_id": "*", "username": "meter", "passhash": hash,
+			"publish_acl": pattern("m/%c/#"), "subscribe_acl": pattern("cmd/%c"),
+		},
 		map[string]any{"mountpoint": "", "client_id": "special", "username": "meter", "passhash": hash, "publish_acl": pattern("special")},
 		map[string]any{"mountpoint": "", "client_id": "other", "username": "meter", "passhash": hashed(t, "another")},
 		map[string]any{"mountpoint": "m2", "client_id": "*", "username": "meter", "passhash": hash, "publish_acl": nil},

@@ -30,7 +30,11 @@ func TestSystemWrongDatabases(t *testing.T) {
 			s.User, s.Password = "broker", "wrong-one"
 		}, "check vmq_diversity.mysql2.user and vmq_diversity.mysql2.password"},
 		{"no database", "postgres", nil, func(s *dbpool.Settings) { s.Database = "none" }, "check vmq_diversity.postgres.database"},
-		{"not allowed", "postgres", []string{postgresTable, "DROP ROLE IF EXISTS nobody", "CREATE ROLE nobody LOGIN"}, func(s *dbpool.Settings) { s.User = "nobody" }, "grant the database user read access"},
+		{
+			"not allowed", "postgres",
+			[]string{postgresTable, "DROP ROLE IF EXISTS nobody", "CREATE ROLE nobody LOGIN"},
+			func(s *dbpool.Settings) { s.User = "nobody" }, "grant the database user read access",
+		},
 	} {
 		t.Run(x.kind+"/"+x.name, func(t *testing.T) {
 			kind, method := x.kind, "bcrypt"

@@ -233,20 +233,29 @@ func TestArguments(t *testing.T) {
 		m := &hook.Publish{Client: c, Topic: "a/b", Payload: []byte("h\x00i"), QoS: 1, Retain: true}
 		d := &hook.Deliver{Client: anna, Topic: "a/b", Payload: []byte("hi"), QoS: 1}
 		if version == 5 {
-			m.Properties = &message.Properties{HasFormat: true, PayloadFormat: 1, ContentType: "text", ResponseTopic: "r", HasCorrelation: true, CorrelationData: []byte("id"), User: user}
+			m.Properties = &message.Properties{
+				HasFormat: true, PayloadFormat: 1, ContentType: "text", ResponseTopic: "r",
+				HasCorrelation: true, CorrelationData: []byte("id"), User: user,
+			}
 			m.HasExpiry, m.Expiry, m.WillDelay = true, 9, 5
 			d.Properties, d.SubscriptionIDs, d.HasExpiry = m.Properties, []uint32{3, 4}, true
 		}
 		p.chain.AuthOnPublish(ctx, m)
 		p.chain.OnPublish(m)
 		p.chain.OnDeliver(ctx, d)
-		s := &hook.Subscribe{Client: c, User: user, Subscriptions: []message.Subscription{{Filter: "a/+", QoS: 1, Identifier: 7}, {Filter: "$share/g/b", QoS: 2, NoLocal: true, RetainHandling: 2}}}
+		s := &hook.Subscribe{Client: c, User: user, Subscriptions: []message.Subscription{
+			{Filter: "a/+", QoS: 1, Identifier: 7},
+			{Filter: "$share/g/b", QoS: 2, NoLocal: true, RetainHandling: 2},
+		}}
 		p.chain.AuthOnSubscribe(ctx, s)
 		s.Reasons = []packet.Reason{1, packet.NotAuthorized}
 		p.chain.OnSubscribe(s)
 		p.chain.OnUnsubscribe(ctx, &hook.Unsubscribe{Client: c, Filters: []string{"a/+", "b"}, User: user})
 	}
-	p.chain.OnAuth(ctx, &hook.Auth{Client: client("dev7", "", 5), Method: "SCRAM", Data: []byte("d"), Connect: &packet.Connect{ReceiveMaximum: 65535, RequestProblem: true}})
+	p.chain.OnAuth(ctx, &hook.Auth{
+		Client: client("dev7", "", 5), Method: "SCRAM", Data: []byte("d"),
+		Connect: &packet.Connect{ReceiveMaximum: 65535, RequestProblem: true},
+	})
 	id := message.SessionID{Mountpoint: "m", ClientID: "dev7"}
 	p.chain.OnOfflineMessage(&hook.Message{Session: id, QoS: 1, Message: &message.Message{Topic: "t", Payload: []byte("p")}})
 	p.chain.OnClientWakeup(id)

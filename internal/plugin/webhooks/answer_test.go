@@ -59,7 +59,8 @@ func TestAnswers(t *testing.T) {
 				t.Errorf("%d failures", got)
 			}
 			log := f.log.String()
-			if failed != (strings.Count(log, "\n") == 1 && strings.Contains(log, "plugin=vmq_webhooks endpoint="+url+" hook=auth_on_register_m5")) || strings.Contains(log, "geheim") {
+			if failed != (strings.Count(log, "\n") == 1 && strings.Contains(log, "plugin=vmq_webhooks endpoint="+url+" hook=auth_on_register_m5")) ||
+				strings.Contains(log, "geheim") {
 				t.Errorf("log: %s", log)
 			}
 		})

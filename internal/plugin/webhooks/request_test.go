@@ -111,7 +111,8 @@ func callAll(t *testing.T, c *hook.Chain, version byte) {
 	c.OnSubscribe(s)
 	c.OnUnsubscribe(t.Context(), &hook.Unsubscribe{Client: clientFor(version), Filters: []string{"a/#", "b"}, User: user})
 	c.OnDeliver(t.Context(), &hook.Deliver{
-		Client: anonymous, Topic: "lab/t", Payload: []byte("hi"), QoS: 2, Retain: true, Properties: p.Properties, Expiry: 59, HasExpiry: true, SubscriptionIDs: []uint32{7, 8},
+		Client: anonymous, Topic: "lab/t", Payload: []byte("hi"), QoS: 2, Retain: true,
+		Properties: p.Properties, Expiry: 59, HasExpiry: true, SubscriptionIDs: []uint32{7, 8},
 	})
 	if version == packet.V5 {
 		if res := c.OnAuth(t.Context(), &hook.Auth{Client: clientFor(version), Method: "TOKEN", Data: []byte{1, 2}}); !res.Allowed() {
@@ -124,11 +125,13 @@ func callAll(t *testing.T, c *hook.Chain, version byte) {
 func TestRequestOptions(t *testing.T) {
 	p := publishOf(packet.V311)
 	p.Payload = []byte("h\xffi")
+	const common = `{"username":"anna","mountpoint":"","client_id":"dev7","qos":1,"topic":"lab/t",`
 	for want, got := range map[string]any{
-		`{"username":"anna","mountpoint":"","client_id":"dev7","qos":1,"topic":"lab/t","payload":"h\ufffdi","retain":false}`:       newPublishRequest(p, false, false),
-		`{"username":"anna","mountpoint":"","client_id":"dev7","qos":1,"topic":"lab/t","retain":false}`:                            newPublishRequest(p, true, true),
-		`{"username":"anna","mountpoint":"","client_id":"dev7","qos":1,"topic":"lab/t","payload":"aP9p","retain":false}`:           newPublishRequest(p, true, false),
-		`{"peer_addr":"local","peer_port":0,"username":null,"mountpoint":"","client_id":"","password":null,"clean_session":false}`: newRegisterRequest(&hook.Register{}),
+		common + `"payload":"h\ufffdi","retain":false}`: newPublishRequest(p, false, false),
+		common + `"retain":false}`:                      newPublishRequest(p, true, true),
+		common + `"payload":"aP9p","retain":false}`:     newPublishRequest(p, true, false),
+		`{"peer_addr":"local","peer_port":0,"username":null,` +
+			`"mountpoint":"","client_id":"","password":null,"clean_session":false}`: newRegisterRequest(&hook.Register{}),
 	} {
 		if s := string(encode(got)); s != want {
 			t.Errorf("%s\nwant %s", s, want)

@@ -59,7 +59,9 @@ func (r Result) short() string {
 
 // compare returns the medians of the rounds' ratios between publishers on one
 // node with subscribers on another, and both on the single one.
-func (c *Cluster) compare(ctx context.Context, single *clustertest.Node, nodes []*clustertest.Node, s Spec, figures ...func(Result) float64) ([]float64, error) {
+func (c *Cluster) compare(
+	ctx context.Context, single *clustertest.Node, nodes []*clustertest.Node, s Spec, figures ...func(Result) float64,
+) ([]float64, error) {
 	ratios := make([][]float64, len(figures))
 	name := fmt.Sprintf("%s QoS %d", s.Kind, s.QoS)
 	for round := range c.Sizes.Rounds {

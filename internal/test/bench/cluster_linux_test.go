@@ -29,7 +29,8 @@ func TestCluster(t *testing.T) {
 	var b strings.Builder
 	MarkdownCluster(&b, append(rows, more...))
 	for _, want := range []string{
-		"CPU of both nodes", "p50 of PUBACK", "first SUBACK after", "SUBSCRIBEs per second", "200 subscriptions of 20 durable sessions", "with 100 queued messages, in order", "2 nodes: idle", "3 nodes, 200 subscriptions: idle",
+		"CPU of both nodes", "p50 of PUBACK", "first SUBACK after", "SUBSCRIBEs per second", "200 subscriptions of 20 durable sessions",
+		"with 100 queued messages, in order", "2 nodes: idle", "3 nodes, 200 subscriptions: idle",
 		"with 30 members", "backlog of 1000 jobs", "of an MQTT worker's at QoS 1",
 		"process from start to exit", "of one client id", "regular expression over all", "memory of mqadmin", "while searches follow", "batch count=20",
 	} {

@@ -123,7 +123,8 @@ func Embedding(ctx context.Context, l *Launcher, rounds int, t Times, out io.Wri
 	}
 	row := EmbeddingRow{Ours: findMedian(Ours), Mochi: findMedian(Mochi)}
 	row.Ratio, _ = middleOf(ratios)
-	fmt.Fprintf(out, "%-44s %s and %.1f allocations for each message, %.2f × the CPU time of mochi\n", EmbeddingName, row.Ours.CPU, row.Ours.Allocations, row.Ratio)
+	fmt.Fprintf(out, "%-44s %s and %.1f allocations for each message, %.2f × the CPU time of mochi\n",
+		EmbeddingName, row.Ours.CPU, row.Ours.Allocations, row.Ratio)
 	return row, nil
 }
 

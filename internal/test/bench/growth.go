@@ -180,7 +180,11 @@ func fill(ctx context.Context, addr string, s Sizes, add func(GrowthRow)) error 
 			return fmt.Errorf("publishing to %d offline sessions: %w", s.Sessions, err)
 		}
 	}
-	add(GrowthRow{What: "queue a message in each, acknowledged", Size: fmt.Sprintf("%d messages", s.Sessions*s.Queued), Time: time.Since(begin).Round(time.Millisecond).String()})
+	add(GrowthRow{
+		What: "queue a message in each, acknowledged",
+		Size: fmt.Sprintf("%d messages", s.Sessions*s.Queued),
+		Time: time.Since(begin).Round(time.Millisecond).String(),
+	})
 	return nil
 }
 
@@ -198,7 +202,11 @@ func resume(ctx context.Context, addr string, s Sizes, add func(GrowthRow)) erro
 			return fmt.Errorf("taking a queue after the start: %w", err)
 		}
 	}
-	add(GrowthRow{What: "a client resumes and has its queue", Size: fmt.Sprintf("%d messages", s.Queued), Time: time.Since(begin).Round(10 * time.Microsecond).String()})
+	add(GrowthRow{
+		What: "a client resumes and has its queue",
+		Size: fmt.Sprintf("%d messages", s.Queued),
+		Time: time.Since(begin).Round(10 * time.Microsecond).String(),
+	})
 	return nil
 }
 

@@ -34,7 +34,8 @@ func TestRatios(t *testing.T) {
 	if len(rows) != len(subjects()) || strings.Count(b.String(), " × |") != len(rows) {
 		t.Errorf("the table is\n%s", b.String())
 	}
-	if CheckRatios([]Ratio{{What: "fits", Usual: 1, More: 12}}) != nil || CheckRatios([]Ratio{{What: "fits", Usual: 1, More: 12}, {What: "too much", Usual: 1, More: 13}}) == nil {
+	if CheckRatios([]Ratio{{What: "fits", Usual: 1, More: 12}}) != nil ||
+		CheckRatios([]Ratio{{What: "fits", Usual: 1, More: 12}, {What: "too much", Usual: 1, More: 13}}) == nil {
 		t.Error("ratios are not compared with the limit")
 	}
 }
@@ -47,7 +48,11 @@ func TestTables(t *testing.T) {
 	}
 	var b strings.Builder
 	MarkdownGrowth(&b, rows)
-	for _, want := range []string{"fill a node | 1000 retained messages of 100 bytes", "restart it | 10 retained messages of 100 KB", "at rest | 20 offline sessions"} {
+	for _, want := range []string{
+		"fill a node | 1000 retained messages of 100 bytes",
+		"restart it | 10 retained messages of 100 KB",
+		"at rest | 20 offline sessions",
+	} {
 		if !strings.Contains(b.String(), want) {
 			t.Errorf("no %q in:\n%s", want, b.String())
 		}

@@ -252,7 +252,8 @@ func MarkdownLogins(b *strings.Builder, rows []LoginRow) {
 	if len(rows) == 0 {
 		return
 	}
-	b.WriteString("\n| users in PostgreSQL on the same machine | logins/s | CPU of PostgreSQL for each | for the hash | of the broker for the user | for the connection |\n|---|---|---|---|---|---|\n")
+	b.WriteString("\n| users in PostgreSQL on the same machine | logins/s | CPU of PostgreSQL for each " +
+		"| for the hash | of the broker for the user | for the connection |\n|---|---|---|---|---|---|\n")
 	for _, r := range rows {
 		fmt.Fprintf(b, "| %s | %.0f | %s | %s | %s | %s |\n", r.Name, r.PerSecond, r.Database, r.Hashing, r.User, r.Connect)
 	}

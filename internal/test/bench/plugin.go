@@ -125,5 +125,6 @@ func MarkdownPlugins(b *strings.Builder, rows []PluginRow, bridge BridgeRow) {
 	for _, r := range rows {
 		fmt.Fprintf(b, "| %s | %s | %s |\n", r.Name, r.Added, r.Bound)
 	}
-	fmt.Fprintf(b, "\nA message that crosses a bridge costs %s, %.2f × one for a durable subscriber of this broker (at most %.1f ×).\n", bridge.Crossed, bridge.Ratio, bridge.Bound)
+	fmt.Fprintf(b, "\nA message that crosses a bridge costs %s, %.2f × one for a durable subscriber of this broker (at most %.1f ×).\n",
+		bridge.Crossed, bridge.Ratio, bridge.Bound)
 }

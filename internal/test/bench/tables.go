@@ -115,7 +115,9 @@ func retainMessages(size int) func(context.Context, string, int) error {
 // leaveSessions is a largeTable.fill that leaves durable sessions with one subscription each.
 func leaveSessions(ctx context.Context, addr string, items int) error {
 	return parallel(ctx, 100, items, func(i int) error {
-		c, err := dial(ctx, login{Address: addr, Version: packet.V5, ID: fmt.Sprint("device", i), Durable: true, Filter: fmt.Sprintf("fleet/device%d/cmd", i), QoS: 1})
+		c, err := dial(ctx, login{
+			Address: addr, Version: packet.V5, ID: fmt.Sprint("device", i), Durable: true, Filter: fmt.Sprintf("fleet/device%d/cmd", i), QoS: 1,
+		})
 		if err == nil {
 			c.Abort()
 		}

@@ -15,7 +15,10 @@ import (
 )
 
 func TestLimitsForClientsDoNotApply(t *testing.T) {
-	lines := []string{".topic.1=t out 1", "max_online_messages=5", "max_offline_messages=5", "queue_type=lifo", "max_client_id_size=6", "allow_multiple_sessions=on"}
+	lines := []string{
+		".topic.1=t out 1", "max_online_messages=5", "max_offline_messages=5",
+		"queue_type=lifo", "max_client_id_size=6", "allow_multiple_sessions=on",
+	}
 	run(t, lines, func(s *site) {
 		s.publish("t", 1, false, numbers(50)...)
 		s.restart(s.node)

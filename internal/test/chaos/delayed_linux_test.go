@@ -45,7 +45,9 @@ func (r *ring) publishDelayed(ctx context.Context, n *clustertest.Node, qos byte
 			delay, payload := delayOf(i).Truncate(time.Second), make([]byte, 100)
 			binary.BigEndian.PutUint64(payload, uint64(i))
 			binary.BigEndian.PutUint64(payload[8:], uint64(time.Now().Add(delay).UnixNano()))
-			packets = append(packets, &packet.Publish{Topic: fmt.Sprintf("$delayed/%d/jobs", delay/time.Second), Payload: payload, QoS: qos, PacketID: uint16(i-first) + 1})
+			packets = append(packets, &packet.Publish{
+				Topic: fmt.Sprintf("$delayed/%d/jobs", delay/time.Second), Payload: payload, QoS: qos, PacketID: uint16(i-first) + 1,
+			})
 		}
 		err = c.send(packets...)
 		for open := len(packets); open > 0 && err == nil; {

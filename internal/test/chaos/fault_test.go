@@ -47,8 +47,14 @@ func faults() []fault {
 		{name: "`kill -9` of the node of one member of a shared group", inject: memberNode},
 		{name: "a session with 1,000 queued messages moves", inject: func(ctx context.Context, r *ring) outcome { return move(ctx, r, 1000, false) }},
 		{name: "a session with 10,000 queued messages moves", inject: func(ctx context.Context, r *ring) outcome { return move(ctx, r, 10_000, false) }},
-		{name: "a session with 1,000 queued messages moves while its old node is down", inject: func(ctx context.Context, r *ring) outcome { return move(ctx, r, 1000, true) }, parts: true},
-		{name: "a session with 10,000 queued messages moves while its old node is down", inject: func(ctx context.Context, r *ring) outcome { return move(ctx, r, 10_000, true) }, parts: true},
+		{
+			name:   "a session with 1,000 queued messages moves while its old node is down",
+			inject: func(ctx context.Context, r *ring) outcome { return move(ctx, r, 1000, true) }, parts: true,
+		},
+		{
+			name:   "a session with 10,000 queued messages moves while its old node is down",
+			inject: func(ctx context.Context, r *ring) outcome { return move(ctx, r, 10_000, true) }, parts: true,
+		},
 	}
 }
 

@@ -15,7 +15,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/kit/installation"
 )
 
-var plannedCases = flag.String("planned", "^pair: (drain|leave)$", "run the planned actions whose names, such as \"pair: drain\", match this regular expression")
+var plannedCases = flag.String("planned", "^pair: (drain|leave)$",
+	"run the planned actions whose names, such as \"pair: drain\", match this regular expression")
 
 const (
 	plannedWorkers = 4

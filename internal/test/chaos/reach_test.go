@@ -109,7 +109,9 @@ func (c *conn) arrives() (p packet.Packet, err error) {
 func (r *ring) reach(ctx context.Context, a, b *clustertest.Node, filter, topic, name string, n int) (missed int, err error) {
 	var conns [2]*conn
 	for i, node := range []*clustertest.Node{a, b} {
-		c, _, err := r.h.connect(ctx, node.MQTT, &packet.Connect{Version: packet.V5, ClientID: fmt.Sprint("reach-", name, "-", i), CleanStart: true, ReceiveMaximum: 20})
+		c, _, err := r.h.connect(ctx, node.MQTT, &packet.Connect{
+			Version: packet.V5, ClientID: fmt.Sprint("reach-", name, "-", i), CleanStart: true, ReceiveMaximum: 20,
+		})
 		if err != nil {
 			return 0, err
 		}

@@ -80,7 +80,9 @@ func (b table) write(t *testing.T) {
 
 // faultTable has a row for each fault.
 func faultTable(results map[string]outcome) table {
-	b := table{name: "faults", columns: []string{"fault", "runs", "nodes killed", "sent", "acked", "lost", "QoS 2 twice", "refused", "out of order", "slowest move"}}
+	b := table{name: "faults", columns: []string{
+		"fault", "runs", "nodes killed", "sent", "acked", "lost", "QoS 2 twice", "refused", "out of order", "slowest move",
+	}}
 	for _, f := range faults() {
 		o, slowest := results[f.name], "–"
 		if o.Slowest > 0 {

@@ -41,7 +41,8 @@ func requireWine(t *testing.T) {
 func buildForWindows(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
-	shell(t, "cd ../../..; export GOOS=windows GOARCH=amd64; go build -tags testdisk -ldflags=-w -o '%[1]s/' ./cmd/...; go test -c -o '%[1]s/' ./internal/base/namedpipe", dir)
+	shell(t, "cd ../../..; export GOOS=windows GOARCH=amd64; go build -tags testdisk -ldflags=-w -o '%[1]s/' ./cmd/...; "+
+		"go test -c -o '%[1]s/' ./internal/base/namedpipe", dir)
 	return dir
 }
 

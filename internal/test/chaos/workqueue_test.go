@@ -223,7 +223,8 @@ func (w *workshop) checkRates() {
 
 func (w *workshop) listDeadLetters() []*pb.GroupJob {
 	var letters pb.ShowDeadLettersResponse
-	if err := (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal([]byte(w.nodes[1].Admin(w.t.Context(), "dead-letter", "show", "group=g", "--format", "api").Stdout), &letters); err != nil {
+	shown := []byte(w.nodes[1].Admin(w.t.Context(), "dead-letter", "show", "group=g", "--format", "api").Stdout)
+	if err := (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(shown, &letters); err != nil {
 		w.t.Fatal(err)
 	}
 	return letters.GetDeadLetters()

@@ -224,18 +224,21 @@ type keyServer struct {
 	api *API
 }
 
-func (s keyServer) CreateApiKey(ctx context.Context, r *pb.CreateApiKeyRequest) (*pb.CreateApiKeyResponse, error) { //nolint:revive,staticcheck // the name is that of the generated code
+//nolint:revive,staticcheck // the name is that of the generated code
+func (s keyServer) CreateApiKey(ctx context.Context, r *pb.CreateApiKeyRequest) (*pb.CreateApiKeyResponse, error) {
 	return unary(ctx, r, s.api.CreateAPIKeyFunc, s.UnimplementedApiKeyServiceServer.CreateApiKey)
 }
 
-func (s keyServer) DeleteApiKey(ctx context.Context, r *pb.DeleteApiKeyRequest) (*pb.DeleteApiKeyResponse, error) { //nolint:revive,staticcheck // the name is that of the generated code
+//nolint:revive,staticcheck // the name is that of the generated code
+func (s keyServer) DeleteApiKey(ctx context.Context, r *pb.DeleteApiKeyRequest) (*pb.DeleteApiKeyResponse, error) {
 	if s.api.DeleteAPIKeyFunc == nil {
 		return s.UnimplementedApiKeyServiceServer.DeleteApiKey(ctx, r)
 	}
 	return &pb.DeleteApiKeyResponse{}, s.api.DeleteAPIKeyFunc(r)
 }
 
-func (s keyServer) ShowApiKeys(ctx context.Context, r *pb.ShowApiKeysRequest) (*pb.ShowApiKeysResponse, error) { //nolint:revive,staticcheck // the name is that of the generated code
+//nolint:revive,staticcheck // the name is that of the generated code
+func (s keyServer) ShowApiKeys(ctx context.Context, r *pb.ShowApiKeysRequest) (*pb.ShowApiKeysResponse, error) {
 	return unary(ctx, r, s.api.ShowAPIKeysFunc, s.UnimplementedApiKeyServiceServer.ShowApiKeys)
 }
 

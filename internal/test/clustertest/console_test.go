@@ -91,7 +91,8 @@ func TestSystemConsole(t *testing.T) {
 	})
 
 	b.Open("clients", "#found")
-	if field := browser.Value[string](b, `document.body.dispatchEvent(new KeyboardEvent('keydown', { key: '/', bubbles: true })); document.activeElement.name`); field != "q" {
+	const pressSlash = `document.body.dispatchEvent(new KeyboardEvent('keydown', { key: '/', bubbles: true })); document.activeElement.name`
+	if field := browser.Value[string](b, pressSlash); field != "q" {
 		t.Errorf("the key / moves to %q", field)
 	}
 	b.Do("finding the client", browser.Press("bot-7"+browser.Enter), browser.WaitVisible(`input[value="bot-7"]`),
@@ -129,7 +130,8 @@ func TestSystemConsole(t *testing.T) {
 
 	for name, path := range map[string]string{
 		"permissions": "permissions", "settings": "settings",
-		"overview": "", "clients": "clients", "client-offline": "client?id=oven-2", "client-unknown": "client?id=nobody", "topics": "topics", "topic": "topics?topic=plant/4/state", "nodes": "nodes", "losses": "losses", "events": "events", "bans": "bans", "audit": "audit",
+		"overview": "", "clients": "clients", "client-offline": "client?id=oven-2", "client-unknown": "client?id=nobody", "topics": "topics",
+		"topic": "topics?topic=plant/4/state", "nodes": "nodes", "losses": "losses", "events": "events", "bans": "bans", "audit": "audit",
 	} {
 		b.Picture(name, path)
 	}

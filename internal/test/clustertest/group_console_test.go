@@ -31,7 +31,8 @@ func TestSystemGroupConsole(t *testing.T) {
 	b.Open("groups", "#key")
 	b.Do("logging in", browser.Type("#key", createKey(t, nodes[0])+browser.Enter), browser.WaitVisible("#groups"))
 	b.Picture("declaration", "declaration")
-	submitForm(t, b, "declaration", browser.Type("[name=name]", markup), browser.Type("[name=topic]", "jobs"), browser.Type("[name=window]", browser.Delete+"4"+browser.Enter))
+	submitForm(t, b, "declaration", browser.Type("[name=name]", markup), browser.Type("[name=topic]", "jobs"),
+		browser.Type("[name=window]", browser.Delete+"4"+browser.Enter))
 	dialPlain(t, nodes[1], "hung", true, "$share/"+markup+"/jobs")
 	for i := range 4 {
 		runAdminLine(t, nodes[i%2], "pub topic=jobs --qos=2", "message="+markup)
@@ -66,7 +67,8 @@ func TestSystemGroupConsole(t *testing.T) {
 	expectPart(t, b, page, `count(//*[@id='waiting']//tbody/tr) = 3`)
 	b.Picture("group-waiting", page)
 	expectWaiting(t, b, nodes[0], 3)
-	submitForm(t, b, page, browser.Click(`//a[.='Change the settings']`), browser.WaitVisible("#declaration"), browser.Type("[name=ack_timeout]", browser.Delete+"1m"+browser.Enter))
+	submitForm(t, b, page, browser.Click(`//a[.='Change the settings']`), browser.WaitVisible("#declaration"),
+		browser.Type("[name=ack_timeout]", browser.Delete+"1m"+browser.Enter))
 	if got := run("group show --jq .groups[].settings|[.window,.paused,.ack_timeout]"); got != `[4,true,"60s"]` {
 		t.Errorf("the settings are %s", got)
 	}

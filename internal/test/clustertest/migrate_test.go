@@ -23,7 +23,8 @@ func TestSystemMigrateFromMosquitto(t *testing.T) {
 	}
 	noAPI := httptest.NewServer(http.NotFoundHandler())
 	defer noAPI.Close()
-	if got := runAdminLine(t, n, "migrate --only=retained --format=csv", old, "api="+noAPI.URL); !strings.Contains(got, fmt.Sprintf("messages,%d,0,0,0,0", count)) {
+	got := runAdminLine(t, n, "migrate --only=retained --format=csv", old, "api="+noAPI.URL)
+	if !strings.Contains(got, fmt.Sprintf("messages,%d,0,0,0,0", count)) {
 		t.Error(got)
 	}
 	if got := runAdminLine(t, n, "retain show topic=state/7"); !strings.Contains(got, "value-7 ") {

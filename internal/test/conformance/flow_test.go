@@ -29,7 +29,10 @@ var flowRows = []row{
 	{v5: "MQTT-3.3.4-9", name: "over reconnections", run: receiveMaximumAgain},
 	{v5: "MQTT-3.3.4-10 MQTT-4.9.0-3", run: onlyPublishIsHeldBack},
 
-	{rule: "response-information", only5: true, where: inBubble, set: func(s *session.Settings) { s.ResponseInformation = "answers/%c" }, run: responseInformation},
+	{
+		rule: "response-information", only5: true, where: inBubble,
+		set: func(s *session.Settings) { s.ResponseInformation = "answers/%c" }, run: responseInformation,
+	},
 	{rule: "receive-maximum-qos2", only5: true, run: quotaOfQoS2},
 	{rule: "receive-maximum-refused", only5: true, run: quotaAfterRefusal},
 	{rule: "receive-maximum-zero", only5: true, run: func(e *env) { connectProperty(e, propReceiveMax, uint16(0)) }},

@@ -67,7 +67,9 @@ func pubackReasons(e *env) {
 	c := e.join("c")
 	c.subscribe(e.topic("a"), 1)
 	for qos, kind := range map[byte]packet.Type{1: packet.TypePuback, 2: packet.TypePubrec} {
-		for topic, want := range map[string]packet.Reason{e.topic("a"): packet.Success, e.topic("b"): packet.NoMatchingSubscribers, "denied/a": packet.NotAuthorized} {
+		for topic, want := range map[string]packet.Reason{
+			e.topic("a"): packet.Success, e.topic("b"): packet.NoMatchingSubscribers, "denied/a": packet.NotAuthorized,
+		} {
 			c.send(&packet.Publish{Topic: topic, QoS: qos, PacketID: 1})
 			if a := c.ack(kind, 1); a.Reason != want {
 				e.Errorf("QoS %d to %s: %v, want %v", qos, topic, a.Reason, want)

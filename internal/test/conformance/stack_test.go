@@ -188,7 +188,8 @@ func (s *stack) openEngine() {
 	s.queues, err = queue.New(queue.Config{Store: s.store, Txns: txns, Metrics: s.registry, Logger: log})
 	s.must(err)
 	s.router = router.New(router.Config{
-		Self: self, Queues: s.queues, Links: s.port, Metadata: s.meta, Subscriptions: s.meta, Routes: s.meta, Retained: s.meta, Settings: func() *router.Settings { return &router.Settings{} }, Metrics: s.registry, Logger: log,
+		Self: self, Queues: s.queues, Links: s.port, Metadata: s.meta, Subscriptions: s.meta, Routes: s.meta, Retained: s.meta,
+		Settings: func() *router.Settings { return &router.Settings{} }, Metrics: s.registry, Logger: log,
 		SeparateOverlapping: s.separate, Txns: txns, Cluster: lateCluster, NewID: func() message.ID { return nextIDs(1) },
 	})
 	s.outboxes, s.groups = deliverytest.Attach(s.t, s.router, s.store, group.Config{

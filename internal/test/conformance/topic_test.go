@@ -139,7 +139,9 @@ func sessionEndsWithConnection(e *env) {
 
 func emptyLevels(e *env) {
 	p := e.join("p")
-	for filter, topics := range map[string][]string{"/": {"/"}, "+/+": {"/", "/a", "a/"}, "/+": {"/", "/a"}, "+/": {"/", "a/"}, "//": {"//"}, "/#": {"/", "/a", "//"}} {
+	for filter, topics := range map[string][]string{
+		"/": {"/"}, "+/+": {"/", "/a", "a/"}, "/+": {"/", "/a"}, "+/": {"/", "a/"}, "//": {"//"}, "/#": {"/", "/a", "//"},
+	} {
 		c := e.join("c")
 		c.subscribe(filter, 0)
 		n := 0

@@ -207,9 +207,11 @@ func Mongo(t testing.TB) *Server {
 			Host: host, Port: port, User: "broker", Password: "of the broker", Database: "test", Timeout: callTimeout, Mongo: dbpool.MongoSettings{AuthSource: "users"},
 		}}
 		s.command = func() *exec.Cmd {
-			return exec.Command(ferretdb, "--handler=sqlite", "--sqlite-url=file:"+data+"/", "--state-dir="+data, "--telemetry=disable", "--debug-addr=-", "--log-level=error",
+			return exec.Command(ferretdb, "--handler=sqlite", "--sqlite-url=file:"+data+"/", "--state-dir="+data,
+				"--telemetry=disable", "--debug-addr=-", "--log-level=error",
 				"--listen-addr="+s.Addr(), fmt.Sprintf("--listen-tls=%s:%d", host, secure), "--listen-tls-cert-file="+tls.cert, "--listen-tls-key-file="+tls.key,
-				"--test-enable-new-auth", "--setup-database="+s.Settings.Mongo.AuthSource, "--setup-username="+s.Settings.User, "--setup-password="+s.Settings.Password.Reveal())
+				"--test-enable-new-auth", "--setup-database="+s.Settings.Mongo.AuthSource,
+				"--setup-username="+s.Settings.User, "--setup-password="+s.Settings.Password.Reveal())
 		}
 		s.ready = func(ctx context.Context) error {
 			m, err := dbpool.OpenMongo(s.Settings)

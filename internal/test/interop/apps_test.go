@@ -146,7 +146,10 @@ func startNodeRED(t *testing.T, b *broker, e echo) string {
 	host, port, _ := net.SplitHostPort(b.addr["tcp"])
 	flows, err := json.Marshal([]map[string]any{
 		{"id": "tab", "type": "tab", "label": "echo"},
-		{"id": "broker", "type": "mqtt-broker", "broker": host, "port": port, "clientid": e.id, "autoConnect": true, "protocolVersion": "4", "keepalive": "60", "cleansession": false},
+		{
+			"id": "broker", "type": "mqtt-broker", "broker": host, "port": port, "clientid": e.id,
+			"autoConnect": true, "protocolVersion": "4", "keepalive": "60", "cleansession": false,
+		},
 		{"id": "in", "type": "mqtt in", "z": "tab", "topic": e.from, "qos": "2", "datatype": "utf8", "broker": "broker", "inputs": 0, "wires": [][]string{{"gate"}}},
 		{"id": "state", "type": "status", "z": "tab", "scope": []string{"out"}, "wires": [][]string{{"gate"}}},
 		{"id": "gate", "type": "function", "z": "tab", "func": nodeREDGate, "outputs": 1, "wires": [][]string{{"out"}}},

@@ -192,7 +192,8 @@ func (in inspection) inspectQueues(n *simulation.Node) {
 		}
 	}
 	if node, unowned := p.Outboxes.FindWaiting(), p.Outboxes.Size(0); node != 0 || unowned > 0 {
-		in.report(record.KindLeftover, "", "the outboxes of %s are not empty: node %v, %d dispatched jobs, %d bytes without an owner", n.Name, node, p.Outboxes.CountDispatched(), unowned)
+		in.report(record.KindLeftover, "", "the outboxes of %s are not empty: node %v, %d dispatched jobs, %d bytes without an owner",
+			n.Name, node, p.Outboxes.CountDispatched(), unowned)
 	}
 	if jobs := p.Groups.CountWaiting(); jobs > 0 {
 		in.report(record.KindLeftover, "", "%d jobs still wait on %s", jobs, n.Name)

@@ -166,7 +166,9 @@ func (p *pipe) read(b []byte, closed <-chan struct{}, d *deadline) (int, error) 
 }
 
 // take returns data that has arrived, or the event to wait for.
-func (p *pipe) take(b []byte) (n int, err error, changed <-chan struct{}, arrives time.Duration) { //nolint:revive,staticcheck // the error is one of two kinds of answer
+//
+//nolint:revive,staticcheck // the error is one of two kinds of answer
+func (p *pipe) take(b []byte) (n int, err error, changed <-chan struct{}, arrives time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.err != nil {

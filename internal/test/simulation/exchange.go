@@ -85,7 +85,10 @@ func (cl *Client) sendPublish(s *Sending, dup bool) {
 }
 
 func (s *Sending) packet(dup bool) *packet.Publish {
-	return &packet.Publish{Topic: s.Topic, Payload: []byte(s.Payload), QoS: s.QoS, Retain: s.Retain, PacketID: s.pid, Dup: dup, Expiry: s.Lifetime, HasExpiry: s.Lifetime > 0}
+	return &packet.Publish{
+		Topic: s.Topic, Payload: []byte(s.Payload), QoS: s.QoS, Retain: s.Retain,
+		PacketID: s.pid, Dup: dup, Expiry: s.Lifetime, HasExpiry: s.Lifetime > 0,
+	}
 }
 
 // resume repeats incomplete packets [MQTT-4.4.0-1], or forgets them with the session

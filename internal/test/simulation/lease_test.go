@@ -65,7 +65,8 @@ func TestSubscribedWhileCutOff(t *testing.T) {
 				got := payloads(sub)
 				for _, p := range kept {
 					if !slices.Contains(got, p) {
-						c.T.Fatalf("away for %v, leader %v, SUBACK after %v: %s was taken and never came\n%s", lasts, leads, asked, p, c.History.Around(60, p, "WARN", "INFO", "heal", "PUB"))
+						c.T.Fatalf("away for %v, leader %v, SUBACK after %v: %s was taken and never came\n%s",
+							lasts, leads, asked, p, c.History.Around(60, p, "WARN", "INFO", "heal", "PUB"))
 					}
 				}
 			})

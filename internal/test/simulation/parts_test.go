@@ -41,7 +41,10 @@ func TestMoveInParts(t *testing.T) {
 	}
 }
 
-func moveInParts(c *simulation.Cluster, from, to, third *simulation.Node, disturb func(c *simulation.Cluster, sub *simulation.Client, from, third *simulation.Node)) {
+func moveInParts(
+	c *simulation.Cluster, from, to, third *simulation.Node,
+	disturb func(c *simulation.Cluster, sub *simulation.Client, from, third *simulation.Node),
+) {
 	sub := connect(c, "sub", 5, true, from)
 	subscribe(c, sub, "work", 2)
 	sub.Disconnect()

@@ -129,7 +129,10 @@ func (cl *Client) beginExchange(p *packet.Publish) *incoming {
 			Payload: payload, QoS: p.QoS, PacketID: p.PacketID, Dup: p.Dup,
 			At: cl.c.History.Now(), Node: cl.node.Name, Connection: cl.number - 1, Completed: record.Never,
 		},
-		message: Received{Topic: p.Topic, Payload: payload, QoS: p.QoS, Retain: p.Retain, Dup: p.Dup, At: time.Now(), Connection: cl.number, Properties: p.Properties},
+		message: Received{
+			Topic: p.Topic, Payload: payload, QoS: p.QoS, Retain: p.Retain, Dup: p.Dup,
+			At: time.Now(), Connection: cl.number, Properties: p.Properties,
+		},
 	}
 	cl.incoming = append(cl.incoming, in)
 	var held *incoming

@@ -281,7 +281,8 @@ func TestWorkQueueAckTimeoutAndDeliveryLimit(t *testing.T) {
 				return
 			}
 		}
-		if d := q.listDead(b, ""); len(d) != 1 || string(d[0].Message.Payload) != "poison" || d[0].Attempts != 3 || d[0].Reason != "delivery_limit" || d[0].Member != "w" {
+		if d := q.listDead(b, ""); len(d) != 1 || string(d[0].Message.Payload) != "poison" ||
+			d[0].Attempts != 3 || d[0].Reason != "delivery_limit" || d[0].Member != "w" {
 			q.T.Fatalf("dead letters: %+v", d)
 		}
 		q.restart(b) // packet identifiers begin again
@@ -325,7 +326,8 @@ func TestWorkQueueOperatorGivesUpOneMessage(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		expect(q.Cluster, w, "job", "sent", "kept")
 		q.expectFigures(groupFigures{dead: 1, letters: 1})
-		if lost := q.Losses(); lost[simulation.Lost{Reason: "purged"}] != 2 || lost[simulation.Lost{Reason: "dead_letter"}] != 1 || w.Open() > 0 || w.Connected() == nil {
+		if lost := q.Losses(); lost[simulation.Lost{Reason: "purged"}] != 2 || lost[simulation.Lost{Reason: "dead_letter"}] != 1 ||
+			w.Open() > 0 || w.Connected() == nil {
 			q.T.Errorf("losses %v, %d open exchanges", lost, w.Open())
 		}
 	})

@@ -87,7 +87,11 @@ func TestSinkNeedsItsLevelAndSurvivesSnapshots(t *testing.T) {
 		KafkaTopic: "i", Key: "j", MaxRecordBytes: 4, ClientCertFile: "k", ClientKeyFile: "l",
 	}
 	add := &metapb.PutGroup{Group: DeclarationToPB(&d)}
-	for _, op := range []proto.Message{add, &metapb.PutGroup{Former: add.GetGroup(), Group: plain}, &metapb.Provision{PutGroups: []*metapb.Group{add.GetGroup()}}} {
+	for _, op := range []proto.Message{
+		add,
+		&metapb.PutGroup{Former: add.GetGroup(), Group: plain},
+		&metapb.Provision{PutGroups: []*metapb.Group{add.GetGroup()}},
+	} {
 		if got := LevelOf(NewCommand(op)); got != LevelSinks {
 			t.Errorf("%v has level %d", op, got)
 		}

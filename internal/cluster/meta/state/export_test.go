@@ -45,14 +45,16 @@ func (m *Machine) Register(node message.NodeID, id message.SessionID, clean bool
 
 // EndRegistration ends the connection of a session.
 func (m *Machine) EndRegistration(node message.NodeID, id message.SessionID) []Event {
-	_, events := m.apply(node, &metapb.Command{Op: &metapb.Command_Release{Release: &metapb.Release{Client: id.ClientID, Epoch: m.epoch(id), Durable: true, Expiry: 60}}})
+	release := &metapb.Release{Client: id.ClientID, Epoch: m.epoch(id), Durable: true, Expiry: 60}
+	_, events := m.apply(node, &metapb.Command{Op: &metapb.Command_Release{Release: release}})
 	return events
 }
 
 // RemoveSource removes the oldest source of a session.
 func (m *Machine) RemoveSource(node message.NodeID, id message.SessionID) []Event {
 	s, _ := m.state.sessions.Get(id.Key())
-	_, events := m.apply(node, &metapb.Command{Op: &metapb.Command_StrikeSource{StrikeSource: &metapb.StrikeSource{Client: id.ClientID, Source: SourceToPB(s.Sources[0])}}})
+	strike := &metapb.StrikeSource{Client: id.ClientID, Source: SourceToPB(s.Sources[0])}
+	_, events := m.apply(node, &metapb.Command{Op: &metapb.Command_StrikeSource{StrikeSource: strike}})
 	return events
 }
 
@@ -68,7 +70,8 @@ func (m *Machine) Subscribe(node message.NodeID, id message.SessionID, filters [
 
 // Unsubscribe removes the subscriptions of a session to filters.
 func (m *Machine) Unsubscribe(node message.NodeID, id message.SessionID, filters []string) []Event {
-	_, events := m.apply(node, &metapb.Command{Op: &metapb.Command_Unsubscribe{Unsubscribe: &metapb.Unsubscribe{Client: id.ClientID, Epoch: m.epoch(id), Filters: filters}}})
+	unsubscribe := &metapb.Unsubscribe{Client: id.ClientID, Epoch: m.epoch(id), Filters: filters}
+	_, events := m.apply(node, &metapb.Command{Op: &metapb.Command_Unsubscribe{Unsubscribe: unsubscribe}})
 	return events
 }
 

@@ -51,7 +51,8 @@ func TestForgottenSources(t *testing.T) {
 // otherwise the states of the members would differ.
 func TestImportOfALaterVersion(t *testing.T) {
 	in := &Session{
-		ID: message.SessionID{ClientID: "c"}, Durable: true, OfflineSince: 5, Absence: AbsenceOwnerDown, Forgotten: 3, User: &message.User{Name: "u"}, SubscriptionsRemoved: true,
+		ID: message.SessionID{ClientID: "c"}, Durable: true, OfflineSince: 5, Absence: AbsenceOwnerDown,
+		Forgotten: 3, User: &message.User{Name: "u"}, SubscriptionsRemoved: true,
 		Sources: []Source{{Node: 9, Until: 4, UpperHalf: true}},
 	}
 	for level := LevelFirst; level <= Level; level++ {

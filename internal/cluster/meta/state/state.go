@@ -23,8 +23,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// State is the state machine: a View, and the methods that apply commands to it. Values in its trees are replaced and never changed, so Copy takes the same short time for any size. It is
-// not safe for concurrent use.
+// State is the state machine: a View, and the methods that apply commands to it. Values in its trees are replaced and never changed, so Copy
+// takes the same short time for any size. It is not safe for concurrent use.
 type State struct {
 	View
 	// local states apply commands that no quorum has committed. They check no sequences, and give

@@ -294,7 +294,11 @@ func TestCopyIsNotChanged(t *testing.T) {
 	r, _ := s.Apply(index, m.from(1, registerCmd("c", false, true)))
 	before := dump(t, s)
 	c := s.Copy()
-	for i, cmd := range []*metapb.Command{m.from(1, subscribeCmd("c", r.Registration.Epoch, "f", 1)), m.from(2, registerCmd("c", false, true)), m.from(1, retainedCmd("t", "p"))} {
+	for i, cmd := range []*metapb.Command{
+		m.from(1, subscribeCmd("c", r.Registration.Epoch, "f", 1)),
+		m.from(2, registerCmd("c", false, true)),
+		m.from(1, retainedCmd("t", "p")),
+	} {
 		if _, err := s.Apply(index+1+uint64(i), cmd); err != nil {
 			t.Fatal(err)
 		}
@@ -408,7 +412,8 @@ func TestMergeRules(t *testing.T) {
 	if len(subs) != 2 || subs[0].QoS != 1 || subs[1].Filter != "g" {
 		t.Errorf("merged subscriptions %+v", subs)
 	}
-	do(at(middle, 1, &metapb.Command{Op: &metapb.Command_Unsubscribe{Unsubscribe: &metapb.Unsubscribe{Client: "c", Epoch: EpochToPB(epoch), Filters: []string{"f"}}}}))
+	unsubscribe := &metapb.Unsubscribe{Client: "c", Epoch: EpochToPB(epoch), Filters: []string{"f"}}
+	do(at(middle, 1, &metapb.Command{Op: &metapb.Command_Unsubscribe{Unsubscribe: unsubscribe}}))
 	do(overlayed(m.from(2, subscribeCmd("c", message.Epoch{}, "f", 0)), early))
 	if len(s.Subscriptions(sid("c"))) != 1 {
 		t.Error("an older subscription undid an unsubscribe")
@@ -476,7 +481,8 @@ func TestEpochsAreDistinct(t *testing.T) {
 		t.Fatalf("%v, %v", first.Err, second.Err)
 	}
 	second = apply(index+1, m.from(2, registerCmd("c", false, true)))
-	end := apply(index+2, m.from(1, &metapb.Command{Op: &metapb.Command_Release{Release: &metapb.Release{Client: "c", Epoch: EpochToPB(first.Registration.Epoch)}}}))
+	release := &metapb.Release{Client: "c", Epoch: EpochToPB(first.Registration.Epoch)}
+	end := apply(index+2, m.from(1, &metapb.Command{Op: &metapb.Command_Release{Release: release}}))
 	if cur, err := s.findSession("", "c", EpochToPB(second.Registration.Epoch)); err != nil || cur.Owner != 2 || !errors.Is(end.Err, ErrStaleEpoch) {
 		t.Errorf("the session is %+v after the end of the first connection (%v)", cur, end.Err)
 	}

@@ -155,8 +155,10 @@ func (g generator) numberProgram() string {
 		"return $n", "return $n", "return $n .. '', tostring($n)", "return $n $cmp $n", "return $n $bit $i", "return $small ^ $small",
 		"local a = $i return a $cmp a + 0.0, a + 1 $cmp a * 1.0, math.ult(a, $i)", "return math.tointeger($n), math.type($n)",
 		// The index of an array takes memory for all lower ones.
-		"local k, t = $n, {} if k > 1e4 and k < 1e8 then k = -k end t[k] = 1 return next(t), t[k + 0.0], rawget(t, k // 1)", "return tonumber('$numeral')", "return tonumber('$numeral', $base)",
-		"local r, limit = {}, $n for i = $n, limit == limit and limit or 0, $step do r[#r + 1] = i if #r == 3 or i > 1 << 62 or i < -(1 << 62) then break end end return table.unpack(r)")
+		"local k, t = $n, {} if k > 1e4 and k < 1e8 then k = -k end t[k] = 1 return next(t), t[k + 0.0], rawget(t, k // 1)",
+		"return tonumber('$numeral')", "return tonumber('$numeral', $base)",
+		"local r, limit = {}, $n for i = $n, limit == limit and limit or 0, $step do r[#r + 1] = i "+
+			"if #r == 3 or i > 1 << 62 or i < -(1 << 62) then break end end return table.unpack(r)")
 }
 
 func (g generator) text() string {
@@ -200,7 +202,8 @@ func (g generator) patternProgram() string {
 			return g.pick(`"" "x" "%0%0" "<%1>" "%2" "%%" "%" 7 2.0 {a="A",b=false,[1]=1.0} string.upper type math.type`)
 		},
 	},
-		"return $s:find($p)", "return $s:find($p, $at)", "return $s:match($p)", "return $s:match($p, $at)", "return $s:gsub($p, $with)", "return $s:gsub($p, $with, $at)",
+		"return $s:find($p)", "return $s:find($p, $at)", "return $s:match($p)",
+		"return $s:match($p, $at)", "return $s:gsub($p, $with)", "return $s:gsub($p, $with, $at)",
 		"local r = {} for a, b in $s:gmatch($p) do r[#r + 1] = a r[#r + 1] = b end return table.unpack(r)")
 }
 
@@ -233,7 +236,8 @@ func (g generator) statementProgram() string {
 			"for i = 1, 2 do $s d = d + i end", "pcall(function() $s error('x') end)", "do local f = function() $s end f() end",
 			"for i = 1, 3 do if i == 2 then goto skip end do $s end ::skip:: end", "repeat local z = $e until z == z",
 			"do local r = {} for i = 1, 3 do local j = $e r[i] = function() return j end if i == 2 then goto skip end j = i ::skip:: end d = r[2]() + r[1]() end",
-			"do local n = 0 ::again:: n = n + 1 do $s end if n < 2 then goto again end end", "while true do local z = $e bump = function() z = z + 1 c = z end break end")
+			"do local n = 0 ::again:: n = n + 1 do $s end if n < 2 then goto again end end",
+			"while true do local z = $e bump = function() z = z + 1 c = z end break end")
 	}
 	body := g.repeat(6, " ", parts["s"])
 	return "local t = {4, 5, x = 6} local function id(...) return ... end local function run(a, b) local c, d = 3, 7 local function bump() c = c + 1 end " +

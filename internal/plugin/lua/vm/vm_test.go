@@ -89,7 +89,9 @@ func TestLimits(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := load(t, "n = 0\nlocal out = {}\nfunction f()\n n = n + 1 out.x = n if out.y then return 'changed' end out.y = n\n if n > 1 then return 'kept' end\n if stop then return 'ok' end\n"+body(c.body)+"\nend", func(o *Options) { o.Memory = 4 << 20 })
+			script := "n = 0\nlocal out = {}\nfunction f()\n n = n + 1 out.x = n if out.y then return 'changed' end out.y = n\n" +
+				" if n > 1 then return 'kept' end\n if stop then return 'ok' end\n" + body(c.body) + "\nend"
+			s := load(t, script, func(o *Options) { o.Memory = 4 << 20 })
 			timeout := 100 * time.Millisecond
 			if !errors.Is(c.want, ErrTimeout) {
 				timeout = time.Hour // another limit ends it
@@ -229,7 +231,8 @@ func BenchmarkCall(b *testing.B) {
 	for name, source := range map[string]string{
 		"true":     `function f(t) return true end`,
 		"modifier": `function f(t) return {topic = "a/" .. t.topic, qos = 1} end`,
-		"checks":   `local users = {a = 1} function f(t) local ok = t.topic:match("^%w+/(%w+)") if users[t.client_id] and t.qos < 2 then return true end return ok ~= nil end`,
+		"checks": `local users = {a = 1} function f(t) local ok = t.topic:match("^%w+/(%w+)") ` +
+			`if users[t.client_id] and t.qos < 2 then return true end return ok ~= nil end`,
 	} {
 		b.Run(name, func(b *testing.B) {
 			s := load(b, source, nil)

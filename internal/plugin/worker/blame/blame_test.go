@@ -13,17 +13,20 @@ func TestDecide(t *testing.T) {
 	}
 	actions := map[Action]string{Keep: "keep", Postpone: "postpone", Charge: "charge", Bury: "bury", Complete: "done"}
 	for name, steps := range map[string]string{
-		"an outage":                    "a1 down keep!, a1 404 keep!, a1 200 done",
-		"rubbish ends an outage":       "a1 down keep!, a1 422 bury",
-		"a pause applies at once":      "a1 429 postpone!, b1 200 done",
-		"one message shows an outage":  "a1 404 postpone, a1 404 postpone, a1 404 keep!",
-		"a bad message":                "a1 404 postpone, a2 200 done, a1 404 postpone, a3 200 done, a1 404 charge, a1 404 postpone, a1 404 postpone",
-		"an unreliable target":         "a1 404 postpone, a2 404 postpone, a2 200 done, a1 404 postpone, a3 200 done, a1 404 postpone",
-		"a bad topic, until it works":  "a1 404 postpone, b1 200 done, a2 404 postpone, b2 200 done, a3 404 postpone, b3 200 done, a4 404 charge, a5 200 done, a6 404 postpone",
-		"the repeats of one failure":   strings.Repeat("a1 500 charge, ", 20) + "a2 200 done",
-		"many failures":                "a1 500 charge, a2 500 charge, a3 500 charge, a4 500 charge, a5 500 charge, a6 500 charge, a7 500 charge, a8 500 keep!, a1 500 keep!",
+		"an outage":                   "a1 down keep!, a1 404 keep!, a1 200 done",
+		"rubbish ends an outage":      "a1 down keep!, a1 422 bury",
+		"a pause applies at once":     "a1 429 postpone!, b1 200 done",
+		"one message shows an outage": "a1 404 postpone, a1 404 postpone, a1 404 keep!",
+		"a bad message":               "a1 404 postpone, a2 200 done, a1 404 postpone, a3 200 done, a1 404 charge, a1 404 postpone, a1 404 postpone",
+		"an unreliable target":        "a1 404 postpone, a2 404 postpone, a2 200 done, a1 404 postpone, a3 200 done, a1 404 postpone",
+		"a bad topic, until it works": "a1 404 postpone, b1 200 done, a2 404 postpone, b2 200 done, a3 404 postpone, b3 200 done, " +
+			"a4 404 charge, a5 200 done, a6 404 postpone",
+		"the repeats of one failure": strings.Repeat("a1 500 charge, ", 20) + "a2 200 done",
+		"many failures": "a1 500 charge, a2 500 charge, a3 500 charge, a4 500 charge, a5 500 charge, a6 500 charge, " +
+			"a7 500 charge, a8 500 keep!, a1 500 keep!",
 		"rejections of a single topic": strings.Repeat("a1 422 bury, ", 20) + "a2 200 done",
-		"rejections of many topics":    "a1 422 bury, b1 422 bury, c1 422 bury, d1 422 bury, e1 422 bury, f1 422 bury, g1 422 bury, h1 422 keep!, a2 200 done, h1 422 bury",
+		"rejections of many topics": "a1 422 bury, b1 422 bury, c1 422 bury, d1 422 bury, e1 422 bury, f1 422 bury, " +
+			"g1 422 bury, h1 422 keep!, a2 200 done, h1 422 bury",
 	} {
 		j, now, charged := NewJudge(1), time.Unix(0, 0), map[string]bool{}
 		for i, step := range strings.Split(steps, ", ") {

@@ -17,8 +17,10 @@ func TestVerdicts(t *testing.T) {
 		spoil func(story)
 		want  string
 	}{
-		"correct":                              {func(story) {}, ""},
-		"a drop is counted twice":              {func(s story) { s.lose("m1").lose("m2").drop("m1", "sub", "queue_full").drop("m1", "sub", "queue_full") }, "lost ×1"},
+		"correct": {func(story) {}, ""},
+		"a drop is counted twice": {
+			func(s story) { s.lose("m1").lose("m2").drop("m1", "sub", "queue_full").drop("m1", "sub", "queue_full") }, "lost ×1",
+		},
 		"lost in a crash":                      {func(s story) { s.lose("m9").disturb("n2", record.Down) }, "lost ×1"},
 		"lost in a crash without a copy":       {func(s story) { s.lose("m9").lackCopy("n2", 0).disturb("n2", record.Down) }, "lost ×1"},
 		"lost with a node that keeps its disk": {func(s story) { s.lose("m9").lackCopy("n2", 0).disturb("n2", record.Down, record.Removed) }, "lost ×1"},
@@ -42,7 +44,9 @@ func TestVerdicts(t *testing.T) {
 		"late":                                 {func(s story) { s.lose("m9").receive("m9", 121*sec) }, "late ×1"},
 		"late behind a cut":                    {func(s story) { s.lose("m9").disturb("n1", record.Cut).receive("m9", 121*sec) }, ""},
 		"late while another node is down":      {func(s story) { s.lose("m9").disturb("n3", record.Down).receive("m9", 121*sec) }, "late ×1"},
-		"stuck after every kind of fault":      {func(s story) { s.disturb("n1", lostDisk...).Findings = []record.Finding{{Kind: record.KindLeftover}} }, "leftover ×1"},
+		"stuck after every kind of fault": {
+			func(s story) { s.disturb("n1", lostDisk...).Findings = []record.Finding{{Kind: record.KindLeftover}} }, "leftover ×1",
+		},
 	} {
 		s := newStory()
 		c.spoil(s)
