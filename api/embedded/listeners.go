@@ -143,7 +143,7 @@ func (e *externalListeners) add(l listeners.Listener) error {
 	return nil
 }
 
-// register does nothing between two runs. e.mu is held.
+// register does nothing between two runs. The caller has locked e.mu.
 func (e *externalListeners) register(l broker.ExternalListener) error {
 	if e.broker == nil {
 		return nil

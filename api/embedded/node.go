@@ -51,7 +51,7 @@ type run struct {
 	admin  grpc.ClientConnInterface
 	ctx    context.Context
 	cancel context.CancelFunc
-	// use is held for reading by calls that need the message store. They return when ctx ends.
+	// Calls that need the message store lock use for reading. They return when ctx ends.
 	use sync.RWMutex
 }
 

@@ -109,7 +109,7 @@ func (q *reportQueue) finish(last func()) {
 	}
 }
 
-// report is called with q.mu held and isReporting set, and clears that. It releases the lock during each call of a hook.
+// report clears isReporting, which the caller has set. The caller has locked q.mu, and report unlocks it during each call of a hook.
 func (q *reportQueue) report() {
 	for q.receipts.Len() > 0 && q.receipts.Front().outcome != routing {
 		r := q.receipts.PopFront()

@@ -98,7 +98,7 @@ func (g group) publishNumbers(count int) {
 }
 
 // figures are the counts of a group. Waiting includes the jobs that wait for a retry.
-type figures struct{ Members, Waiting, Held, Completed, Dead int }
+type figures struct{ Members, Waiting, InFlight, Completed, Dead int }
 
 func (g group) readFigures() (figures, error) {
 	list, err := pb.NewGroupServiceClient(g.conn).ShowGroups(context.Background(), &pb.ShowGroupsRequest{Name: g.name})

@@ -51,7 +51,7 @@ func TestBrokenConnectionRepeatsNoWork(t *testing.T) {
 			}
 			receive(t, conn.streams)
 			if !endsOffline {
-				g.awaitFigures(t, figures{Members: 1, Held: 1})
+				g.awaitFigures(t, figures{Members: 1, InFlight: 1})
 				c.result <- c.ctx.Err()
 			}
 			g.awaitFigures(t, figures{Members: 1, Completed: 1})

@@ -106,7 +106,7 @@ func TestEndOfContextFinishesTheRunningJobs(t *testing.T) {
 	r := g.start(t, worker.Config{Concurrency: 3}, handle)
 	begun := []call{receive(t, calls), receive(t, calls), receive(t, calls)}
 	r.stop()
-	g.awaitFigures(t, figures{Waiting: 5, Held: 3})
+	g.awaitFigures(t, figures{Waiting: 5, InFlight: 3})
 	for _, c := range begun {
 		c.result <- c.ctx.Err()
 	}
@@ -124,7 +124,7 @@ func TestStopCostsNoAttempt(t *testing.T) {
 	r := g.start(t, worker.Config{Concurrency: 2}, handle)
 	first, second, broken := receive(t, calls), receive(t, calls), errors.New("broken")
 	first.result <- fmt.Errorf("printing: %w", worker.Stop(broken))
-	g.awaitFigures(t, figures{Waiting: 2, Held: 2})
+	g.awaitFigures(t, figures{Waiting: 2, InFlight: 2})
 	second.result <- nil
 	if err := r.wait(t); !errors.Is(err, broken) {
 		t.Errorf("Run returned %v", err)
@@ -143,7 +143,7 @@ func TestAckTimeoutEndsOnlyTheOverdueJob(t *testing.T) {
 	handle, calls := newRemoteHandler(t)
 	g.start(t, worker.Config{}, handle)
 	hung := receive(t, calls)
-	g.awaitFigures(t, figures{Members: 1, Held: 2})
+	g.awaitFigures(t, figures{Members: 1, InFlight: 2})
 	g.setAckTimeout(time.Millisecond)
 	receive(t, hung.ctx.Done())
 
@@ -175,9 +175,9 @@ func TestQuickJobsArriveInAdvance(t *testing.T) {
 		t.Run(fmt.Sprint("disabled=", isDisabled), func(t *testing.T) {
 			t.Parallel()
 			poll.UntilNil(t, "the expected window", func() error { // on a busy machine, no job may be quick
-				if held := measureWindow(t, worker.Config{DisablePrefetch: isDisabled}); isDisabled && held > 1 {
-					t.Fatalf("the worker has held %d jobs", held)
-				} else if !isDisabled && held <= 1 {
+				if inFlight := measureWindow(t, worker.Config{DisablePrefetch: isDisabled}); isDisabled && inFlight > 1 {
+					t.Fatalf("the worker has had %d jobs", inFlight)
+				} else if !isDisabled && inFlight <= 1 {
 					return errors.New("no job has arrived in advance")
 				}
 				return nil
@@ -187,7 +187,7 @@ func TestQuickJobsArriveInAdvance(t *testing.T) {
 }
 
 // measureWindow returns the largest number of jobs that a worker holds during a backlog.
-func measureWindow(t *testing.T, cfg worker.Config) (mostHeld int) {
+func measureWindow(t *testing.T, cfg worker.Config) (mostInFlight int) {
 	const jobs = 60
 	g, next := newGroup(&pb.GroupSettings{DeliveryLimit: new(int64(1))}), 0
 	g.publishNumbers(jobs)
@@ -200,13 +200,13 @@ func measureWindow(t *testing.T, cfg worker.Config) (mostHeld int) {
 			return nil
 		}
 		f, err := g.readFigures()
-		mostHeld = max(mostHeld, f.Held)
+		mostInFlight = max(mostInFlight, f.InFlight)
 		return err
 	})
 	g.awaitFigures(t, figures{Members: 1, Completed: jobs})
 	r.stop()
 	must(r.wait(t))
-	return mostHeld
+	return mostInFlight
 }
 
 func TestMistakesEndRun(t *testing.T) {

@@ -20,9 +20,9 @@ import (
 const (
 	// eventRetry is the interval between attempts to open a stream to a node that has none.
 	eventRetry = time.Second
-	// New events are held for eventPause so that they can be sorted by time, or until they exceed maxHeldEvents bytes.
-	eventPause    = 100 * time.Millisecond
-	maxHeldEvents = 4 << 20
+	// New events are buffered for eventPause so that they can be sorted by time, or until they exceed maxBufferedEventBytes bytes.
+	eventPause            = 100 * time.Millisecond
+	maxBufferedEventBytes = 4 << 20
 )
 
 // memberReport is a response of one node, or the end of its stream.
@@ -47,11 +47,11 @@ type eventWatch struct {
 	send    func(*pb.WatchEventsResponse) error
 
 	// The fields below belong to the goroutine of the call.
-	running   map[string]bool      // nodes with an open stream
-	missing   map[string]bool      // nodes that were reported to the caller as missing
-	seen      map[string]time.Time // time of each node's last event
-	held      []*pb.Event
-	heldBytes int
+	running       map[string]bool      // nodes with an open stream
+	missing       map[string]bool      // nodes that were reported to the caller as missing
+	seen          map[string]time.Time // time of each node's last event
+	buffered      []*pb.Event
+	bufferedBytes int
 }
 
 // watchCluster sends the past events of all nodes in order, and then the new ones if the request follows them.
@@ -97,7 +97,7 @@ func (w *eventWatch) sendHistory(ctx context.Context) error {
 	}
 	for {
 		if feeds = slices.DeleteFunc(feeds, func(f *historyFeed) bool { return f.next == nil }); len(feeds) == 0 {
-			return w.sendHeld()
+			return w.sendBuffered()
 		}
 		oldest := slices.MinFunc(feeds, func(a, b *historyFeed) int { return compareEvents(a.next, b.next) })
 		if err := w.addPastEvent(oldest.next); err != nil {
@@ -132,11 +132,11 @@ func (w *eventWatch) addPastEvent(e *pb.Event) error {
 	if w.request.Limit == nil {
 		return w.send(&pb.WatchEventsResponse{Event: e})
 	}
-	if w.holdEvent(e); len(w.held) > int(w.request.GetLimit()) {
-		w.heldBytes -= proto.Size(w.held[0])
-		w.held[0], w.held = nil, w.held[1:]
+	if w.bufferEvent(e); len(w.buffered) > int(w.request.GetLimit()) {
+		w.bufferedBytes -= proto.Size(w.buffered[0])
+		w.buffered[0], w.buffered = nil, w.buffered[1:]
 	}
-	if w.limits.MaxBytes > 0 && w.heldBytes > w.limits.MaxBytes {
+	if w.limits.MaxBytes > 0 && w.bufferedBytes > w.limits.MaxBytes {
 		return w.limits.Refuse("the latest events", "request fewer events, or omit the limit to get all events")
 	}
 	return nil
@@ -151,14 +151,14 @@ func (w *eventWatch) sendLive(ctx context.Context) (err error) {
 		select {
 		case r := <-w.live:
 			if err = w.applyReport(r); err == nil && r.resp.GetEvent() != nil {
-				if w.holdEvent(r.resp.GetEvent()); w.heldBytes > maxHeldEvents {
-					err = w.sendHeld()
+				if w.bufferEvent(r.resp.GetEvent()); w.bufferedBytes > maxBufferedEventBytes {
+					err = w.sendBuffered()
 				} else if pause == nil {
 					pause = time.After(eventPause)
 				}
 			}
 		case <-pause:
-			pause, err = nil, w.sendHeld()
+			pause, err = nil, w.sendBuffered()
 		case <-retry.C: // also finds nodes that have joined since
 			for _, name := range w.nodes() {
 				if !w.running[name] {
@@ -231,19 +231,19 @@ func (w *eventWatch) applyReport(r memberReport) error {
 	return nil
 }
 
-func (w *eventWatch) holdEvent(e *pb.Event) {
-	w.held, w.heldBytes = append(w.held, e), w.heldBytes+proto.Size(e)
+func (w *eventWatch) bufferEvent(e *pb.Event) {
+	w.buffered, w.bufferedBytes = append(w.buffered, e), w.bufferedBytes+proto.Size(e)
 }
 
-// sendHeld sends the held events in the order of their time.
-func (w *eventWatch) sendHeld() error {
-	slices.SortStableFunc(w.held, compareEvents)
-	for _, e := range w.held {
+// sendBuffered sends the buffered events in the order of their time.
+func (w *eventWatch) sendBuffered() error {
+	slices.SortStableFunc(w.buffered, compareEvents)
+	for _, e := range w.buffered {
 		if err := w.send(&pb.WatchEventsResponse{Event: e}); err != nil {
 			return err
 		}
 	}
-	w.held, w.heldBytes = nil, 0
+	w.buffered, w.bufferedBytes = nil, 0
 	return nil
 }
 

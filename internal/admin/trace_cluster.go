@@ -148,7 +148,7 @@ func (t *clusterTrace[Line]) onBegun(name string, e *Line) error {
 }
 
 // decide sends the greeting if name was the last member that could have found the subject.
-// t.mu is held.
+// The caller has locked t.mu.
 func (t *clusterTrace[Line]) decide(name string) error {
 	delete(t.opening, name)
 	e := t.greeting
@@ -165,7 +165,7 @@ func (t *clusterTrace[Line]) relayEvent(e *Line) error {
 	return t.send(e)
 }
 
-// send ends the trace when the caller has left. t.mu is held.
+// send ends the trace when the caller has left. The caller has locked t.mu.
 func (t *clusterTrace[Line]) send(e *Line) error {
 	err := t.emit(e)
 	if err != nil {

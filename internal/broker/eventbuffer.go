@@ -29,7 +29,7 @@ func (e *eventBuffer) hasCommittedRetained() bool {
 	return r != nil && r.HasCommittedRetained()
 }
 
-// notify returns false if no observer is attached. e.mu is held.
+// notify returns false if no observer is attached. The caller has locked e.mu.
 func (e *eventBuffer) notify(fn func(meta.Observer)) bool {
 	for _, o := range e.observers {
 		fn(o)

@@ -6,5 +6,5 @@ import "net"
 
 func listenSocket(network, address string) (net.Listener, error) { return net.Listen(network, address) }
 
-// acceptDelay: silent connections are not held back here.
+// acceptDelay: silent connections are not delayed here.
 const acceptDelay = 0

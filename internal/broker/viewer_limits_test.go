@@ -60,7 +60,7 @@ func TestRequestsOfViewersAreBounded(t *testing.T) {
 		device.publishPayload(fmt.Sprintf("r/%d", i), []byte(strings.Repeat("a", 1<<20)), true)
 	}
 
-	t.Run("lists are not held in memory", func(t *testing.T) {
+	t.Run("lists are not kept in memory", func(t *testing.T) {
 		for _, path := range []string{"/api/v3/retained?limit=10000", "/api/v1/retain/show"} {
 			megabytes, size := viewer.allocatedBy(path)
 			for try := 0; try < 10 && megabytes > stored; try++ { // the stores may have been compacting meanwhile
@@ -82,7 +82,7 @@ func TestRequestsOfViewersAreBounded(t *testing.T) {
 		newHTTPCaller(t, b, strings.Repeat("k", 17000)).expect("GET", "/api/v3/sessions", "", 431, `{"error":{"code":"TOO_LARGE"`)
 		viewer.expect("GET", "/api/v3/sessions?"+strings.Repeat("fields=user&", 31), "", 400, "admin.max_list_entries")
 	})
-	t.Run("rows that are held", func(t *testing.T) {
+	t.Run("rows that are kept in memory", func(t *testing.T) {
 		for _, path := range []string{"/api/v3/sessions/sleeper/messages?order_by=-topic", "/api/v3/sessions?fields=payload"} {
 			viewer.expect("GET", path, "", 429, "admin.max_viewer_bytes")
 			operator.expect("GET", path+"&limit=10", "", 200, `"shown":10`)

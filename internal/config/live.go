@@ -149,7 +149,7 @@ func (l *Live) Reread(next *Config) (restart []string, err error) {
 	return restart, nil
 }
 
-// apply is called with mu held.
+// apply requires that the caller has locked mu.
 func (l *Live) apply(c *Config) {
 	before := l.cfg.Swap(c)
 	for _, fn := range l.followers {

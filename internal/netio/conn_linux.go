@@ -24,7 +24,7 @@ type Conn struct {
 	local  *net.TCPAddr           // nil if the listener accepts connections to any address
 	polled atomic.Pointer[polled] // nil until a goroutine waits
 
-	mu sync.Mutex // guards the fields below; held during system calls while polled is nil
+	mu sync.Mutex // guards the fields below; locked during system calls while polled is nil
 	fd int32      // -1 when closed
 	// readUntil and writeUntil are deadlines; 0 is none. polled has them once it is set.
 	readUntil, writeUntil monotonic.Instant
@@ -112,7 +112,7 @@ func (c *Conn) lockUnpolled(until *monotonic.Instant) (p *polled, err error) {
 	return p, err
 }
 
-// poll passes the socket to Go's poller. c.mu is held.
+// poll passes the socket to Go's poller. The caller has locked c.mu.
 func (c *Conn) poll() (*polled, error) {
 	p := &polled{File: os.NewFile(uintptr(c.fd), "tcp")} // has the poller wait, as the socket does not block
 	var err error

@@ -72,7 +72,7 @@ func (p *Poll) add(s *Idle, fd int) error {
 	return nil
 }
 
-// open creates the epoll instance and starts its goroutine. p.mu is held.
+// open creates the epoll instance and starts its goroutine. The caller has locked p.mu.
 func (p *Poll) open() error {
 	if p.file != nil || p.closed {
 		if p.closed {

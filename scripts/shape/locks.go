@@ -8,18 +8,18 @@ import (
 	"golang.org/x/tools/go/packages"
 )
 
-// lockGraph knows which mutex is locked while another one is held. It follows calls of
+// lockGraph knows which mutex is locked while another one is still locked. It follows calls of
 // functions and methods, not those through interfaces and variables.
 type lockGraph struct {
-	next  map[string]map[string]bool // held → locked
+	next  map[string]map[string]bool // outer lock → inner lock
 	takes map[*types.Func][]string   // locks that a function takes itself
 	calls map[*types.Func][]*types.Func
-	under []heldCall
+	under []lockedCall
 }
 
-// heldCall is a call while locks are held.
-type heldCall struct {
-	held   []string
+// lockedCall is a call while mutexes are locked.
+type lockedCall struct {
+	locked []string
 	callee *types.Func
 }
 
@@ -38,8 +38,8 @@ func (g *lockGraph) add(p *packages.Package) {
 	}
 }
 
-func (g *lockGraph) edge(held []string, lock string) {
-	for _, h := range held {
+func (g *lockGraph) edge(locked []string, lock string) {
+	for _, h := range locked {
 		if h == lock {
 			continue
 		}
@@ -57,66 +57,66 @@ type lockWalk struct {
 	fn   *types.Func
 }
 
-// block returns the locks that are held behind the statements.
-func (w *lockWalk) block(list []ast.Stmt, held []string) []string {
+// block returns the mutexes that are locked after the statements.
+func (w *lockWalk) block(list []ast.Stmt, locked []string) []string {
 	for _, s := range list {
-		held = w.statement(s, held)
+		locked = w.statement(s, locked)
 	}
-	return held
+	return locked
 }
 
-func (w *lockWalk) statement(s ast.Stmt, held []string) []string {
+func (w *lockWalk) statement(s ast.Stmt, locked []string) []string {
 	switch s := s.(type) {
 	case *ast.BlockStmt:
-		return w.block(s.List, held)
+		return w.block(s.List, locked)
 	case *ast.IfStmt:
-		w.expressions(s.Cond, held)
-		w.block(s.Body.List, slices.Clone(held)) // most branches that unlock return
+		w.expressions(s.Cond, locked)
+		w.block(s.Body.List, slices.Clone(locked)) // most branches that unlock return
 		if s.Else != nil {
-			w.statement(s.Else, slices.Clone(held))
+			w.statement(s.Else, slices.Clone(locked))
 		}
-		return held
+		return locked
 	case *ast.ForStmt:
-		w.block(s.Body.List, slices.Clone(held))
-		return held
+		w.block(s.Body.List, slices.Clone(locked))
+		return locked
 	case *ast.RangeStmt:
-		w.block(s.Body.List, slices.Clone(held))
-		return held
+		w.block(s.Body.List, slices.Clone(locked))
+		return locked
 	case *ast.SwitchStmt:
-		w.block(s.Body.List, slices.Clone(held))
-		return held
+		w.block(s.Body.List, slices.Clone(locked))
+		return locked
 	case *ast.TypeSwitchStmt:
-		w.block(s.Body.List, slices.Clone(held))
-		return held
+		w.block(s.Body.List, slices.Clone(locked))
+		return locked
 	case *ast.SelectStmt:
-		w.block(s.Body.List, slices.Clone(held))
-		return held
+		w.block(s.Body.List, slices.Clone(locked))
+		return locked
 	case *ast.CaseClause:
-		w.block(s.Body, slices.Clone(held))
-		return held
+		w.block(s.Body, slices.Clone(locked))
+		return locked
 	case *ast.CommClause:
-		w.block(s.Body, slices.Clone(held))
-		return held
+		w.block(s.Body, slices.Clone(locked))
+		return locked
 	case *ast.DeferStmt, *ast.GoStmt:
-		return held // an Unlock at the end, or another goroutine
+		return locked // an Unlock at the end, or another goroutine
 	case *ast.ExprStmt:
 		if call, ok := s.X.(*ast.CallExpr); ok {
 			if lock, method := w.mutex(call); lock != "" {
 				if method == "Lock" || method == "RLock" {
 					w.g.takes[w.fn] = append(w.g.takes[w.fn], lock)
-					w.g.edge(held, lock)
-					return append(held, lock)
+					w.g.edge(locked, lock)
+					return append(locked, lock)
 				}
-				return slices.DeleteFunc(slices.Clone(held), func(h string) bool { return h == lock })
+				return slices.DeleteFunc(slices.Clone(locked), func(h string) bool { return h == lock })
 			}
 		}
 	}
-	w.expressions(s, held)
-	return held
+	w.expressions(s, locked)
+	return locked
 }
 
 // expressions notes the calls in a node.
-func (w *lockWalk) expressions(n ast.Node, held []string) {
+func (w *lockWalk) expressions(n ast.Node, locked []string) {
 	ast.Inspect(n, func(n ast.Node) bool {
 		if _, ok := n.(*ast.FuncLit); ok {
 			return false // it runs at another time
@@ -127,8 +127,8 @@ func (w *lockWalk) expressions(n ast.Node, held []string) {
 		}
 		if callee := w.callee(call); callee != nil {
 			w.g.calls[w.fn] = append(w.g.calls[w.fn], callee)
-			if len(held) > 0 {
-				w.g.under = append(w.g.under, heldCall{slices.Clone(held), callee})
+			if len(locked) > 0 {
+				w.g.under = append(w.g.under, lockedCall{slices.Clone(locked), callee})
 			}
 		}
 		return true
@@ -173,11 +173,11 @@ func (w *lockWalk) mutex(call *ast.CallExpr) (lock, method string) {
 	return "", ""
 }
 
-// longestChain returns the most locks that may be held at the same time, in their order.
+// longestChain returns the most mutexes that may be locked at the same time, in their order.
 func (g *lockGraph) longestChain() []string {
 	for _, c := range g.under {
 		for _, lock := range g.taken(c.callee, map[*types.Func]bool{}) {
-			g.edge(c.held, lock)
+			g.edge(c.locked, lock)
 		}
 	}
 	var longest []string

@@ -50,7 +50,7 @@ func (n *network) isCut(address string) bool {
 	return n.hosts[address].isCut
 }
 
-// checkLink returns the error of dialing. Nodes take a refusal as the end of a process, so a cut has another error. n.mu is held.
+// checkLink returns the error of dialing. Nodes take a refusal as the end of a process, so a cut has another error. The caller has locked n.mu.
 func (n *network) checkLink(from, to string) error {
 	source, target := n.hosts[from], n.hosts[to]
 	switch {

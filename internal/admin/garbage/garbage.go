@@ -29,7 +29,7 @@ const (
 // The runtime does not attribute allocations to goroutines, so the Limiter watches the whole heap. It does
 // that only while its request processes data, so an idle or small request never causes a collection.
 type Limiter struct {
-	mu        sync.Mutex // guards the fields below, and is held while waiting for a collection
+	mu        sync.Mutex // guards the fields below, and stays locked while waiting for a collection
 	unchecked int        // bytes since the last reading
 	base      uint64     // smallest heap size since the last collection; 0 before the first reading
 }

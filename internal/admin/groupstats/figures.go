@@ -46,7 +46,7 @@ func secondsSince(t, now time.Time) float64 {
 
 func secondsUntil(t, now time.Time) float64 { return round(max(t.Sub(now).Seconds(), 0)) }
 
-// describeGroup returns the figures of a group on this node. m.mu is held.
+// describeGroup returns the figures of a group on this node. The caller has locked m.mu.
 func (m *Monitor) describeGroup(g *group, now time.Time) *pb.Group {
 	base := m.findBaseline(g, now)
 	out := &pb.Group{
@@ -125,7 +125,7 @@ func (m *Monitor) describeMember(r groupinfo.MemberReport, base sample, now time
 	}
 }
 
-// measureSilence returns the seconds for which a member has held jobs without completing one. Idle time does not count, and
+// measureSilence returns the seconds for which a member has had jobs in flight without completing one. Idle time does not count, and
 // a member whose PUBLISH waits is not silent: the broker keeps it from finishing its job.
 func measureSilence(r groupinfo.MemberReport, now time.Time) float64 {
 	if r.IsPublishing {

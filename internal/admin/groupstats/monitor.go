@@ -148,7 +148,7 @@ func (g *group) toSample(now time.Time) sample {
 }
 
 // findBaseline returns the sample with which the rates of a group begin. A group without samples has no rates, because its
-// counters may have been loaded from disk. m.mu is held.
+// counters may have been loaded from disk. The caller has locked m.mu.
 func (m *Monitor) findBaseline(g *group, now time.Time) sample {
 	if kept := m.recent[g.Key]; len(kept) > 0 {
 		return kept[0]
@@ -160,7 +160,7 @@ func (m *Monitor) findBaseline(g *group, now time.Time) sample {
 // groups, and must not keep doctor failing.
 func (g *group) countInterrupted() uint64 { return g.Own.Unconfirmed - g.Downgraded }
 
-// findLastUnconfirmed returns the time at which this process last saw an interrupted exchange, or zero. m.mu is held.
+// findLastUnconfirmed returns the time at which this process last saw an interrupted exchange, or zero. The caller has locked m.mu.
 func (m *Monitor) findLastUnconfirmed(g *group, now time.Time) time.Time {
 	kept := m.recent[g.Key]
 	if len(kept) == 0 {
@@ -173,7 +173,7 @@ func (m *Monitor) findLastUnconfirmed(g *group, now time.Time) time.Time {
 }
 
 // findLastDead returns the time at which this process last saw a job become a dead letter, or zero. Those in the first sample
-// after the start were loaded from disk. m.mu is held.
+// after the start were loaded from disk. The caller has locked m.mu.
 func (m *Monitor) findLastDead(g *group, now time.Time) time.Time {
 	var last sample
 	if kept := m.recent[g.Key]; len(kept) > 0 {

@@ -95,7 +95,7 @@ func (m *Monitor) addSeries(k groupinfo.Key) *series {
 const maxLabelBytes = 1024
 
 // chooseMonitored decides which groups have their own series. It takes declared groups first, and then the lowest keys, so that
-// all nodes choose the same declared groups. m.mu is held.
+// all nodes choose the same declared groups. The caller has locked m.mu.
 func (m *Monitor) chooseMonitored(groups []*group) {
 	var declared, undeclared []groupinfo.Key
 	for _, g := range groups {
@@ -122,7 +122,7 @@ func (m *Monitor) chooseMonitored(groups []*group) {
 	}
 }
 
-// updateSeries sets the metrics and extends the histories. m.mu is held, and m.recent does not have the new sample yet.
+// updateSeries sets the metrics and extends the histories. The caller has locked m.mu, and m.recent does not have the new sample yet.
 func (m *Monitor) updateSeries(groups []*group, now time.Time) {
 	m.others.gauges = gauges{}
 	for _, g := range groups {
@@ -140,7 +140,7 @@ func (m *Monitor) updateSeries(groups []*group, now time.Time) {
 	}
 }
 
-// addUnmonitored adds only the increase of each counter, so that the sums do not fall when a group ends. m.mu is held.
+// addUnmonitored adds only the increase of each counter, so that the sums do not fall when a group ends. The caller has locked m.mu.
 func (m *Monitor) addUnmonitored(g *group, now time.Time) {
 	var last sample
 	if kept := m.recent[g.Key]; len(kept) > 0 {

@@ -24,7 +24,7 @@ type Limits struct {
 	MaxRegexpSize int
 	// Preview is the size to which payloads are truncated; 0 leaves them whole.
 	Preview int
-	// MaxBytes bounds one payload in the response, and all rows that are held at once; 0 is no limit.
+	// MaxBytes bounds one payload in the response, and all rows that are in memory at once; 0 is no limit.
 	MaxBytes int
 	// MaxMessage bounds a message that is read from disk; 0 is no limit.
 	MaxMessage int

@@ -227,12 +227,12 @@ func (h *rowHeap) Pop() any {
 // outlet sends the rows of a page, which come in order, and knows where it
 // ends.
 type outlet struct {
-	q     *query
-	emit  func(proto.Message) error
-	shown uint64
-	held  proto.Message // the last row, not emitted yet: the next is compared with it
-	same  uint64        // rows up to it that compare equal to it
-	last  proto.Message // the fields of it that compare needs, once closed
+	q       *query
+	emit    func(proto.Message) error
+	shown   uint64
+	pending proto.Message // the last row, not emitted yet: the next is compared with it
+	same    uint64        // rows up to it that compare equal to it
+	last    proto.Message // the fields of it that compare needs, once closed
 }
 
 func newOutlet(q *query, emit func(proto.Message) error) *outlet {
@@ -247,7 +247,7 @@ func (o *outlet) add(row proto.Message) error {
 		return nil
 	}
 	o.shown++
-	before := o.held
+	before := o.pending
 	switch {
 	case before == nil && o.q.after != nil && o.q.compare(o.q.after.row, row) == 0:
 		o.same = o.q.after.repeats + 1
@@ -256,7 +256,7 @@ func (o *outlet) add(row proto.Message) error {
 	default:
 		o.same = 1
 	}
-	o.held = row
+	o.pending = row
 	return o.release(before)
 }
 
@@ -277,10 +277,10 @@ func (o *outlet) release(row proto.Message) error {
 
 // close emits the last row.
 func (o *outlet) close() error {
-	if o.held == nil {
+	if o.pending == nil {
 		return nil
 	}
-	from := o.held.ProtoReflect()
+	from := o.pending.ProtoReflect()
 	to := from.New()
 	for _, k := range o.q.order {
 		if from.Has(k.fd) {
@@ -288,7 +288,7 @@ func (o *outlet) close() error {
 		}
 	}
 	o.last = to.Interface()
-	return o.release(o.held)
+	return o.release(o.pending)
 }
 
 // before is the number of rows of former pages.

@@ -27,7 +27,7 @@ type Reserver struct {
 	store  Reservations
 	status func() *pb.GetNodeStatusResponse
 
-	busy *semaphore.Weighted // held while the reservation changes; guards until
+	busy *semaphore.Weighted // acquired while the reservation changes; guards until
 	// until is the time limit of the reservation that this process has granted. It is zero for one from before a restart.
 	until time.Time
 }

@@ -98,14 +98,14 @@ func (w *jsonErrors) Write(text []byte) (int, error) {
 // Unwrap is for http.ResponseController.
 func (w *jsonErrors) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// maxHeld is how many bytes of a Body wait for the end of the call.
-const maxHeld = 1 << 20
+// maxBuffered is how many bytes of a Body wait for the end of the call.
+const maxBuffered = 1 << 20
 
-// Body is the JSON of a successful answer. Its beginning is held back, so that a failure can still replace
+// Body is the JSON of a successful answer. Its beginning is buffered, so that a failure can still replace
 // it and choose the status. Longer answers are sent as they come.
 type Body struct {
 	w      http.ResponseWriter
-	held   bytes.Buffer
+	buffer bytes.Buffer
 	isSent bool
 }
 
@@ -114,26 +114,26 @@ func NewBody(w http.ResponseWriter) *Body { return &Body{w: w} }
 
 // Write implements io.Writer.
 func (b *Body) Write(p []byte) (int, error) {
-	if !b.isSent && b.held.Len()+len(p) <= maxHeld {
-		return b.held.Write(p)
+	if !b.isSent && b.buffer.Len()+len(p) <= maxBuffered {
+		return b.buffer.Write(p)
 	}
 	b.Send()
 	return b.w.Write(p)
 }
 
 // IsEmpty reports whether nothing was written.
-func (b *Body) IsEmpty() bool { return !b.isSent && b.held.Len() == 0 }
+func (b *Body) IsEmpty() bool { return !b.isSent && b.buffer.Len() == 0 }
 
-// IsComplete reports whether the body is held back, and is a whole JSON value.
-func (b *Body) IsComplete() bool { return !b.isSent && json.Valid(b.held.Bytes()) }
+// IsComplete reports whether the body is still buffered, and is a whole JSON value.
+func (b *Body) IsComplete() bool { return !b.isSent && json.Valid(b.buffer.Bytes()) }
 
-// Send writes the part that was held back.
+// Send writes the part that was buffered.
 func (b *Body) Send() {
 	if !b.isSent {
 		b.isSent = true
 		b.w.Header().Set("Content-Type", "application/json")
 	}
-	_, _ = b.held.WriteTo(b.w) // fails when the caller has left
+	_, _ = b.buffer.WriteTo(b.w) // fails when the caller has left
 }
 
 // Discard gives up the body after a failure. If the status 200 was already sent, it aborts the handler and
@@ -142,5 +142,5 @@ func (b *Body) Discard() {
 	if b.isSent {
 		panic(http.ErrAbortHandler)
 	}
-	b.held.Reset()
+	b.buffer.Reset()
 }

@@ -201,9 +201,9 @@ func marshal(m protoreflect.Message) ([]byte, error) {
 // A failure after the status 200 must not look like the end of the list.
 func TestLateFailureAbortsTheAnswer(t *testing.T) {
 	body := NewBody(httptest.NewRecorder())
-	body.Write(make([]byte, maxHeld))
+	body.Write(make([]byte, maxBuffered))
 	body.Discard()
-	body.Write(make([]byte, maxHeld+1))
+	body.Write(make([]byte, maxBuffered+1))
 	defer func() {
 		if r := recover(); r != http.ErrAbortHandler { //nolint:errorlint // net/http compares it, too
 			t.Errorf("recovered %v", r)

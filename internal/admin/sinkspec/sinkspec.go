@@ -252,8 +252,8 @@ func replaceText[T ~string](value *T, change *string) {
 	}
 }
 
-// maxHeld is the largest product of batch and parallel. A member holds twice as many jobs, and each needs a packet identifier.
-const maxHeld = math.MaxUint16 / 2
+// maxWriting is the largest product of batch and parallel. A member holds twice as many jobs, and each needs a packet identifier.
+const maxWriting = math.MaxUint16 / 2
 
 func isFilterList(list string) bool {
 	for filter := range strings.SplitSeq(list, ",") {
@@ -287,8 +287,11 @@ func validate(s groupinfo.Sink) error {
 		{isKafka || s.ClientKeyFile == "", "client_key_file", onlyKafka},
 		{s.Skip == "" || isFilterList(s.Skip), "skip", "must be topic filters that are separated by commas, such as tele/+/LWT,tele/+/INFO1"},
 		{s.Timeout > 0 && s.Timeout%time.Millisecond == 0, "timeout", "must be a whole number of milliseconds, and not 0"},
-		{s.Batch >= 1 && s.Batch <= maxHeld, "batch", fmt.Sprintf("must be between 1 and %d", maxHeld)},
-		{s.Parallel >= 1 && s.Parallel <= maxHeld/max(s.Batch, 1), "parallel", fmt.Sprintf("must be at least 1, and at most %d divided by batch", maxHeld)},
+		{s.Batch >= 1 && s.Batch <= maxWriting, "batch", fmt.Sprintf("must be between 1 and %d", maxWriting)},
+		{
+			s.Parallel >= 1 && s.Parallel <= maxWriting/max(s.Batch, 1), "parallel",
+			fmt.Sprintf("must be at least 1, and at most %d divided by batch", maxWriting),
+		},
 	} {
 		if !c.isValid {
 			return &groupinfo.FieldError{Field: c.field, Rule: c.rule}

@@ -27,9 +27,9 @@ func (b *Budget) ReserveLasting() *Reservation {
 
 // reservations has the sum of all reservations of a Budget.
 type reservations struct {
-	mu   sync.Mutex // guards the fields below
-	heap Heap       // nil while nothing measures the memory
-	held int64
+	mu    sync.Mutex // guards the fields below
+	heap  Heap       // nil while nothing measures the memory
+	total int64
 	// unmeasured was released since the last forced collection. The heap's measurement may not include it yet.
 	unmeasured int64
 	collectAt  time.Time // before it, only a large amount of unmeasured memory justifies a collection
@@ -41,12 +41,12 @@ func (s *reservations) setHeap(heap Heap) {
 	s.heap = heap
 }
 
-// estimateUse returns the memory that the node needs if all reservations are used. s.mu is held.
+// estimateUse returns the memory that the node needs if all reservations are used. The caller has locked s.mu.
 func (s *reservations) estimateUse() int64 {
 	if s.heap == nil {
-		return s.held
+		return s.total
 	}
-	return s.heap.Used() + s.unmeasured + s.held
+	return s.heap.Used() + s.unmeasured + s.total
 }
 
 // Grow adds n bytes to the reservation if they fit, and reports whether they do. It may wait for a garbage collection,
@@ -61,13 +61,13 @@ func (r *Reservation) Grow(n int64) bool {
 			return false
 		}
 	}
-	s.held += n
+	s.total += n
 	r.bytes += n
 	return true
 }
 
 // renewMeasurement runs a collection, unless the last one was recent and less than minBytes were released since.
-// s.mu is held.
+// The caller has locked s.mu.
 func (s *reservations) renewMeasurement(minBytes int64) {
 	isRecent := s.unmeasured < minBytes && time.Now().Before(s.collectAt)
 	if s.heap == nil || isRecent {
@@ -85,7 +85,7 @@ func (r *Reservation) Release() {
 	s := &r.budget.reserved
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.held -= r.bytes
+	s.total -= r.bytes
 	if s.heap != nil {
 		s.unmeasured += r.bytes
 	}

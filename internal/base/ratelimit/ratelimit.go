@@ -26,7 +26,7 @@ type Bucket struct {
 	turn chan struct{}
 }
 
-// predictFull returns fullAt after n further messages. b.mu is held.
+// predictFull returns fullAt after n further messages. The caller has locked b.mu.
 func (b *Bucket) predictFull(limit, n int, now time.Time) time.Time {
 	return now.Add(max(b.fullAt.Sub(now), 0) + time.Duration(n)*time.Second/time.Duration(limit))
 }

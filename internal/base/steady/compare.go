@@ -88,7 +88,7 @@ func (c *Clock) Compare(node string, other Reading, maxAge time.Duration) {
 	}
 }
 
-// adjust sets the clock. mu is held.
+// adjust sets the clock. The caller has locked mu.
 func (c *Clock) adjust(node string, by time.Duration) {
 	c.base.Add(int64(by))
 	c.setLead(c.lastLead - by)

@@ -154,7 +154,7 @@ func (c *Clock) Check() {
 	c.setLead(lead)
 }
 
-// setLead records the lead of the wall clock. mu is held.
+// setLead records the lead of the wall clock. The caller has locked mu.
 func (c *Clock) setLead(lead time.Duration) {
 	switch c.lastLead = lead; {
 	case lead.Abs() <= tolerance:
@@ -164,7 +164,7 @@ func (c *Clock) setLead(lead time.Duration) {
 	}
 }
 
-// reportStep records and logs a step. mu is held.
+// reportStep records and logs a step. The caller has locked mu.
 func (c *Clock) reportStep(by time.Duration) {
 	c.lastStep = Step{By: by, At: time.Now()}
 	c.log.Warn("the system clock has been set; sessions, messages and delays keep their remaining time, "+

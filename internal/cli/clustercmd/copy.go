@@ -90,8 +90,8 @@ func describeRescue(m *pb.Member, sessions uint64) string {
 	}
 }
 
-// describeHeldCopies returns a further sentence for the removal of a node that holds the copies of nodes that are down, or "".
-func describeHeldCopies(node string, down map[string]*pb.Member) string {
+// describeStoredCopies returns a further sentence for the removal of a node that holds the copies of nodes that are down, or "".
+func describeStoredCopies(node string, down map[string]*pb.Member) string {
 	var text strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(down)) {
 		if down[name].GetCopyHolder() == node {

@@ -45,12 +45,12 @@ func remove(ctx context.Context, f *command.Factory, node string) error {
 			return err
 		}
 	}
-	member, heldCopies := down[r.GetNode()], describeHeldCopies(r.GetNode(), down)
+	member, storedCopies := down[r.GetNode()], describeStoredCopies(r.GetNode(), down)
 	if r.GetChanged() && !f.DryRun {
 		if !f.Yes && (!f.IO.InTTY || !f.IO.OutTTY) {
-			return command.Usage("%s. Add --yes to confirm", describeRemoval(r, member)+heldCopies)
+			return command.Usage("%s. Add --yes to confirm", describeRemoval(r, member)+storedCopies)
 		}
-		if err := f.Confirm(describeRemoval(r, member) + heldCopies + ". Continue?"); err != nil {
+		if err := f.Confirm(describeRemoval(r, member) + storedCopies + ". Continue?"); err != nil {
 			return err
 		}
 		if r, err = callRemove(ctx, f, &pb.RemoveNodeRequest{Node: node, AcceptLoss: !r.GetRunning()}); err != nil {
@@ -62,7 +62,7 @@ func remove(ctx context.Context, f *command.Factory, node string) error {
 	if r.GetRunning() {
 		queued = r.GetQueuedMessages()
 	}
-	return f.Summary(describeRemoval(r, member)+heldCopies,
+	return f.Summary(describeRemoval(r, member)+storedCopies,
 		command.Figure{Name: "node", Value: r.GetNode()}, command.Figure{Name: "changed", Value: r.GetChanged()}, command.Figure{Name: "dry_run", Value: f.DryRun},
 		command.Figure{Name: "running", Value: r.GetRunning()}, command.Figure{Name: "clients", Value: r.GetClients()},
 		command.Figure{Name: "durable_sessions", Value: r.GetDurableSessions()}, command.Figure{Name: "queued_messages", Value: queued})

@@ -74,7 +74,7 @@ func (r *apiResult) take() (object, error) {
 	return o, err
 }
 
-// build returns the result without the keys of a change. r.mu is held.
+// build returns the result without the keys of a change. The caller has locked r.mu.
 func (r *apiResult) build() (object, error) {
 	switch {
 	case r.pages != nil:

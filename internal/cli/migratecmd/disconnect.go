@@ -13,20 +13,20 @@ import (
 // VerneMQ gives the whole queue to the process of the connection. If that process fails to write, it ends without returning the
 // messages. So the socket must stay open until VerneMQ has stopped writing, however the command ends.
 
-// heldConn is a connection that outlasts a kill of this process.
-type heldConn struct {
+// lastingConn is a connection that outlasts a kill of this process.
+type lastingConn struct {
 	net.Conn
 	release func()
 }
 
 // Close also ends the process that holds the socket.
-func (c heldConn) Close() error {
+func (c lastingConn) Close() error {
 	c.release()
 	return c.Conn.Close()
 }
 
-// withHeldSockets returns the same broker, with connections that are held from before their CONNECT.
-func (s *source) withHeldSockets(onFailure func(error)) *source {
+// withLastingSockets returns the same broker, with connections that another process keeps open from before their CONNECT.
+func (s *source) withLastingSockets(onFailure func(error)) *source {
 	other := *s
 	other.dial = func(ctx context.Context, network, address string) (net.Conn, error) {
 		nc, err := s.dial(ctx, network, address)
@@ -34,7 +34,7 @@ func (s *source) withHeldSockets(onFailure func(error)) *source {
 			return nil, err
 		}
 		if release, err := holdSocket(nc); err == nil {
-			nc = heldConn{nc, sync.OnceFunc(release)}
+			nc = lastingConn{nc, sync.OnceFunc(release)}
 		} else {
 			onFailure(err)
 		}

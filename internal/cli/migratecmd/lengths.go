@@ -16,7 +16,7 @@ var errOnline = errors.New("the client is connected to VerneMQ; disconnect it fi
 // one listing.
 type queueLengths struct {
 	src     *source
-	reading sync.Mutex // held during a request
+	reading sync.Mutex // locked during a request
 	latest  atomic.Pointer[listing]
 }
 

@@ -154,7 +154,7 @@ func (m *queueMove) runRelay(ctx context.Context, r *relay) error {
 	defer u.close()
 	isVerneMQ := m.src.o.from == fromVerneMQ
 	if isVerneMQ {
-		via = via.withHeldSockets(m.warnUnheld)
+		via = via.withLastingSockets(m.warnOfUnprotectedSocket)
 	}
 	c, err := via.openSession(ctx, packet.Connect{
 		Version: m.protocol, ClientID: m.session.id.ClientID, ReceiveMaximum: window,
@@ -186,8 +186,8 @@ func (m *queueMove) runRelay(ctx context.Context, r *relay) error {
 	return err
 }
 
-func (m *queueMove) warnUnheld(err error) {
-	m.noteUnheld.Do(func() {
+func (m *queueMove) warnOfUnprotectedSocket(err error) {
+	m.noteUnprotected.Do(func() {
 		m.in.addNote("warning: cannot start a process that holds the connections (%v), so a kill of this command can make VerneMQ discard a queue", err)
 	})
 }

@@ -21,13 +21,13 @@ const (
 
 // queueMover has the state that all moves share.
 type queueMover struct {
-	in          *importer
-	src         *source
-	tally       *tally
-	room        room
-	relays      chan struct{} // has one element for each running relay
-	noteVersion sync.Once
-	noteUnheld  sync.Once
+	in              *importer
+	src             *source
+	tally           *tally
+	room            room
+	relays          chan struct{} // has one element for each running relay
+	noteVersion     sync.Once
+	noteUnprotected sync.Once
 
 	// These fields are for VerneMQ.
 	listeners nodeListeners

@@ -166,7 +166,7 @@ func (e *entry) webListener(ln net.Listener) net.Listener {
 }
 
 // shut closes the listening socket, waits for the accept loop, and enters the state Suspended or Stopped. A stopped listener
-// stays stopped. The lock is not held while waiting: the loop may be about to admit a last connection.
+// stays stopped. It unlocks the mutex before it waits: the loop may be about to admit a last connection.
 func (e *entry) shut(next State) {
 	e.mu.Lock()
 	acc, web := e.acc, e.web

@@ -51,7 +51,7 @@ type secrets struct {
 	// failed: the files cannot be used at present.
 	failed atomic.Bool
 
-	mu      sync.Mutex // guards the fields below; held while reloading
+	mu      sync.Mutex // guards the fields below; locked while reloading
 	lastErr string     // so that a lasting error is logged once
 
 	// server is the configuration for all connections. It follows good, and is a single one because

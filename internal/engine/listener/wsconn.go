@@ -33,12 +33,12 @@ type wsConn struct {
 	out      recordWriter
 	info     *Info
 
-	// reading is held during a read, and guards the next two fields. It is a channel because its holder waits for the client.
+	// reading is locked during a read, and guards the next two fields. It is a channel because its holder waits for the client.
 	reading chan struct{}
 	frames  frameDecoder
 	early   []byte // has arrived together with the handshake
 
-	// writing is likewise held while a frame is written, and guards writeErr.
+	// writing is likewise locked while a frame is written, and guards writeErr.
 	writing       chan struct{}
 	writeErr      error
 	writeDeadline atomic.Pointer[time.Time]
@@ -119,7 +119,7 @@ func (c *wsConn) read(b []byte, tries bool) (n int, err error) {
 	return n, err
 }
 
-// readOnce reads from the connection below at most once. The payload before the end of the stream is returned first. reading is held.
+// readOnce reads from the connection below at most once. The payload before the end of the stream is returned first. The caller has locked reading.
 func (c *wsConn) readOnce(b []byte) (n int, err error) {
 	switch end := c.frames.end; {
 	case end != nil:
@@ -165,7 +165,7 @@ func (c *wsConn) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// writeFrames writes nothing after an error, which may have left a frame incomplete. writing is held.
+// writeFrames writes nothing after an error, which may have left a frame incomplete. The caller has locked writing.
 func (c *wsConn) writeFrames(b []byte) error {
 	if c.writeErr == nil {
 		_, c.writeErr = c.out.Write(b)

@@ -49,7 +49,7 @@ type publisher struct {
 	delivered atomic.Int64 // copies that have arrived, without repeats
 	ledger    ledger       // only for a shared group
 
-	mu sync.Mutex // guards the fields below, and is not held during I/O
+	mu sync.Mutex // guards the fields below, and is not locked during I/O
 	// ready is the connection for new messages. It is nil until the unfinished exchanges have been sent again.
 	ready             *Conn
 	window            []exchange // by sequence number modulo its length
@@ -97,7 +97,7 @@ func (p *publisher) sendMessages(ctx context.Context) {
 	}
 }
 
-// countCredit returns the number of messages to send now. p.mu is held.
+// countCredit returns the number of messages to send now. The caller has locked p.mu.
 func (p *publisher) countCredit() int64 {
 	if p.ready == nil {
 		return 0

@@ -10,19 +10,19 @@ import (
 // TestMemoryIsNotSharedInUse: a message keeps its content until all its holders have released it, while
 // other messages get the memory of released ones.
 func TestMemoryIsNotSharedInUse(t *testing.T) {
-	type held struct {
+	type reference struct {
 		m    *Message
 		want string
 	}
 	var wg sync.WaitGroup
-	check := func(h held) {
+	check := func(h reference) {
 		if got := fmt.Sprintf("%s %d", h.m.Payload, h.m.ID.Sequence); got != h.want {
 			t.Errorf("%q became %q", h.want, got)
 		}
 		h.m.Release()
 	}
 	for publisher := range 4 {
-		late := make(chan held, 100)
+		late := make(chan reference, 100)
 		wg.Go(func() {
 			for h := range late {
 				check(h)
@@ -36,7 +36,7 @@ func TestMemoryIsNotSharedInUse(t *testing.T) {
 					m := memory.New()
 					text := strings.Repeat(fmt.Sprint(publisher, turn, i), 1+i%2*turn)
 					m.ID.Sequence, m.Payload = uint64(i), memory.Copy([]byte(text))
-					h := held{m, fmt.Sprintf("%s %d", text, i)}
+					h := reference{m, fmt.Sprintf("%s %d", text, i)}
 					if i%3 == 0 {
 						m.Hold()
 						late <- h

@@ -7,7 +7,7 @@ import (
 
 func TestTableKeepsNothingAlive(t *testing.T) {
 	var table Table
-	held := table.Add(&Message{ID: ID{Sequence: 1}})
+	first := table.Add(&Message{ID: ID{Sequence: 1}})
 	for seq := range uint64(10 * minPruned) {
 		table.Add(&Message{ID: ID{Origin: 1, Sequence: seq}})
 		if seq%(minPruned/2) == 0 {
@@ -15,7 +15,7 @@ func TestTableKeepsNothingAlive(t *testing.T) {
 		}
 	}
 	runtime.GC()
-	if got := table.Add(&Message{ID: held.ID}); got != held || table.Find(held.ID) != held {
+	if got := table.Add(&Message{ID: first.ID}); got != first || table.Find(first.ID) != first {
 		t.Error("the table did not return the message that is still in use")
 	}
 	if table.Find(ID{Origin: 1, Sequence: 10*minPruned - 1}) != nil {

@@ -94,7 +94,7 @@ func (l *Log) Add(e Event) {
 	l.add(e)
 }
 
-// add is called with mu held.
+// add requires that the caller has locked mu.
 func (l *Log) add(e Event) {
 	e.Time = time.Now()
 	r := &l.others
@@ -144,7 +144,7 @@ func (l *Log) Read(from, end uint64) (events []Event, next, lost uint64) {
 	return l.read(from, end)
 }
 
-// read is called with mu held.
+// read requires that the caller has locked mu.
 func (l *Log) read(from, end uint64) (events []Event, next, lost uint64) {
 	next = min(end, l.next)
 	a, b := l.clients.since(from), l.others.since(from)

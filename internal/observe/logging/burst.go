@@ -73,7 +73,7 @@ func (b *burstWriter) close() {
 	b.writeLines()
 }
 
-// writeLines writes the lines that wait to all targets. b.mu is held.
+// writeLines writes the lines that wait to all targets. The caller has locked b.mu.
 func (b *burstWriter) writeLines() {
 	if len(b.lines) == 0 {
 		return

@@ -61,7 +61,7 @@ func TestSyslogCountsOctetsOnAStream(t *testing.T) {
 	}
 }
 
-// Who logs is never held up: beyond max_pending records are dropped and counted.
+// Logging never blocks: beyond max_pending records are dropped and counted.
 func TestSyslogThatHangsDrops(t *testing.T) {
 	block := make(chan struct{})
 	var once sync.Once

@@ -25,7 +25,7 @@ type sink struct {
 	ready    bool
 	err      error
 	hold     bool // nothing is done
-	held     []func(error)
+	pending  []func(error)
 	got      []string
 	last     *message.Message
 }
@@ -35,7 +35,7 @@ func (s *sink) publish(m *message.Message, done func(error)) {
 	s.got, s.last = append(s.got, m.Topic+" "+string(m.Payload)), m
 	err, hold := s.err, s.hold
 	if hold {
-		s.held = append(s.held, done)
+		s.pending = append(s.pending, done)
 	}
 	s.mu.Unlock()
 	if !hold {
@@ -156,7 +156,7 @@ func TestWhatIsOnItsWayIsBounded(t *testing.T) {
 			t.Errorf("%d rounds skipped", n)
 		}
 		s.set(func(s *sink) { s.hold = false })
-		for _, done := range s.held {
+		for _, done := range s.pending {
 			done(errors.New("no way"))
 		}
 		if n := value(reg, "systree_publish_errors"); n != 2 {

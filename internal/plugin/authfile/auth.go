@@ -69,7 +69,7 @@ type file[T any] struct {
 	cause  atomic.Pointer[string] // why there is no good load; read while good is nil
 	wake   chan struct{}          // signals a changed interval to Run
 
-	mu       sync.Mutex // guards the fields below; held while loading
+	mu       sync.Mutex // guards the fields below; locked while loading
 	path     string
 	interval time.Duration
 	sum      [sha256.Size]byte // of the content in good
@@ -176,8 +176,7 @@ func (f *file[T]) check(path string) error {
 	return err
 }
 
-// fail notes and logs an error, once for as long as it stays the same; f.mu is
-// held.
+// fail notes and logs an error, once for as long as it stays the same. The caller has locked f.mu.
 func (f *file[T]) fail(err error) error {
 	f.failed.Store(true)
 	if err.Error() != f.lastErr {
@@ -205,7 +204,7 @@ func (f *file[T]) whyNotLoaded() string {
 	return "the file of " + f.plugin + " has not been loaded"
 }
 
-// clearFailure clears the error state and reports whether it was set. f.mu must be held.
+// clearFailure clears the error state and reports whether it was set. The caller has locked f.mu.
 func (f *file[T]) clearFailure() bool {
 	f.lastErr = ""
 	if !f.failed.Swap(false) {

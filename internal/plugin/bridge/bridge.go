@@ -184,11 +184,11 @@ var errTaken = errors.New("another connection has taken over the bridge's sessio
 func (b *bridge) runHere(ctx context.Context) error {
 	var pause time.Duration
 	for wait := b.cfg.firstWait(); ; {
-		held, release, err := b.holdSession(ctx)
+		owned, release, err := b.holdSession(ctx)
 		if err != nil {
 			return err
 		}
-		remote := b.connect(held, pause, &wait)
+		remote := b.connect(owned, pause, &wait)
 		if remote == nil {
 			release()
 			return errTaken
@@ -221,7 +221,7 @@ func (b *bridge) connect(ctx context.Context, pause time.Duration, wait *time.Du
 		if pause > 0 && !cadence.Pause(ctx, pause) {
 			return nil
 		}
-		if b.broker.RunsElsewhere(b.session()) != "" { // two nodes that held the session have joined
+		if b.broker.RunsElsewhere(b.session()) != "" { // two nodes that had the session have joined
 			return nil
 		}
 		b.setState(Connecting, "")

@@ -59,7 +59,7 @@ const (
 	// largestWindow limits a window that the remote broker announces.
 	largestWindow = 1000
 	// maxIncoming is the window for messages from the remote broker. It is as large as possible, because that broker
-	// may drop what exceeds it. Memory is limited by maxHeld.
+	// may drop what exceeds it. Memory is limited by maxBuffered.
 	maxIncoming = 65535
 )
 

@@ -21,7 +21,7 @@ const (
 	reasonTooLarge      reason = "too_large"
 	reasonInvalidTopic  reason = "invalid_topic"
 	reasonNoRule        reason = "no_rule"      // the rules have changed since it was queued
-	reasonTooSlow       reason = "too_slow"     // QoS 0 beyond maxHeld
+	reasonTooSlow       reason = "too_slow"     // QoS 0 beyond maxBuffered
 	reasonOffline       reason = "offline"      // QoS 0 when the connection ended
 	reasonNotRetained   reason = "not_retained" // a large retained message could not be read from disk
 	reasonExpired       reason = "expired"
@@ -75,7 +75,7 @@ func NewLosses(ledger *loss.Ledger) *Losses {
 	return l
 }
 
-// findTally returns the tally of a session. l.mu is held.
+// findTally returns the tally of a session. The caller has locked l.mu.
 func (l *Losses) findTally(id message.SessionID) *tally {
 	if l.by[id] == nil {
 		l.by[id] = &tally{byReason: map[string]uint64{}}

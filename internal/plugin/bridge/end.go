@@ -16,9 +16,9 @@ import (
 const (
 	// connectTimeout limits the time until CONNACK.
 	connectTimeout = 20 * time.Second
-	// maxHeld limits the bytes that wait in one direction of a bridge. Beyond it the remote broker is not read, and
+	// maxBuffered limits the bytes that wait in one direction of a bridge. Beyond it the remote broker is not read, and
 	// messages of QoS 0 for it are dropped. Those of QoS 1 and 2 for it are limited by the session.
-	maxHeld = 8 << 20
+	maxBuffered = 8 << 20
 )
 
 var errNoConnack = errors.New("the connection was closed without a response to CONNECT")
@@ -212,7 +212,7 @@ func (e *end) write() error {
 	}
 }
 
-// take returns the data that the caller has to write next. e.mu is held.
+// take returns the data that the caller has to write next. The caller has locked e.mu.
 func (e *end) take() []byte {
 	e.writing = true
 	if b := e.rest; len(b) > 0 {
@@ -224,9 +224,9 @@ func (e *end) take() []byte {
 	return b
 }
 
-// recycle keeps the memory of written data for the next. e.mu is held.
+// recycle keeps the memory of written data for the next. The caller has locked e.mu.
 func (e *end) recycle(b []byte) {
-	if cap(b) > cap(e.spare) && cap(b) <= maxHeld/8 {
+	if cap(b) > cap(e.spare) && cap(b) <= maxBuffered/8 {
 		e.spare = b
 	}
 }

@@ -9,7 +9,7 @@ import (
 
 // flow has the messages that cross a bridge in one direction, on one pair of connections. It
 // acknowledges each step of a message to the source only after the destination has acknowledged it.
-// All methods are called with relay.mu held.
+// The caller of each method has locked relay.mu.
 type flow struct {
 	r        *relay
 	from, to *end
@@ -25,9 +25,9 @@ type flow struct {
 	open       int // transfers whose identifier is in use at the destination
 	unanswered int // transfers in stagePublished
 	unfinished int
-	// heldBytes is the size of all messages in memory, unansweredBytes that of those in stagePublished.
-	heldBytes, unansweredBytes int
-	arrived, acknowledged      int // messages of the source with QoS 1 and 2
+	// bufferedBytes is the size of all messages in memory, unansweredBytes that of those in stagePublished.
+	bufferedBytes, unansweredBytes int
+	arrived, acknowledged          int // messages of the source with QoS 1 and 2
 
 	alone, probe *transfer // the only unanswered transfer, while it has to be; the same if it is a probe
 	probeUntil   time.Time
@@ -55,7 +55,7 @@ func (f *flow) isOut() bool { return f.to == f.r.remote }
 func (f *flow) add(t *transfer) {
 	f.all = append(f.all, t)
 	f.unfinished++
-	f.heldBytes += t.size()
+	f.bufferedBytes += t.size()
 	if t.sourceQoS > 0 {
 		f.byID[t.msg.PacketID] = t
 		f.arrived++
@@ -63,7 +63,7 @@ func (f *flow) add(t *transfer) {
 }
 
 // isBehind reports whether the flow has reached its limit in bytes.
-func (f *flow) isBehind() bool { return f.heldBytes+f.to.countUnsent() > maxHeld }
+func (f *flow) isBehind() bool { return f.bufferedBytes+f.to.countUnsent() > maxBuffered }
 
 // send sends the waiting messages for which the destination has room.
 func (f *flow) send(now time.Time) {
@@ -189,7 +189,7 @@ func (f *flow) onPublishAnswered(t *transfer, p *packet.Ack, now time.Time) {
 	case len(t.names) > 1:
 		f.release(t, now)
 	default:
-		f.heldBytes -= len(t.msg.Payload)
+		f.bufferedBytes -= len(t.msg.Payload)
 		t.stage, t.msg.Payload = stageReceived, nil
 		f.from.acknowledge(packet.TypePubrec, p.PacketID, packet.Success)
 	}
@@ -235,7 +235,7 @@ func (f *flow) release(t *transfer, now time.Time) {
 // drop counts the present copy of a waiting transfer as lost.
 func (f *flow) drop(t *transfer, why reason, cause string) {
 	f.r.onDropped(t, why, cause)
-	if t.mayBeHeld() && len(t.names) > 1 { // or the next copy would be taken for a repetition
+	if t.mayAwaitPubrel() && len(t.names) > 1 { // or the next copy would be taken for a repetition
 		f.open++
 		f.release(t, time.Now())
 		return
@@ -250,7 +250,7 @@ func (f *flow) drop(t *transfer, why reason, cause string) {
 // skip acknowledges a waiting transfer without sending it.
 func (f *flow) skip(t *transfer) {
 	t.names = nil
-	if t.mayBeHeld() { // the PUBREL of the source frees the identifier at the destination
+	if t.mayAwaitPubrel() { // the PUBREL of the source frees the identifier at the destination
 		f.from.acknowledge(packet.TypePubrec, t.msg.PacketID, packet.Success)
 		f.finish(t)
 		return
@@ -277,7 +277,7 @@ func (f *flow) endCopy(t *transfer) {
 
 // finish removes t from the flow.
 func (f *flow) finish(t *transfer) {
-	f.heldBytes -= t.size()
+	f.bufferedBytes -= t.size()
 	f.unfinished--
 	t.stage, t.msg.Payload = stageFinished, nil
 	if t.sourceQoS > 0 {

@@ -35,13 +35,13 @@ func (b *bridge) openLocal(ctx context.Context, o LocalOptions, window int) (*en
 
 // holdSession keeps the bridge's session on this node while there is no connection to the remote broker. The context
 // ends when the session is taken.
-func (b *bridge) holdSession(ctx context.Context) (held context.Context, release func(), err error) {
+func (b *bridge) holdSession(ctx context.Context) (owned context.Context, release func(), err error) {
 	e, err := b.openLocal(ctx, LocalOptions{Offline: true}, 1)
 	if err != nil {
 		return nil, nil, err
 	}
-	held, cancel := context.WithCancel(ctx)
-	context.AfterFunc(held, func() { e.nc.Close() })
+	owned, cancel := context.WithCancel(ctx)
+	context.AfterFunc(owned, func() { e.nc.Close() })
 	if err := b.subscribeHere(e); err != nil {
 		cancel()
 		return nil, nil, localError{err}
@@ -51,7 +51,7 @@ func (b *bridge) holdSession(ctx context.Context) (held context.Context, release
 		defer cancel()
 		_, _ = e.next()
 	}()
-	return held, func() { e.close(); cancel() }, nil
+	return owned, func() { e.close(); cancel() }, nil
 }
 
 // subscribeHere makes the subscriptions of the session those of the rules.

@@ -93,7 +93,7 @@ func newStream() *stream {
 	return s
 }
 
-// await returns when there is something to read, or why there will be nothing. s.mu is held.
+// await returns when there is something to read, or why there will be nothing. The caller has locked s.mu.
 func (s *stream) await() error {
 	for {
 		switch {
@@ -154,10 +154,10 @@ func (s *stream) tryWrite(b []byte) int {
 	return len(b)
 }
 
-// hasRoom reports whether a writer does not have to wait. s.mu is held.
+// hasRoom reports whether a writer does not have to wait. The caller has locked s.mu.
 func (s *stream) hasRoom() bool { return len(s.data)-s.first < maxPiped }
 
-// add appends b. s.mu is held.
+// add appends b. The caller has locked s.mu.
 func (s *stream) add(b []byte) {
 	if s.first > 0 && len(s.data)+len(b) > cap(s.data) {
 		s.data, s.first = s.data[:copy(s.data, s.data[s.first:])], 0

@@ -59,7 +59,7 @@ func (s *Set) Run(ctx context.Context) {
 	s.ctx = nil
 }
 
-// start begins the work of a bridge; s.mu is held.
+// start begins the work of a bridge. The caller has locked s.mu.
 func (s *Set) start(r *running) {
 	r.stop = func() {}
 	if s.halted[r.cfg.Name] {

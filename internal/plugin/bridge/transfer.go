@@ -57,8 +57,8 @@ type attempts struct {
 // size is the number of bytes that count against the limits of a flow.
 func (t *transfer) size() int { return len(t.sourceTopic) + len(t.msg.Payload) }
 
-// mayBeHeld reports whether the destination may hold the packet identifier until a PUBREL.
-func (t *transfer) mayBeHeld() bool { return t.msg.QoS == 2 && t.msg.Dup }
+// mayAwaitPubrel reports whether the destination may hold the packet identifier until a PUBREL.
+func (t *transfer) mayAwaitPubrel() bool { return t.msg.QoS == 2 && t.msg.Dup }
 
 // isExpired reports whether the message must not be sent any more. As in a queue, a message does not
 // expire once it may have arrived [MQTT-4.3.3-7].

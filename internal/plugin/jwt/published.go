@@ -128,7 +128,7 @@ func (p *published) nextDelay() time.Duration {
 	return time.Until(p.findDue())
 }
 
-// findDue returns the time of the next request. p.mu is held.
+// findDue returns the time of the next request. The caller has locked p.mu.
 func (p *published) findDue() time.Time {
 	switch {
 	case p.source.URL == "":
@@ -180,7 +180,7 @@ func (p *published) read(ctx context.Context) {
 	}
 }
 
-// replaceKeys puts a set into force, also an empty one: the issuer has then revoked its keys. p.mu is held.
+// replaceKeys puts a set into force, also an empty one: the issuer has then revoked its keys. The caller has locked p.mu.
 func (p *published) replaceKeys(set *keySet) {
 	p.keys = set.keys
 	warning := ""

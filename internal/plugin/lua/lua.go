@@ -233,12 +233,12 @@ func (e *Engine) Unload(path string) error {
 	return nil
 }
 
-// find returns the place of a script or -1; e.mu is held.
+// find returns the place of a script or -1. The caller has locked e.mu.
 func (e *Engine) find(path string) int {
 	return slices.IndexFunc(e.scripts, func(s *script) bool { return s.path == path })
 }
 
-// update makes the table of hooks; e.mu is held.
+// update makes the table of hooks. The caller has locked e.mu.
 func (e *Engine) update() {
 	var next table
 	for _, s := range e.scripts {

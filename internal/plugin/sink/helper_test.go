@@ -19,15 +19,15 @@ import (
 
 // fakeGroup is a group in which, by default, a job that fails ends, so that a test can count it.
 type fakeGroup struct {
-	mu          sync.Mutex // guards the fields below, and those of the members
-	changed     latch.Broadcast
-	declaration *groupinfo.Declaration
-	joinErr     error
-	waiting     []*Job
-	members     []*fakeMember
-	ended       map[string]string // by ID
-	added       int
-	mostHeld    int
+	mu           sync.Mutex // guards the fields below, and those of the members
+	changed      latch.Broadcast
+	declaration  *groupinfo.Declaration
+	joinErr      error
+	waiting      []*Job
+	members      []*fakeMember
+	ended        map[string]string // by ID
+	added        int
+	mostInFlight int
 	// retries makes a failed job return after a pause, until its 20th attempt.
 	retries bool
 }
@@ -78,10 +78,10 @@ func (g *fakeGroup) countEnds() map[string]int {
 }
 
 type fakeMember struct {
-	g       *fakeGroup
-	window  int
-	held    []*Job
-	hasLeft bool
+	g        *fakeGroup
+	window   int
+	inFlight []*Job
+	hasLeft  bool
 }
 
 func (g *fakeGroup) join(_ context.Context, o worker.Options) (_ Member, err error) {
@@ -97,10 +97,10 @@ func (m *fakeMember) Receive(ctx context.Context, limit int) ([]*Job, error) {
 			g.mu.Unlock()
 			return nil, errors.New("the membership has ended")
 		}
-		n, changed := min(limit, len(g.waiting), m.window-len(m.held)), g.changed.Next()
+		n, changed := min(limit, len(g.waiting), m.window-len(m.inFlight)), g.changed.Next()
 		jobs := slices.Clone(g.waiting[:n])
-		g.waiting, m.held = g.waiting[n:], append(m.held, jobs...)
-		g.mostHeld = max(g.mostHeld, len(m.held))
+		g.waiting, m.inFlight = g.waiting[n:], append(m.inFlight, jobs...)
+		g.mostInFlight = max(g.mostInFlight, len(m.inFlight))
 		g.mu.Unlock()
 		if n > 0 {
 			return jobs, nil
@@ -116,8 +116,8 @@ func (m *fakeMember) Receive(ctx context.Context, limit int) ([]*Job, error) {
 func (m *fakeMember) endJobs(end string, jobs ...*Job) {
 	m.g.change(func() {
 		for _, job := range jobs {
-			if i := slices.Index(m.held, job); i >= 0 {
-				m.held, m.g.ended[job.ID] = slices.Delete(m.held, i, i+1), end
+			if i := slices.Index(m.inFlight, job); i >= 0 {
+				m.inFlight, m.g.ended[job.ID] = slices.Delete(m.inFlight, i, i+1), end
 			}
 		}
 	})
@@ -140,7 +140,7 @@ func (m *fakeMember) Return(job *Job, d worker.Deferral) {
 	g := m.g
 	addFirst := func() { g.waiting = slices.Insert(g.waiting, 0, job) }
 	g.change(func() {
-		m.held = slices.DeleteFunc(m.held, func(held *Job) bool { return held == job })
+		m.inFlight = slices.DeleteFunc(m.inFlight, func(other *Job) bool { return other == job })
 		switch {
 		case d.Pause > 0:
 			time.AfterFunc(d.Pause, func() { g.change(addFirst) })
@@ -153,7 +153,7 @@ func (m *fakeMember) Return(job *Job, d worker.Deferral) {
 }
 
 func (m *fakeMember) Leave() {
-	m.g.change(func() { m.g.waiting, m.held, m.hasLeft = slices.Concat(m.held, m.g.waiting), nil, true })
+	m.g.change(func() { m.g.waiting, m.inFlight, m.hasLeft = slices.Concat(m.inFlight, m.g.waiting), nil, true })
 }
 
 // fakeTarget takes 10 ms for a write, and gives all its jobs the outcome of answer.

@@ -38,7 +38,7 @@ type Set struct {
 	cfg     Config
 	changed chan struct{} // capacity 1
 
-	// runMu is held while runners start or stop, which can take as long as a write.
+	// runMu is locked while runners start or stop, which can take as long as a write.
 	runMu     sync.Mutex
 	runners   map[groupinfo.Key]*runner
 	isStopped bool
@@ -116,7 +116,7 @@ func (s *Set) followDeclarations(ctx context.Context) {
 	}
 }
 
-// stopRunners is called with s.runMu held.
+// stopRunners requires that the caller has locked s.runMu.
 func (s *Set) stopRunners(ctx context.Context, isSelected func(*runner) bool) {
 	var stopping sync.WaitGroup
 	for key, r := range s.runners {

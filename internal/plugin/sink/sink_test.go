@@ -87,8 +87,8 @@ func TestWritesKeepToTheirLimits(t *testing.T) {
 				}})
 				time.Sleep(time.Minute)
 				expectEnds(t, g, ends{"completed": c.jobs})
-				if mostWriting != 3 || largest != c.wantBatch || g.mostHeld > 600 {
-					t.Errorf("up to %d writes of %d jobs, with %d jobs held", mostWriting, largest, g.mostHeld)
+				if mostWriting != 3 || largest != c.wantBatch || g.mostInFlight > 600 {
+					t.Errorf("up to %d writes of %d jobs, with %d jobs in flight", mostWriting, largest, g.mostInFlight)
 				}
 			})
 		})

@@ -62,8 +62,8 @@ func (n *notices) add(e *endpoint, id message.SessionID, body []byte) {
 	n.dispatch(id, b)
 }
 
-// dispatch passes the notifications of a session whose turn has come to the lanes of their URLs. n.mu is
-// held, so that no goroutine starts after finish has found none.
+// dispatch passes the notifications of a session whose turn has come to the lanes of their URLs. The caller has
+// locked n.mu, so that no goroutine starts after finish has found none.
 func (n *notices) dispatch(id message.SessionID, b *backlog) {
 	for next := b.takeNext(); next != nil; next = b.takeNext() {
 		next.endpoint.target.lanes[maphash.String(n.seed, id.ClientID)%numLanes].Add(func() {
@@ -80,7 +80,7 @@ func (n *notices) dispatch(id message.SessionID, b *backlog) {
 	}
 }
 
-// drop counts a notification for which there is no room; n.mu is held.
+// drop counts a notification for which there is no room. The caller has locked n.mu.
 func (n *notices) drop(e *endpoint) {
 	n.p.count.dropped.Inc()
 	if now := time.Now(); now.Sub(n.fullSaid) >= logInterval {

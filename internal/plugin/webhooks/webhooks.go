@@ -226,7 +226,7 @@ func (t *table) has(g *target) bool {
 	})
 }
 
-// replace puts a table in force; p.mu is held.
+// replace puts a table in force. The caller has locked p.mu.
 func (p *Plugin) replace(next *table) {
 	p.table.Store(next)
 	p.o.Changed()

@@ -12,7 +12,7 @@ import (
 )
 
 // ErrTakenBack is wrapped by Member.Err if a job has exceeded the ack timeout, or an operator has ended the membership. Unlike after
-// the stop of a node, the work on the held jobs is probably hung.
+// the stop of a node, the work on the jobs in flight is probably hung.
 var ErrTakenBack = errors.New("the broker has taken the jobs back")
 
 // connection is the MQTT side of a member. It carries only a few small packets, so no write has to wait.

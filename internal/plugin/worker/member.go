@@ -35,15 +35,15 @@ type Member struct {
 
 	mu         sync.Mutex // guards the fields below
 	attachment *queue.Attachment
-	held       map[*Job]uint16 // packet identifiers
-	ready      []*Job          // the held jobs that Receive has not returned yet
+	inFlight   map[*Job]uint16 // packet identifiers
+	ready      []*Job          // the jobs in flight that Receive has not returned yet
 	changed    *latch.Latch    // closed and replaced when Receive has a result
 	isDrained  bool
 	err        error // nil until the membership ends
 }
 
 func newMember(clientID, filter string) *Member {
-	return &Member{clientID: clientID, filter: filter, held: map[*Job]uint16{}, changed: new(latch.Latch)}
+	return &Member{clientID: clientID, filter: filter, inFlight: map[*Job]uint16{}, changed: new(latch.Latch)}
 }
 
 // ClientID returns the name under which the member appears in its group.
@@ -81,7 +81,7 @@ func (m *Member) takeReady(limit int) (jobs []*Job, changed *latch.Latch, err er
 	return jobs, m.changed, nil
 }
 
-// wakeReceivers is called with m.mu held.
+// wakeReceivers requires that the caller has locked m.mu.
 func (m *Member) wakeReceivers() {
 	m.changed.Close()
 	m.changed = new(latch.Latch)
@@ -122,9 +122,9 @@ func (m *Member) endJobs(jobs []*Job, event fate.Event, r fate.Request, reason s
 	pids := make([]uint16, 0, len(jobs))
 	m.mu.Lock()
 	for _, job := range jobs {
-		if pid, ok := m.held[job]; ok {
+		if pid, ok := m.inFlight[job]; ok {
 			pids = append(pids, pid)
-			delete(m.held, job)
+			delete(m.inFlight, job)
 		}
 	}
 	attachment := m.attachment
@@ -180,7 +180,7 @@ func (m *Member) recordEnd(reason error) {
 	defer m.mu.Unlock()
 	if m.err == nil {
 		m.err, m.ready = reason, nil
-		clear(m.held)
+		clear(m.inFlight)
 		m.wakeReceivers()
 	}
 }
@@ -214,7 +214,7 @@ func (r receiver) OnJob(o *queue.Out) {
 	m.mu.Lock()
 	isDrained := m.isDrained
 	if m.err == nil { // otherwise the job returns with the end of the session
-		m.held[job] = o.PacketID
+		m.inFlight[job] = o.PacketID
 	}
 	if m.err == nil && !isDrained {
 		m.ready = append(m.ready, job)

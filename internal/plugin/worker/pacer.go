@@ -33,7 +33,7 @@ type Holder interface {
 type Pacer struct {
 	judge  *blame.Judge
 	holder Holder
-	// waiting has the held jobs that are in no attempt.
+	// waiting has the received jobs that are in no attempt.
 	waiting []*Job
 	// outage is nil unless the target is at fault.
 	outage *Outage

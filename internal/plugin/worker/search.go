@@ -3,7 +3,7 @@ package worker
 import "time"
 
 const (
-	// firstSearch is the pause after which tries look beyond the held jobs. A shorter outage leaves the order of the backlog alone.
+	// firstSearch is the pause after which tries look beyond the jobs in flight. A shorter outage leaves the order of the backlog alone.
 	firstSearch = 4
 	// These limit one search, because the group writes each job that it passes. The next search continues from there.
 	maxSearchJobs  = 2048

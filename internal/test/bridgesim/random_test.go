@@ -325,8 +325,8 @@ func (w *workload) checkIncoming() {
 			w.failAbout(name, "was acknowledged to the remote broker and not received")
 		}
 	}
-	if s := w.remote.session; len(s.queue)+len(s.held) > 0 || len(s.subs) != 1 {
-		w.fail("at the remote broker %d messages wait, %d are not released, and %d subscriptions exist", len(s.queue), len(s.held), len(s.subs))
+	if s := w.remote.session; len(s.queue)+len(s.unreleased) > 0 || len(s.subs) != 1 {
+		w.fail("at the remote broker %d messages wait, %d are not released, and %d subscriptions exist", len(s.queue), len(s.unreleased), len(s.subs))
 	}
 	w.T.Logf("%d incoming messages", len(w.remote.taken))
 }

@@ -66,10 +66,10 @@ type link struct {
 }
 
 type remoteSession struct {
-	subs   map[string]message.Subscription
-	held   map[uint16]packet.Publish // QoS 2 from the bridge, until PUBREL
-	queue  []*outgoing
-	lastID uint16
+	subs       map[string]message.Subscription
+	unreleased map[uint16]packet.Publish // QoS 2 from the bridge, until PUBREL
+	queue      []*outgoing
+	lastID     uint16
 }
 
 type outgoing struct {
@@ -260,7 +260,7 @@ func (r *remote) onConnect(p *packet.Connect, verdict packet.Reason) {
 	r.link.isAccepted = true
 	present := r.session != nil && !p.CleanStart
 	if !present {
-		r.session = &remoteSession{subs: map[string]message.Subscription{}, held: map[uint16]packet.Publish{}}
+		r.session = &remoteSession{subs: map[string]message.Subscription{}, unreleased: map[uint16]packet.Publish{}}
 	}
 	r.c.History.Add("remote", "CONNECT level %d, session present %v", levelOf(p), present)
 	r.send(&packet.Connack{SessionPresent: present, ReceiveMaximum: remoteWindow, HasMaximumQoS: r.maxQoS1, MaximumQoS: 1})
@@ -269,18 +269,18 @@ func (r *remote) onConnect(p *packet.Connect, verdict packet.Reason) {
 func (r *remote) onPublish(p *packet.Publish, verdict packet.Reason) {
 	s, m := r.session, *p
 	m.Payload = bytes.Clone(p.Payload)
-	_, isHeld := s.held[p.PacketID]
+	_, isUnreleased := s.unreleased[p.PacketID]
 	switch {
-	case p.QoS == 2 && isHeld:
+	case p.QoS == 2 && isUnreleased:
 		verdict = accept
 	case verdict != accept:
 		if p.Dup {
 			r.refusedAgain[p.Topic] = true
 		}
-	case p.QoS == 2 && len(s.held) >= remoteWindow:
+	case p.QoS == 2 && len(s.unreleased) >= remoteWindow:
 		verdict = packet.QuotaExceeded
 	case p.QoS == 2:
-		if s.held[p.PacketID] = m; !r.deliversAtPubrel {
+		if s.unreleased[p.PacketID] = m; !r.deliversAtPubrel {
 			r.deliver(m)
 		}
 	default:
@@ -309,10 +309,10 @@ func (r *remote) retain(p packet.Publish) {
 func (r *remote) onAck(p *packet.Ack) {
 	s := r.session
 	if p.Kind == packet.TypePubrel {
-		if m, ok := s.held[p.PacketID]; ok && r.deliversAtPubrel {
+		if m, ok := s.unreleased[p.PacketID]; ok && r.deliversAtPubrel {
 			r.deliver(m)
 		}
-		delete(s.held, p.PacketID)
+		delete(s.unreleased, p.PacketID)
 		r.send(&packet.Ack{Kind: packet.TypePubcomp, PacketID: p.PacketID})
 		return
 	}

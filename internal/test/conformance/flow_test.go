@@ -27,7 +27,7 @@ var flowRows = []row{
 	{v5: "MQTT-3.3.4-7", where: inBubble, set: func(s *session.Settings) { s.ReceiveMaxBroker = 3 }, run: receiveMaximumOfTheBroker},
 	{v5: "MQTT-3.3.4-9 MQTT-4.9.0-1 MQTT-4.9.0-2", run: receiveMaximumOfTheClient},
 	{v5: "MQTT-3.3.4-9", name: "over reconnections", run: receiveMaximumAgain},
-	{v5: "MQTT-3.3.4-10 MQTT-4.9.0-3", run: onlyPublishIsHeldBack},
+	{v5: "MQTT-3.3.4-10 MQTT-4.9.0-3", run: onlyPublishWaitsForQuota},
 
 	{
 		rule: "response-information", only5: true, where: inBubble,
@@ -311,7 +311,7 @@ func receiveMaximumAgain(e *env) {
 	c.silent()
 }
 
-func onlyPublishIsHeldBack(e *env) {
+func onlyPublishWaitsForQuota(e *env) {
 	c := e.join("c", receiveMax(1))
 	c.subscribe(e.topic("a"), 2)
 	p := e.join("p")

@@ -180,7 +180,7 @@ func release() {
 	}
 }
 
-// closeServers is called with shared.mu held.
+// closeServers requires that the caller has locked shared.mu.
 func closeServers() {
 	for _, s := range shared.servers {
 		_ = s.kill()

@@ -58,7 +58,7 @@ func reset(c *mqtttest.Conn) {
 
 // press writes b again and again until n bytes are through, the broker has
 // closed the connection, or it has read nothing for stall: then the sender has
-// been held up, as it should be. It returns the bytes that were taken.
+// been blocked, as it should be. It returns the bytes that were taken.
 func press(c *mqtttest.Conn, b []byte, n int, stall time.Duration) (sent int) {
 	for sent < n {
 		c.SetWriteDeadline(time.Now().Add(stall))

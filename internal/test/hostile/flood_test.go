@@ -14,8 +14,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/kit/mqtttest"
 )
 
-// stall is how long the broker may take nothing before a flood counts as held
-// up; budget is how many bytes a flood sends at most over each connection.
+// stall is how long the broker may take nothing before a flood counts as
+// blocked; budget is how many bytes a flood sends at most over each connection.
 const (
 	stall  = 300 * time.Millisecond
 	budget = 2 << 20
@@ -111,9 +111,9 @@ var floods = []flood{
 	{"UNSUBSCRIBE with many filters", 5, 2, 16 << 20, true, filters(false)}, // up to 10 MB were measured
 }
 
-// measureHeld returns the heap of a broker that is busy. A collection counts all that is allocated while it runs, so the lowest of
+// measureBusyHeap returns the heap of a broker that is busy. A collection counts all that is allocated while it runs, so the lowest of
 // several readings is the closest.
-func measureHeld() int64 {
+func measureBusyHeap() int64 {
 	heap := measure().heap
 	for range 4 {
 		heap = min(heap, measure().heap)
@@ -129,10 +129,10 @@ func TestFloods(t *testing.T) {
 	for _, f := range floods {
 		t.Run(f.name, func(t *testing.T) {
 			s.t = t
-			attack := func(held func()) {
+			attack := func(whileOpen func()) {
 				many(t, s.addr, f.conns, func(i int) (*mqtttest.Conn, error) {
 					return join(s.addr, packet.Connect{Version: f.version, ClientID: fmt.Sprint("flood", i), CleanStart: true})
-				}, func(i int, c *mqtttest.Conn) error { return f.run(t, s, c, i) }, held)
+				}, func(i int, c *mqtttest.Conn) error { return f.run(t, s, c, i) }, whileOpen)
 				s.idle(2)
 			}
 			if f.warm {
@@ -143,7 +143,7 @@ func TestFloods(t *testing.T) {
 			before := measure()
 			p.window()
 			attack(func() {
-				used := (measureHeld() - before.heap) / int64(f.conns)
+				used := (measureBusyHeap() - before.heap) / int64(f.conns)
 				t.Logf("%d KiB for each connection; the probe's p99: %v", used>>10, p.window())
 				most := f.each * clustertest.Slowdown
 				if *soak { // packets have three times the filters, and more is under way
@@ -199,7 +199,7 @@ func TestSlowReaders(t *testing.T) {
 		if err := <-done; err != nil {
 			t.Errorf("the publisher was not acknowledged: %v", err)
 		}
-		used := measureHeld() - before.heap
+		used := measureBusyHeap() - before.heap
 		t.Logf("%d messages in %v; %d KiB in use; the probe's p99: %v", messages, time.Since(begin), used>>10, p.window())
 		// All subscribers share the messages. Each has its own entries, and the data of its writer.
 		if most := int64(3*limit*size + 10*(limit*500+256<<10)); used > most*clustertest.Slowdown {
@@ -255,7 +255,7 @@ func TestRetainedFlood(t *testing.T) {
 		press(c, mqtttest.Encode(c.Version, ps...), 20<<10, stall)
 		return nil
 	}, func() {
-		used := (measureHeld() - before.heap) / 8
+		used := (measureBusyHeap() - before.heap) / 8
 		t.Logf("%d KiB for each connection; the probe's p99: %v", used>>10, p.window())
 		if used > clustertest.Slowdown*6<<20 { // max_online_messages and the list of retained messages
 			t.Errorf("%d KiB for each connection", used>>10)

@@ -15,8 +15,8 @@ import (
 )
 
 // many opens n connections at once and runs fn with each; they are closed when
-// all are done. held is called while all are still open.
-func many(t *testing.T, addr string, n int, open func(i int) (*mqtttest.Conn, error), fn func(i int, c *mqtttest.Conn) error, held func()) {
+// all are done. whileOpen is called while all are still open.
+func many(t *testing.T, addr string, n int, open func(i int) (*mqtttest.Conn, error), fn func(i int, c *mqtttest.Conn) error, whileOpen func()) {
 	t.Helper()
 	conns := make([]*mqtttest.Conn, n)
 	var wg sync.WaitGroup
@@ -33,8 +33,8 @@ func many(t *testing.T, addr string, n int, open func(i int) (*mqtttest.Conn, er
 		})
 	}
 	wg.Wait()
-	if held != nil {
-		held()
+	if whileOpen != nil {
+		whileOpen()
 	}
 	for _, c := range conns {
 		if c != nil {

@@ -20,7 +20,7 @@ const (
 	sentKB
 	// allocations also shows repeated reads, because the store allocates each message that it returns.
 	allocations
-	// heapKB is what the engines hold after the operation, beyond what they held when they were empty.
+	// heapKB is what the engines use after the operation, beyond what they used when they were empty.
 	heapKB
 	cpuMilliseconds
 	quantityCount

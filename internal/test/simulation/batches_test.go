@@ -38,8 +38,8 @@ func TestRaisedLimitGivesASlowPahoWorkerNoSecondJob(t *testing.T) {
 		q.produce(a, 2, numbered("j", 20)...)
 		for range 20 {
 			time.Sleep(time.Second)
-			if held := len(w.Got()) + len(w.Unreleased()) - len(w.Done()); held > 1 {
-				q.T.Fatalf("the worker holds %d jobs", held)
+			if inFlight := len(w.Got()) + len(w.Unreleased()) - len(w.Done()); inFlight > 1 {
+				q.T.Fatalf("the worker holds %d jobs", inFlight)
 			}
 		}
 	}, "max_inflight_messages", "1000")

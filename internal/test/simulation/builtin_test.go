@@ -148,8 +148,8 @@ func TestBuiltInMemberHoldsFewLargeJobs(t *testing.T) {
 		for done := 0; done < 60; {
 			jobs := receiveAll(m)
 			queue, _ := b.Parts().Queues.Info(message.SessionID{ClientID: m.ClientID()})
-			if held := queue.Pending + queue.Inflight; len(jobs) == 0 || held > 8 {
-				q.T.Fatalf("after %d jobs the member got %d, and holds %d", done, len(jobs), held)
+			if inFlight := queue.Pending + queue.Inflight; len(jobs) == 0 || inFlight > 8 {
+				q.T.Fatalf("after %d jobs the member got %d, and holds %d", done, len(jobs), inFlight)
 			}
 			m.Complete(jobs...)
 			done += len(jobs)

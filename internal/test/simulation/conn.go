@@ -54,7 +54,7 @@ func newPipe(n *Network, name string, from, to *endpoint) *pipe {
 	return &pipe{net: n, from: from, to: to, delays: n.schedule.newGenerator(name), changed: make(chan struct{})}
 }
 
-// signal wakes all waiting goroutines. p.mu is held.
+// signal wakes all waiting goroutines. The caller has locked p.mu.
 func (p *pipe) signal() {
 	close(p.changed)
 	p.changed = make(chan struct{})

@@ -22,7 +22,7 @@ var damages = flag.Int("damages", 12, "ways in which TestDamagedFile damages a d
 
 const (
 	ownStore    = `^messages/`
-	heldCopy    = `^messages/replicas/\w+/`
+	storedCopy  = `^messages/replicas/\w+/`
 	metadataLog = `^meta/raft/entries/`
 )
 
@@ -30,8 +30,8 @@ const (
 // consecutive seeds combine each with every damage.
 var fileKinds = []string{
 	ownStore + `\d+\.sst`, ownStore + `\d+\.log`, ownStore + `MANIFEST`, metadataLog + `\d+\.sst`, metadataLog + `\d+\.log`,
-	`^meta/raft/snapshots/`, heldCopy + `\d+\.log`, ownStore + `marker\.[mf]`, heldCopy + `\d+\.sst`, metadataLog + `MANIFEST`,
-	`^meta/overlay`, `^meta/node\.id`, `^meta/incarnation`, heldCopy + `MANIFEST`, heldCopy + `marker`, metadataLog + `marker`,
+	`^meta/raft/snapshots/`, storedCopy + `\d+\.log`, ownStore + `marker\.[mf]`, storedCopy + `\d+\.sst`, metadataLog + `MANIFEST`,
+	`^meta/overlay`, `^meta/node\.id`, `^meta/incarnation`, storedCopy + `MANIFEST`, storedCopy + `marker`, metadataLog + `marker`,
 	`OPTIONS`, `inventory|marker\.synced`, `^[^/]*$|LOCK|raft/log$|replicas/[^/]*$`, ownStore + `\d+\.sst`, ownStore + `\d+\.log`,
 }
 
@@ -95,7 +95,7 @@ func (r *damageRun) publishSome(n *simulation.Node) {
 // damage returns the path of the file. Of logs and manifests it takes the newest, because the others are no longer read.
 func (r *damageRun) damage(kind string, d faultfs.Damage) string {
 	if len(r.c.Nodes) == 1 {
-		kind = strings.Replace(kind, heldCopy, ownStore, 1)
+		kind = strings.Replace(kind, storedCopy, ownStore, 1)
 	}
 	pattern := regexp.MustCompile(kind)
 	paths := slices.DeleteFunc(r.home.ListFiles(), func(path string) bool { return !pattern.MatchString(path) })
@@ -212,7 +212,7 @@ func damageOneFile(c *simulation.Cluster, seed int) {
 // Nobody restarts the node or reads the queue.
 func TestScrubFindsDamage(t *testing.T) {
 	t.Parallel()
-	for i, dir := range []string{ownStore, heldCopy, metadataLog} {
+	for i, dir := range []string{ownStore, storedCopy, metadataLog} {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			bubble(t, damageOptions(i, 2), func(c *simulation.Cluster) {
 				r := newDamageRun(c, i)
@@ -273,7 +273,7 @@ func TestDamagedCopyOfRemovedNodeIsSalvaged(t *testing.T) {
 		r := newDamageRun(c, 3)
 		r.other().Kill()
 		r.home.Kill()
-		r.damage(heldCopy+`MANIFEST`, faultfs.Delete)
+		r.damage(storedCopy+`MANIFEST`, faultfs.Delete)
 		startNode(c, r.home)
 		c.Await("the other node is given up", func() error { return r.home.GiveUp(r.other().FullName()) })
 		r.expectAll(r.home)

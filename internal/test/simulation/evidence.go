@@ -129,7 +129,7 @@ func (w *witness) OnMerged(id message.SessionID, m *message.Message, isWaiting b
 }
 
 func (w *witness) OnHeld(id message.SessionID, awaited message.NodeID) {
-	const maxPause = 500 * time.Millisecond // a queue judges its held message more often
+	const maxPause = 500 * time.Millisecond // a queue judges its waiting message more often
 	e, h := &w.n.c.evidence, w.n.c.History
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -157,7 +157,7 @@ func (s *Sending) kept() {
 	}
 }
 
-// recordEnd records the end of the present connection, if there is one. cl.mu is held.
+// recordEnd records the end of the present connection, if there is one. The caller has locked cl.mu.
 func (cl *Client) recordEnd(byClient bool) {
 	if cl.conn == nil {
 		return

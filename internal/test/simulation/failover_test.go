@@ -362,10 +362,10 @@ func TestReplicasAreSpreadOverTheMembers(t *testing.T) {
 	t.Parallel()
 	bubble(t, simulation.Options{Seed: 6, Nodes: 5}, func(c *simulation.Cluster) {
 		awaitCopies(c)
-		held := map[message.NodeID]int{}
+		copies := map[message.NodeID]int{}
 		for _, n := range c.Nodes {
-			if held[findCurrentHolder(n)]++; held[findCurrentHolder(n)] > 2 {
-				c.T.Fatalf("the members hold %v", held)
+			if copies[findCurrentHolder(n)]++; copies[findCurrentHolder(n)] > 2 {
+				c.T.Fatalf("the members hold %v", copies)
 			}
 		}
 	})

@@ -23,7 +23,7 @@ type Network struct {
 	listeners map[string]*socket
 	hosts     map[string]string // by the addresses on which they have ever listened
 	conns     map[*Conn]*Conn   // each end to the other
-	closed    []*pipe           // of closed ends since the last Heal: their last bytes may be held back
+	closed    []*pipe           // of closed ends since the last Heal: their last bytes may be delayed
 	cut       map[direction]int // how many faults block each direction
 	changed   chan struct{}     // closed and replaced when cut changes
 	slow      time.Duration     // the most that a segment takes between hosts
@@ -171,9 +171,9 @@ func (n *Network) reopen(selected func(direction) bool) {
 	collect := func(p *pipe) (isFree bool) {
 		isFree = true
 		for _, d := range p.listBarriers() {
-			if _, isHeld := n.cut[d]; isHeld && selected(d) {
+			if _, isCut := n.cut[d]; isCut && selected(d) {
 				pipes = append(pipes, p)
-			} else if isHeld {
+			} else if isCut {
 				isFree = false
 			}
 		}

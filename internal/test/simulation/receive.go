@@ -91,7 +91,7 @@ func (cl *Client) Unreleased() (payloads []string) {
 	return payloads
 }
 
-// onPublish handles a PUBLISH of the broker. cl.mu is held, as in all functions below.
+// onPublish handles a PUBLISH of the broker. The caller has locked cl.mu, as in all functions below.
 func (cl *Client) onPublish(conn *Conn, p *packet.Publish) {
 	p.Payload = Unpad(p.Payload)
 	cl.c.History.Add(cl.ID, "got %s %s qos=%d dup=%v pid=%d #%d on %s", p.Topic, p.Payload, p.QoS, p.Dup, p.PacketID, cl.number, cl.node.Name)
@@ -135,13 +135,13 @@ func (cl *Client) beginExchange(p *packet.Publish) *incoming {
 		},
 	}
 	cl.incoming = append(cl.incoming, in)
-	var held *incoming
+	var earlier *incoming
 	if p.QoS == 2 {
-		held, cl.have[p.PacketID] = cl.have[p.PacketID], in
+		earlier, cl.have[p.PacketID] = cl.have[p.PacketID], in
 	}
-	if held != nil {
-		in.CollidesWith, held.CollidesWith = held.Payload, payload
-		cl.c.History.Add(cl.ID, "%s has the packet identifier of %s, which awaits PUBREL", payload, held.Payload)
+	if earlier != nil {
+		in.CollidesWith, earlier.CollidesWith = earlier.Payload, payload
+		cl.c.History.Add(cl.ID, "%s has the packet identifier of %s, which awaits PUBREL", payload, earlier.Payload)
 	} else if p.QoS < 2 || !cl.DeliversAtRelease {
 		cl.deliverMessage(in)
 	}

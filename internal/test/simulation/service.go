@@ -13,7 +13,7 @@ import (
 
 // This file records how the nodes treat their clients: when they claim to be ready, and whom they deny something.
 
-// recordDenial records a packet of the broker if it says that the client lacks a permission. cl.mu is held.
+// recordDenial records a packet of the broker if it says that the client lacks a permission. The caller has locked cl.mu.
 func (cl *Client) recordDenial(p packet.Packet) {
 	denying := []packet.Reason{packet.BadUserNameOrPassword, packet.NotAuthorized, packet.Banned, packet.ClientIdentifierNotValid}
 	var kind packet.Type

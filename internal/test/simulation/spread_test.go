@@ -14,11 +14,11 @@ import (
 )
 
 func countCopies(c *simulation.Cluster) map[message.NodeID]int {
-	held := map[message.NodeID]int{}
+	copies := map[message.NodeID]int{}
 	for _, r := range c.Nodes[0].Parts().Meta.Replicas() {
-		held[r.Holder]++
+		copies[r.Holder]++
 	}
-	return held
+	return copies
 }
 
 // Four nodes run in one zone, and three are added in another, one after the other.
@@ -36,8 +36,8 @@ func TestCopiesSpreadOverANewZone(t *testing.T) {
 			time.Sleep(5 * time.Second)
 		}
 		time.Sleep(15 * time.Second)
-		if held := countCopies(c); slices.Max(slices.Collect(maps.Values(held))) > 2 {
-			t.Errorf("the nodes hold %v", held)
+		if copies := countCopies(c); slices.Max(slices.Collect(maps.Values(copies))) > 2 {
+			t.Errorf("the nodes hold %v", copies)
 		}
 		before := first.Meta.Replicas()
 		time.Sleep(20 * time.Second)
@@ -123,8 +123,8 @@ func TestFaultDuringTheMoveOfACopy(t *testing.T) {
 					}
 				}
 				c.Await("all copies are in the other zone", func() error {
-					if held := countCopies(c)[c.Nodes[3].Parts().Node]; held != 3 {
-						return fmt.Errorf("it has %d", held)
+					if copies := countCopies(c)[c.Nodes[3].Parts().Node]; copies != 3 {
+						return fmt.Errorf("it has %d", copies)
 					}
 					return c.CheckSettled()
 				})

@@ -250,15 +250,15 @@ func TestWorkQueueHungWorkerHoldsOnlyItsWindow(t *testing.T) {
 				q.declare(groupRules{Window: window})
 				q.produce(a, 2, numbered("a", 50)...)
 				q.produce(b, 2, numbered("b", 50)...)
-				hung, held := q.join(q.newWorker("hung", true, -1), a), cmp.Or(window, 1)
+				hung, taken := q.join(q.newWorker("hung", true, -1), a), cmp.Or(window, 1)
 				time.Sleep(time.Second)
 				q.join(q.newWorker("w", true, 0), b)
-				q.expectFigures(groupFigures{inFlight: held, completed: 100 - held})
-				if m := a.Parts().Groups.Reports()[0].Members[0]; len(hung.Got()) != held || m.InFlight != held || m.Window != held || m.OldestDispatch.IsZero() {
+				q.expectFigures(groupFigures{inFlight: taken, completed: 100 - taken})
+				if m := a.Parts().Groups.Reports()[0].Members[0]; len(hung.Got()) != taken || m.InFlight != taken || m.Window != taken || m.OldestDispatch.IsZero() {
 					q.T.Errorf("the worker got %d jobs, and is reported as %+v", len(hung.Got()), m)
 				}
 				q.restart(a)
-				q.expectFigures(groupFigures{inFlight: held, completed: 100 - held})
+				q.expectFigures(groupFigures{inFlight: taken, completed: 100 - taken})
 			})
 		})
 	}

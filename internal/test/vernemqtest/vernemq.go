@@ -67,8 +67,8 @@ type VerneMQ struct {
 	// MaxRows is the longest list that the HTTP API builds before its idle timeout closes the
 	// connection; 0 is no limit.
 	MaxRows int
-	// Withhold is asked before a retained message is sent, and drops it if it returns true. It is
-	// called with the lock held, and may be nil.
+	// Withhold is asked before a retained message is sent, and drops it if it returns true. The caller
+	// has locked the mutex. It may be nil.
 	Withhold func(topic string) bool
 
 	// Address is that of the MQTT listener, API the URL of the other one.

@@ -124,7 +124,7 @@ func (s *commandScripts) awaitFigures(ts *testscript.TestScript, _ bool, args []
 }
 
 func describeFigures(g *pb.Group) string {
-	all := fmt.Sprintf("members=%d waiting=%d held=%d completed=%d dead=%d",
+	all := fmt.Sprintf("members=%d waiting=%d in_flight=%d completed=%d dead=%d",
 		g.GetMembers(), g.GetWaiting()+g.GetRetrying(), g.GetInFlight(), g.GetCompleted(), g.GetDead())
 	return strings.Join(slices.DeleteFunc(strings.Fields(all), func(f string) bool { return strings.HasSuffix(f, "=0") }), " ")
 }

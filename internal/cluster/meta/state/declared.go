@@ -41,7 +41,7 @@ func (v *View) Declarations() (out []*groupinfo.Declaration) {
 }
 
 // putGroup applies a PutGroup command. After a netsplit the stamps decide, because the operator was already told that the
-// condition held.
+// condition was met.
 func (s *State) putGroup(c *metapb.Command, p *metapb.PutGroup) Result {
 	d := DeclarationFromPB(p.GetGroup())
 	key := declarationKey(d.Key)

@@ -11,8 +11,8 @@ func (v *View) StopHolder() (*Member, bool) { return v.members.Get(v.stopHolder)
 // reserveStop grants or ends the reservation of the proposing node. It has no effect while another member holds one.
 func (s *State) reserveStop(c *metapb.Command) {
 	node := message.NodeID(c.GetOrigin())
-	switch holder, isHeld := s.StopHolder(); {
-	case isHeld && holder.ID != node:
+	switch holder, isReserved := s.StopHolder(); {
+	case isReserved && holder.ID != node:
 	case c.GetReserveStop().GetRelease():
 		s.stopHolder = 0
 	default:

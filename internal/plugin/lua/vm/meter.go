@@ -26,7 +26,7 @@ type meter struct {
 	steps    int
 	grown    int64 // bytes since the state was measured, as they are estimated
 	allowed  int64 // growth until it is measured again
-	held     int64 // bytes when it was measured
+	measured int64 // bytes when it was measured
 	err      error
 	over     chan struct{} // closed and set when err is
 
@@ -90,13 +90,13 @@ func (m *meter) check() {
 
 // measure looks at what the state holds; more are bytes that it is about to take.
 func (m *meter) measure(more int64) {
-	held := m.state.measure(m.limit) + more
-	m.allowed = max(m.limit-held, m.limit/4)
-	if real := max(held-m.held, 1); more == 0 && m.grown > real { // most of it was garbage: look less often
+	size := m.state.measure(m.limit) + more
+	m.allowed = max(m.limit-size, m.limit/4)
+	if real := max(size-m.measured, 1); more == 0 && m.grown > real { // most of it was garbage: look less often
 		m.allowed *= min(m.grown/real, maxEstimate)
 	}
-	m.grown, m.held = 0, held-more
-	if held > m.limit {
+	m.grown, m.measured = 0, size-more
+	if size > m.limit {
 		m.stop(m.tooMuch())
 	}
 }
@@ -116,7 +116,7 @@ func (m *meter) grow(n int) {
 
 // reserve counts n bytes, and stops the call if they do not fit.
 func (m *meter) reserve(n int) {
-	if m.grown += int64(n); m.grown > m.allowed || m.held+int64(n) > m.limit {
+	if m.grown += int64(n); m.grown > m.allowed || m.measured+int64(n) > m.limit {
 		m.measure(int64(n))
 	}
 }

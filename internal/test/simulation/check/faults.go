@@ -158,7 +158,7 @@ func findCrash(r *record.Run, node string, after record.Time) record.Time {
 	return record.Never
 }
 
-// hasHolder reports whether a node that held the copy of another one during an interval matches.
+// hasHolder reports whether a node that stored the copy of another one during an interval matches.
 func (k *checker) hasHolder(node string, from, to record.Time, match func(holder string) bool) bool {
 	return slices.ContainsFunc(k.Holdings, func(h record.Holding) bool { return h.Node == node && h.Overlaps(from, to) && match(h.Holder) })
 }

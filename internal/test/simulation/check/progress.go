@@ -165,7 +165,7 @@ func (k *checker) belongsToOther(d delivery, member *record.Subscriber, due reco
 }
 
 // hasWaitedForOutcome reports whether a node that may have delivered the message was out of reach. It has handled the message, or
-// has held the copy of a node that did, while that one was down or unreachable.
+// has stored the copy of a node that did, while that one was down or unreachable.
 func (k *checker) hasWaitedForOutcome(d delay) bool {
 	from := d.due - Patience
 	path := k.listPath(d.delivery, d.due)
@@ -186,8 +186,8 @@ func (k *checker) hasWaitedForMember(d delay) bool {
 		isBound := wasSent && member != d.idle && member.Durable && d.isAtMostOnce()
 		return slices.ContainsFunc(member.Connections, func(c record.Connection) bool {
 			hadJob := c.Node == x.Node || c.To > x.At
-			isHeld := isBound || k.isHung(member, c, d.due)
-			return hadJob && c.From < d.due && c.To < arrived.At && k.isBroken(c) && isHeld
+			staysWithMember := isBound || k.isHung(member, c, d.due)
+			return hadJob && c.From < d.due && c.To < arrived.At && k.isBroken(c) && staysWithMember
 		})
 	})
 }

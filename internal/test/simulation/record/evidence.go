@@ -85,7 +85,7 @@ type Move struct {
 	Group, Payload string
 }
 
-// Wait is a time in which the queue of a client on Node held its messages, because Awaited may have had older ones.
+// Wait is a time in which the queue of a client on Node delayed its messages, because Awaited may have had older ones.
 type Wait struct {
 	Interval
 	Node, Client, Awaited string
