@@ -1,8 +1,10 @@
 package replica
 
 import (
+	"errors"
 	"fmt"
 	"net"
+	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -181,4 +183,172 @@ func (g *gate) state() gateState {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return gateState{g.appended, g.accepted, g.isOpen, g.isLate, g.stream, g.next}
+}
+
+// At a light load, waking a goroutine costs more than sending a group. While the holder has all groups, the stream's goroutine therefore
+// lends its connection to the committer, which sends a group before its own sync and reads the answer after it. Whatever the
+// committer does not finish, it leaves to that goroutine.
+
+// maxLoanBytes is the size of the largest request that the committer sends itself. An empty socket takes that much without
+// waiting, and the stream's goroutine encrypts larger groups while the committer syncs.
+const maxLoanBytes = 15 << 10
+
+// loan is the connection to the holder while the stream's goroutine is idle. Only the goroutine that has received it from
+// stream.lent may use it.
+type loan struct {
+	sender *frameSender
+	// unanswered is the end of the request whose answer has not been read, or zero.
+	unanswered mark
+	// err is why the connection cannot be used any more.
+	err error
+}
+
+func (l *loan) isAwaitingAnswer() bool { return l.err == nil && l.unanswered != mark{} }
+
+// lend offers the connection to the committer, and returns the function that takes it back.
+func (s *stream) lend(frames *frameSender) (reclaim func() error) {
+	s.lent <- &loan{sender: frames}
+	return func() error {
+		l := <-s.lent
+		if l.isAwaitingAnswer() {
+			frames.conn.SetDeadline(time.Now().Add(frames.timeout))
+			s.recordAnswer(l, frames.readAnswer())
+		}
+		return l.err
+	}
+}
+
+// borrow returns the loan, which the caller puts back into lent, or nil.
+func (s *stream) borrow() *loan {
+	select {
+	case l := <-s.lent:
+		return l
+	default:
+		return nil
+	}
+}
+
+// trySend writes the waiting entries to a borrowed connection, and reports whether it could.
+func (s *stream) trySend(deadline time.Time) bool {
+	l := s.borrow()
+	if l == nil {
+		return false
+	}
+	defer func() { s.lent <- l }()
+	if l.err != nil || l.isAwaitingAnswer() || !s.log.hasAtMost(maxLoanBytes) {
+		return false
+	}
+	after, list, ok := s.log.read()
+	if !ok {
+		return false
+	}
+	l.sender.conn.SetWriteDeadline(deadline)
+	l.err = l.sender.writeEntries(after.index, list)
+	l.unanswered = after.advance(list)
+	return l.err == nil
+}
+
+// tryReceive reads the answer to trySend until the deadline, or until the gate changes.
+func (s *stream) tryReceive(deadline time.Time) {
+	l := s.borrow()
+	if l == nil {
+		return
+	}
+	defer func() { s.lent <- l }()
+	if !l.isAwaitingAnswer() {
+		return
+	}
+	err := s.primary.gate.readUntilChange(s, l.sender.conn, deadline, l.sender.readAnswer)
+	if errors.Is(err, os.ErrDeadlineExceeded) || !s.recordAnswer(l, err) {
+		latch.Signal(s.appended)
+	}
+}
+
+// recordAnswer records the answer to the request of a loan. It reports whether the holder has all groups.
+func (s *stream) recordAnswer(l *loan, answer error) (hasAll bool) {
+	end := l.unanswered
+	l.unanswered, l.err = mark{}, answer
+	if answer != nil {
+		return false
+	}
+	hasAll = s.log.trim(end.index)
+	s.primary.gate.accept(s, end.position)
+	return hasAll
+}
+
+// readUntilChange calls read, which fails with os.ErrDeadlineExceeded as soon as the gate may answer a group without the stream.
+func (g *gate) readUntilChange(s *stream, c net.Conn, deadline time.Time, read func() error) error {
+	g.mu.Lock()
+	if g.isOpen || g.isStopping || g.stream != s {
+		g.mu.Unlock()
+		return os.ErrDeadlineExceeded
+	}
+	c.SetReadDeadline(deadline)
+	g.reading = c
+	g.mu.Unlock()
+
+	err := read()
+
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.reading = nil
+	return err
+}
+
+// A deferred group has only writes that nobody waits for, such as the deletion of a finished job. It enters the log together with the
+// next group, so that both share one fsync on each node. Until then the holder has it in memory, and stores it if the primary
+// fails. The protocol sees only a request that was slow to arrive.
+
+var _ msgstore.DeferringLog = (*gate)(nil)
+
+// Defer implements msgstore.DeferringLog.
+func (g *gate) Defer(c msgstore.Changes) bool {
+	g.mu.Lock()
+	s, limit := g.stream, g.timeout
+	isInStep := s != nil && !g.isOpen && g.accepted == c.Previous()
+	mayDefer := g.canDefer && isInStep && !g.isStopping && g.next == nil
+	g.mu.Unlock()
+	if !mayDefer || len(c) > maxLoanBytes || !s.trySendDeferred(c, time.Now().Add(limit)) {
+		return false
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.deferred = c
+	return true
+}
+
+// findNextPosition returns the position that the next group will have.
+func (g *gate) findNextPosition() msgstore.Position {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.deferred != nil {
+		return g.deferred.Position() + 1
+	}
+	return g.appended + 1
+}
+
+// trySendDeferred writes a deferred group to a borrowed connection, and reports whether it could.
+func (s *stream) trySendDeferred(c msgstore.Changes, deadline time.Time) bool {
+	l := s.borrow()
+	if l == nil {
+		return false
+	}
+	defer func() { s.lent <- l }()
+	if l.err != nil || l.isAwaitingAnswer() {
+		return false
+	}
+	l.sender.conn.SetWriteDeadline(deadline)
+	l.err = l.sender.writeDeferred(c)
+	return l.err == nil
+}
+
+func (f *follower) keepDeferred(c msgstore.Changes) { f.deferred.Store(&c) }
+
+// storeDeferred writes the deferred group to the replica, because the next group may never come. The index stays as it is: if the log
+// continues, it repeats the group, and the replica skips it.
+func (f *follower) storeDeferred() {
+	if c := f.deferred.Load(); c != nil && f.ctx.Err() == nil {
+		_ = f.held.apply([]msgstore.Changes{*c}, f.id, 0) // apply logs the error, and nothing was acknowledged from this group
+		f.deferred.CompareAndSwap(c, nil)                 // only now, so that a concurrent takeover waits for the write too
+	}
 }

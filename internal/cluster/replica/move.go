@@ -1,13 +1,114 @@
 package replica
 
 import (
+	"cmp"
 	"context"
+	"slices"
+	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/backoff"
+	"github.com/mqadmin/mqadmin/internal/base/feature"
+	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/replica/protocol"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// This file performs the actions of protocol/primary_move.go, for which a second stream runs beside the first.
+// This file decides when a current replica moves, and performs the move. The metadata permits one move at a time, and each move either
+// takes a replica out of its node's zone or lowers the sum of the squares of the holders' loads. So the moves end.
+
+// The pause before a move doubles up to maxMovePause for as long as moves fail.
+const (
+	firstZonePause = 2 * time.Second
+	// firstLoadPause gives further new nodes time to join, so that a replica does not move twice.
+	firstLoadPause = 15 * time.Second
+	maxMovePause   = 10 * time.Minute
+)
+
+// minLoadCandidates excludes a cluster of three, in which no node can hold more than two replicas.
+const minLoadCandidates = 3
+
+// findBest returns the best of some candidates. Among equals each node takes the next id after its own, so nodes that choose at the same
+// time choose different holders.
+func findBest(list []candidate, self message.NodeID) candidate {
+	return slices.MinFunc(list, func(a, b candidate) int {
+		return cmp.Or(cmp.Compare(fields.Flag(a.isSameZone), fields.Flag(b.isSameZone)), cmp.Compare(a.replicas, b.replicas), cmp.Compare(a.id-self, b.id-self))
+	})
+}
+
+// findBetterHolder returns a candidate to which the replica should move, or 0. It prefers a move that has begun.
+func findBetterHolder(list []candidate, record state.Replica) (id message.NodeID, leavesZone bool) {
+	at := slices.IndexFunc(list, func(c candidate) bool { return c.id == record.Holder })
+	if at < 0 {
+		return 0, false
+	}
+	present := list[at]
+	better := slices.DeleteFunc(slices.Clone(list), func(c candidate) bool { return !c.isBetterThan(present) })
+	if len(better) == 0 {
+		return 0, false
+	}
+	best := findBest(better, record.Node)
+	leavesZone = present.isSameZone && !best.isSameZone
+	switch {
+	case slices.ContainsFunc(better, func(c candidate) bool { return c.id == record.NextHolder }):
+		return record.NextHolder, leavesZone
+	case leavesZone || len(list) >= minLoadCandidates:
+		return best.id, leavesZone
+	}
+	return 0, false
+}
+
+func (c candidate) isBetterThan(holder candidate) bool {
+	if c.isSameZone != holder.isSameZone {
+		return holder.isSameZone
+	}
+	return c.replicas+2 <= holder.replicas
+}
+
+// canMove reports whether the replica can stay current during a change of holder. A holder that may take over without the
+// metadata would not notice that it has been replaced.
+func (p *placement) canMove() bool {
+	m := p.cfg.Metadata
+	record, ok := m.Replica(p.cfg.Self)
+	mayGoAlone := p.cfg.Host.Settings().ServesAlone || len(m.Members()) <= 2
+	return ok && !record.Behind && !mayGoAlone && m.Supports(feature.MovingCopies)
+}
+
+// chooseNextHolder returns the node to which the replica should be moving now, or 0.
+func (p *Primary) chooseNextHolder(ctx context.Context) message.NodeID {
+	place := &p.placement
+	if !place.canMove() {
+		return 0
+	}
+	record, _ := p.cfg.Metadata.Replica(p.cfg.Self)
+	better, leavesZone := findBetterHolder(place.listCandidates(ctx), record)
+	switch {
+	case record.NextHolder != 0:
+		place.moveAt = time.Time{}
+		if place.nextFailure.hasLasted(&p.cfg, record.NextHolder, p.next) {
+			return 0
+		}
+	case better == 0:
+		place.moveAt, place.movePause = time.Time{}, 0
+	case place.moveAt.IsZero():
+		first := firstLoadPause
+		if leavesZone {
+			first = firstZonePause
+		}
+		place.movePause = backoff.Next(place.movePause, first, maxMovePause)
+		place.moveAt, place.nextFailure = time.Now().Add(place.movePause), failure{}
+		return 0
+	case time.Now().Before(place.moveAt) || p.cfg.Metadata.IsMovingReplica():
+		return 0
+	case !hasRoomForMove(p.askForSpace(ctx, better, callTimeout), p.cfg.Store.Database().TableBytes()):
+		place.moveAt = time.Time{}
+		return 0
+	}
+	return better
+}
+
+// The remaining functions perform the actions of protocol/primary_move.go, for which a second stream runs beside the first.
 
 // startNextStream begins a log that gets all groups, although none waits for it.
 func (p *Primary) startNextStream(a protocol.StartNextLog) {

@@ -5,15 +5,17 @@
 // or when the metadata says that the replica is behind. Package standin serves the queues of a node that is down from its
 // replica. Package protocol takes the decisions, and this package performs them. DESIGN.md has the rules.
 //
-//	primary.go, primary_step.go  the events and actions of the primary, with placement.go
-//	gate.go, alone.go, seal.go   when a batch is answered
-//	stream.go, loan.go           how the primary sends the log, with log.go and snapshot.go
-//	transport.go, frame.go       the requests of a log
-//	recover.go, tail.go          how the store takes the state of its replica
+//	primary.go, primary_step.go  the events and actions of the primary
+//	placement.go, move.go        which node is the holder, and how a replica moves to another one
+//	gate.go                      when a batch is answered
+//	stream.go                    how the primary sends the log, with log.go and snapshot.go
+//	transport.go                 the requests of a log
+//	recover.go                   how the store takes the state of its replica
 //	exposure.go                  which stored work the holder may have handed out
-//	holder.go, held_step.go      the events and actions of the holder
-//	held.go, follower.go         how the holder writes a replica, with directory.go and damage.go
+//	holder.go, holder_step.go    the events and actions of the holder
+//	stored.go                    how the holder writes a replica, with directory.go and damage.go
 //	takeover.go                  how a replica is used
+//	space.go                     what both sides do when the holder's disk is full
 package replica
 
 import (

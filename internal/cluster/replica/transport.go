@@ -1,17 +1,21 @@
 package replica
 
 import (
+	"bufio"
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"io"
+	"math"
 	"net"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// A log travels on a connection that the primary dials, one request at a time. The requests are those of frame.go.
+// A log travels on a connection that the primary dials, one request at a time.
 
 // requestTimeout limits the first attempt at a request to the holder, other than a snapshot. It begins again whenever a part of the
 // request arrives; see peer.Port.DialReplica.
@@ -82,4 +86,209 @@ func bind(ctx context.Context, c net.Conn) net.Conn {
 func (c boundConn) Close() error {
 	c.release()
 	return c.Conn.Close()
+}
+
+// A request is a header and a body. All numbers have eight bytes and are big-endian. The version is that of the cluster port.
+//
+//	kindEntries   the index that the entries follow, the size of the body; then each entry after its size
+//	kindSnapshot  the index of the last entry in the archive, the size of the body; then the archive
+//	kindDeferred  0, the size of the body; then a deferred group. It is answered only if it fails
+//
+// An answer is one byte, so a read that is interrupted leaves no part of it. After answerFailed, the holder
+// sends the reason and closes the connection.
+const (
+	kindEntries  = 1
+	kindSnapshot = 2
+	kindDeferred = 3
+
+	answerStored = 1
+	answerGap    = 2
+	answerFailed = 3
+)
+
+const (
+	numberBytes = 8
+	headerBytes = 1 + 2*numberBytes
+	// frameBuffer is the size of a TLS record.
+	frameBuffer    = 16 << 10
+	maxReasonBytes = 4 << 10
+)
+
+var errInvalidFrame = errors.New("the node has sent an invalid frame")
+
+// frameSender is the primary's end of a log. After an error other than errGap it can only be closed.
+type frameSender struct {
+	conn    net.Conn
+	w       *bufio.Writer // keeps its first error, which Flush returns
+	timeout time.Duration // see requestTimeout
+}
+
+func newFrameSender(c net.Conn) *frameSender {
+	return &frameSender{c, bufio.NewWriterSize(c, frameBuffer), requestTimeout}
+}
+
+func (s *frameSender) close() { s.conn.Close() }
+
+// sendEntries returns when the holder has stored the entries that follow an index.
+func (s *frameSender) sendEntries(after uint64, list []msgstore.Changes) error {
+	s.conn.SetDeadline(time.Now().Add(s.timeout))
+	if err := s.writeEntries(after, list); err != nil {
+		return err
+	}
+	return s.readAnswer()
+}
+
+func (s *frameSender) writeEntries(after uint64, list []msgstore.Changes) error {
+	var size int64
+	for _, c := range list {
+		size += numberBytes + int64(len(c))
+	}
+	s.writeHeader(kindEntries, after, size)
+	for _, c := range list {
+		s.writeNumber(uint64(len(c)))
+		_, _ = s.w.Write(c)
+	}
+	return s.w.Flush()
+}
+
+func (s *frameSender) writeDeferred(c msgstore.Changes) error {
+	s.writeHeader(kindDeferred, 0, int64(len(c)))
+	_, _ = s.w.Write(c)
+	return s.w.Flush()
+}
+
+// sendSnapshot returns when the holder has installed an archive with the entries up to index.
+func (s *frameSender) sendSnapshot(index uint64, archive io.Reader, size, bytesPerSecond int64) error {
+	timeouts := min(size/snapshotBytesPerTimeout(bytesPerSecond), int64(math.MaxInt64/s.timeout))
+	s.conn.SetDeadline(time.Now().Add(s.timeout * time.Duration(max(timeouts, 1))))
+	s.writeHeader(kindSnapshot, index, size)
+	if _, err := io.CopyN(s.w, archive, size); err != nil {
+		return err
+	}
+	if err := s.w.Flush(); err != nil {
+		return err
+	}
+	return s.readAnswer()
+}
+
+func (s *frameSender) writeHeader(kind byte, index uint64, size int64) {
+	_ = s.w.WriteByte(kind)
+	s.writeNumber(index)
+	s.writeNumber(uint64(size))
+}
+
+func (s *frameSender) writeNumber(n uint64) {
+	_, _ = s.w.Write(binary.BigEndian.AppendUint64(s.w.AvailableBuffer(), n))
+}
+
+// readAnswer may be called again after os.ErrDeadlineExceeded.
+func (s *frameSender) readAnswer() error {
+	var answer [1]byte
+	if _, err := io.ReadFull(s.conn, answer[:]); err != nil {
+		return err
+	}
+	switch answer[0] {
+	case answerStored:
+		return nil
+	case answerGap:
+		return errGap
+	case answerFailed:
+		reason, _ := io.ReadAll(io.LimitReader(s.conn, maxReasonBytes))
+		if len(reason) == 0 {
+			return errHolderDisk
+		}
+		return errors.New(string(reason))
+	}
+	return errInvalidFrame
+}
+
+// frameServer is the holder's end of one connection.
+type frameServer struct {
+	r  *bufio.Reader
+	to receiver
+	// body is reused for the entries of each request.
+	body bytes.Buffer
+}
+
+// serveFrames applies and answers requests on the calling goroutine, until one of them or the connection fails.
+func serveFrames(c io.ReadWriter, to receiver) {
+	s := frameServer{r: bufio.NewReaderSize(c, frameBuffer), to: to}
+	for {
+		var header [headerBytes]byte
+		if _, err := io.ReadFull(s.r, header[:]); err != nil {
+			return
+		}
+		result := s.handleRequest(header)
+		if header[0] == kindDeferred && result == nil {
+			continue
+		}
+		answer := encodeAnswer(result)
+		if _, err := c.Write(answer); err != nil || answer[0] == answerFailed {
+			return
+		}
+	}
+}
+
+func encodeAnswer(result error) []byte {
+	switch {
+	case result == nil:
+		return []byte{answerStored}
+	case errors.Is(result, errGap):
+		return []byte{answerGap}
+	}
+	return append([]byte{answerFailed}, result.Error()...)
+}
+
+func (s *frameServer) handleRequest(header [headerBytes]byte) error {
+	kind, index := header[0], binary.BigEndian.Uint64(header[1:])
+	size := int64(binary.BigEndian.Uint64(header[1+numberBytes:]))
+	switch {
+	case size < 0:
+	case kind == kindEntries:
+		return s.receiveEntries(index, size)
+	case kind == kindDeferred && size <= maxLoanBytes:
+		c := make(msgstore.Changes, size)
+		_, err := io.ReadFull(s.r, c)
+		if err == nil {
+			s.to.keepDeferred(c)
+		}
+		return err
+	case kind == kindSnapshot:
+		archive := &io.LimitedReader{R: s.r, N: size}
+		defer io.Copy(io.Discard, archive) //nolint:errcheck // the primary reads the answer only when it has sent everything
+		return s.to.installSnapshot(index, archive)
+	}
+	return fmt.Errorf("invalid request of kind %d with %d bytes", kind, size)
+}
+
+func (s *frameServer) receiveEntries(after uint64, size int64) error {
+	if size == 0 && s.body.Len() == 0 { // after two empty requests the primary is idle, so the memory of its largest one is released
+		s.body = bytes.Buffer{}
+	}
+	s.body.Reset()
+	if _, err := io.CopyN(&s.body, s.r, size); err != nil { // the buffer grows with the data, not with the header
+		return err
+	}
+	list, err := splitEntries(s.body.Bytes())
+	if err != nil {
+		return err
+	}
+	if err = s.to.applyEntries(after, list); err != nil && !errors.Is(err, errGap) {
+		return errHolderDisk
+	}
+	return err
+}
+
+func splitEntries(body []byte) (list []msgstore.Changes, err error) {
+	for len(body) >= numberBytes {
+		size, rest := binary.BigEndian.Uint64(body), body[numberBytes:]
+		if size > uint64(len(rest)) {
+			break
+		}
+		list, body = append(list, rest[:size:size]), rest[size:]
+	}
+	if len(body) > 0 {
+		return nil, errors.New("the entries of a request do not match its size")
+	}
+	return list, nil
 }
