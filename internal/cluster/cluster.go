@@ -70,7 +70,7 @@ type Cluster struct {
 	publishes         *publishPauser
 	replaced          *replacedConnections
 	unrecordedEnds    atomic.Int64        // connections whose end is being recorded in the metadata
-	reconciling       *semaphore.Weighted // held by reconcile
+	reconciling       *semaphore.Weighted // locked by reconcile
 	willReconcile     atomic.Bool         // see reconcileLater
 	hasUnreadSessions atomic.Bool         // see HasUnreadSessions
 	reconciled        chan struct{}       // closed once this start is announced and reconcile has run

@@ -25,7 +25,7 @@ type publishPauser struct {
 	// isBehind reports that this node has not caught up since a netsplit or a join.
 	isBehind atomic.Bool
 
-	mu        sync.Mutex // held while Sessions.PausePublishes is called; guards isMerging
+	mu        sync.Mutex // locked while Sessions.PausePublishes is called; guards isMerging
 	isMerging bool       // the joined cluster does not have all sessions of this node yet
 }
 

@@ -59,8 +59,8 @@ type Config struct {
 type Service struct {
 	cfg       Config
 	self      inprocgrpc.Channel  // for the coordinator's calls to its own node
-	restoring *semaphore.Weighted // held by the coordinator of a restore, which has the only upload file
-	loading   *semaphore.Weighted // held by Load, so that an abandoned one has ended before the next one begins
+	restoring *semaphore.Weighted // locked by the coordinator of a restore, which has the only upload file
+	loading   *semaphore.Weighted // locked by Load, so that an abandoned one has ended before the next one begins
 }
 
 // New returns a Service. It deletes the upload of a restore that a crash has interrupted.

@@ -14,7 +14,7 @@ import (
 
 // This file lets the second copy of an unreachable member take that member's place in a partial backup.
 
-// Copies are the second copies that this node holds. Implemented by replica.Holder.
+// Copies are the second copies that this node stores. Implemented by replica.Holder.
 type Copies interface {
 	Checkpoint(node message.NodeID, store uint64) (dir string, err error)
 }

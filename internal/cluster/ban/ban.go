@@ -114,7 +114,7 @@ func (l *List) Set(b *Ban) {
 	l.n.Store(int32(len(l.by)))
 }
 
-// set is called with mu held.
+// set requires that the caller has locked mu.
 func (l *List) set(b *Ban) {
 	l.by[b.Target] = b
 	if b.Kind != ByAddress {

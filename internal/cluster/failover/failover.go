@@ -48,7 +48,7 @@ type Primary interface {
 	EndExposure(ctx context.Context) error
 }
 
-// StandIns use the replicas that this node holds. Implemented by standin.Service.
+// StandIns use the replicas that this node stores. Implemented by standin.Service.
 type StandIns interface {
 	// TakeOver sends the outboxes and dispatches the jobs in the replica of a member that is down. It reports whether it does.
 	TakeOver(node message.NodeID, acceptsStale bool) bool
@@ -57,7 +57,7 @@ type StandIns interface {
 	// ReadSettled takes over in the same way, and returns the tickets of the jobs that the member has settled. The code NotFound means
 	// that the replica is not usable.
 	ReadSettled(ctx context.Context, node message.NodeID) (ticket.Set, error)
-	// IsStale reports whether a member may have continued without the replica that this node holds.
+	// IsStale reports whether a member may have continued without the replica that this node stores.
 	IsStale(node message.NodeID) bool
 	// ListTakenOver returns the names of the members whose jobs this node dispatches from their replicas.
 	ListTakenOver() []string
@@ -155,7 +155,7 @@ func (f *Failover) Start() {
 	f.cfg.Go(f.followMembers)
 }
 
-// Phase returns the phase of this node. It takes no lock that is held during other calls, so any lock may be held.
+// Phase returns the phase of this node. Its mutex is never locked during another call, so the caller may have locked any other.
 func (f *Failover) Phase() phase.Phase { return f.tracker.current().Phase }
 
 // Await returns when the phase permits something, such as phase.Phase.ServesClients.

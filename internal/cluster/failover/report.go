@@ -32,7 +32,7 @@ const reportPause = 250 * time.Millisecond
 
 // collector is the state of the wait for a report.
 type collector struct {
-	// mu is held from a hold to its event, and from an answer to its release, so that the phase agrees with the groups.
+	// mu is locked from a hold to its event, and from an answer to its release, so that the phase agrees with the groups.
 	mu sync.Mutex
 	// edition is the hold for which the last report was asked. A release names it, and so cannot end a hold that began later and
 	// that the report does not cover. Only answerQuestions uses it.

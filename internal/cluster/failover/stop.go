@@ -101,7 +101,7 @@ const (
 	passOnPause = 50 * time.Millisecond
 )
 
-// findHeir returns a member that can take this node's jobs, or 0. It prefers a member whose replica this node holds.
+// findHeir returns a member that can take this node's jobs, or 0. It prefers a member whose replica this node stores.
 // If that member fails, this node can look up in the replica which jobs have arrived.
 func (f *Failover) findHeir() (heir message.NodeID) {
 	for _, node := range f.cfg.ListLinkedDataNodes() {

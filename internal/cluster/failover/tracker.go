@@ -110,7 +110,7 @@ func (t *tracker) answer(round uint32, e phase.Event) phase.Actions {
 	return t.adopt(t.state.Answer(round, e))
 }
 
-// adopt makes the result of a transition the state. mu is held.
+// adopt makes the result of a transition the state. The caller has locked mu.
 func (t *tracker) adopt(next phase.State, actions phase.Actions) phase.Actions {
 	if next.Round != t.state.Round {
 		t.endRound()

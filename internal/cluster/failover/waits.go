@@ -43,7 +43,7 @@ func (f *Failover) ListHeldWork() waits.List {
 	return waits.List{w}
 }
 
-// ListTakeovers returns the unreachable members whose replicas this node holds, and whose work it has not taken over completely.
+// ListTakeovers returns the unreachable members whose replicas this node stores, and whose work it has not taken over completely.
 func (f *Failover) ListTakeovers() (list waits.List) {
 	for _, m := range f.listAbsent() {
 		if f.awaitsTakeover(m) {

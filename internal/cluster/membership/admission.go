@@ -21,7 +21,7 @@ import (
 type admission struct {
 	cfg  *Config
 	node *local.Node
-	turn *semaphore.Weighted // held during stage.Admitting, so that nodes which join at once wait for each other
+	turn *semaphore.Weighted // locked during stage.Admitting, so that nodes which join at once wait for each other
 }
 
 // admitWait is how long a join waits for the next leader.

@@ -154,7 +154,7 @@ type Replica interface {
 	Release(ctx context.Context) (resume func(), err error)
 }
 
-// Copies are the replicas that this node holds for other nodes. Implemented by standin.Service.
+// Copies are the replicas that this node stores for other nodes. Implemented by standin.Service.
 type Copies interface {
 	CountCopy(node message.NodeID) (*clusterpb.CountCopyResponse, error)
 }

@@ -29,7 +29,7 @@ func (a *admission) listOnlyNewcomers() []*state.Member {
 	return others
 }
 
-// removeAbsentNewcomers holds the turn of the only node that can admit, so no newcomer returns between its answer and its removal.
+// removeAbsentNewcomers locks the turn of the only node that can admit, so no newcomer returns between its answer and its removal.
 func (a *admission) removeAbsentNewcomers() {
 	ctx, cancel := context.WithTimeout(a.node.Context(), dialBackTimeout)
 	defer cancel()

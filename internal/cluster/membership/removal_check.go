@@ -40,7 +40,7 @@ func checkRemoval(ctx context.Context, n *local.Node, node message.NodeID, accep
 	ctx, cancel := context.WithTimeout(ctx, deliveryWait)
 	defer cancel()
 	for {
-		err := checkHeldCopies(n, node)
+		err := checkStoredCopies(n, node)
 		if apierror.ReasonOf(err) != pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING || !cadence.Sleep(ctx, electionPoll) {
 			return err
 		}
@@ -66,8 +66,8 @@ func checkRemainingVoters(n *local.Node, node message.NodeID) error {
 		"which is not a majority; first start or remove the nodes that are down", n.NameOf(node), running, voters))
 }
 
-// checkHeldCopies fails if a member holds the replica of a node that is not running, and so cannot make another one.
-func checkHeldCopies(n *local.Node, holder message.NodeID) error {
+// checkStoredCopies fails if a member stores the replica of a node that is not running, and so cannot make another one.
+func checkStoredCopies(n *local.Node, holder message.NodeID) error {
 	replicas := n.Meta.Replicas()
 	i := slices.IndexFunc(replicas, func(r state.Replica) bool {
 		return (r.Holder == holder || r.FormerHolder == holder) && !n.IsRunning(r.Node)

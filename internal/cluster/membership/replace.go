@@ -205,7 +205,7 @@ func (r *Replacer) removeFormer(ctx context.Context, rep replacement, risks []pb
 	if slices.Contains(risks, pb.Risk_RISK_QUORUM_LOSS) {
 		return r.recovery.startRecovery(ctx, leave, progress)
 	}
-	return r.remover.removeUnreachable(ctx, rep.former, leave, true, progress) // the copies that it held were lost with its disk
+	return r.remover.removeUnreachable(ctx, rep.former, leave, true, progress) // the copies that it stored were lost with its disk
 }
 
 // askToReplace runs Replace for this node on the member that has reported its name conflict.

@@ -164,7 +164,7 @@ func (s replacementService) Rejoin(ctx context.Context, req *clusterpb.RejoinReq
 	return &clusterpb.RejoinResponse{}, local.ToStatus(s.replacer.rejoin(ctx, local.Caller(ctx)))
 }
 
-// CountCopy counts the messages in a replica that this node holds.
+// CountCopy counts the messages in a replica that this node stores.
 func (s replacementService) CountCopy(ctx context.Context, req *clusterpb.CountCopyRequest) (*clusterpb.CountCopyResponse, error) {
 	if _, err := s.node.CheckCaller(ctx); err != nil {
 		return nil, err

@@ -16,7 +16,7 @@ type Status struct {
 	cfg  *Config
 	node *local.Node
 
-	change          sync.Mutex // held from beginChange to endChange
+	change          sync.Mutex // locked from beginChange to endChange
 	isSeeking       atomic.Bool
 	isCordoned      atomic.Bool
 	hasAskedToLeave atomic.Bool

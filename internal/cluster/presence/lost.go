@@ -61,7 +61,7 @@ func (a *Announcer) Reset(_ uint64, v *state.View) {
 // Quorum implements meta.Observer.
 func (*Announcer) Quorum(bool) {}
 
-// loadView replaces the connected sessions by those of v. a.mu is held.
+// loadView replaces the connected sessions by those of v. The caller has locked a.mu.
 func (a *Announcer) loadView(v *state.View) {
 	for _, m := range v.Members() {
 		a.names[m.ID] = m.Name
@@ -82,7 +82,7 @@ func isOnline(s *state.Session) bool {
 // isSameConnection reports whether now, which may be nil, still has the connection of old.
 func isSameConnection(old, now *state.Session) bool { return isOnline(now) && now.Stamp == old.Stamp }
 
-// noteIfLost is called when the connected session old has become now, which may be nil. a.mu is held.
+// noteIfLost is called when the connected session old has become now, which may be nil. The caller has locked a.mu.
 func (a *Announcer) noteIfLost(old, now *state.Session) {
 	if isSameConnection(old, now) {
 		return

@@ -86,7 +86,7 @@ func (m *Monitor) describeMember(other *state.Member, answer *clusterpb.Describe
 	return described
 }
 
-// renewSurvey returns the last answer of a member, and calls it unless a call is still open. mu is held.
+// renewSurvey returns the last answer of a member, and calls it unless a call is still open. The caller has locked mu.
 func (m *Monitor) renewSurvey(ctx context.Context, node message.NodeID) *clusterpb.DescribeLinksResponse {
 	s := m.surveys[node]
 	if s == nil {

@@ -16,7 +16,7 @@ import (
 // A damaged replica counts as missing, so its primary sends a snapshot. Its files stay until then. Their readable records are
 // used only if the primary's store is lost too: a primary that returns deletes the messages that the replica should have had.
 
-// Copy is a replica that this node holds.
+// Copy is a replica that this node stores for another.
 type Copy struct {
 	Node message.NodeID
 	Name string
@@ -40,12 +40,12 @@ func (h *Holder) ListCopies() (copies []Copy) {
 	return copies
 }
 
-func (h *held) openDatabase() (*pebbledb.DB, error) {
-	defer lock(h.disk)()
-	if err := h.open(); err != nil {
+func (r *storedReplica) openDatabase() (*pebbledb.DB, error) {
+	defer lock(r.disk)()
+	if err := r.open(); err != nil {
 		return nil, err
 	}
-	return h.replica.Database(), nil
+	return r.replica.Database(), nil
 }
 
 // Verify reads the replica of a node. It does not begin a repair; see ReportFailure.
@@ -82,33 +82,33 @@ func (h *Holder) ReportFailure(node message.NodeID, err error) {
 	}
 }
 
-// recordDamage keeps a damaged replica from being opened again. disk is held.
-func (h *held) recordDamage(err error) {
+// recordDamage keeps a damaged replica from being opened again. The caller has locked disk.
+func (r *storedReplica) recordDamage(err error) {
 	if msgstore.IsDamaged(err) {
-		h.damage = err
-		h.cfg.Logger.Error("the second copy of another node's message store is damaged, and will be made again; check this node's disk",
-			"node", h.cfg.Metadata.NameOf(h.node), "error", err)
+		r.damage = err
+		r.cfg.Logger.Error("the second copy of another node's message store is damaged, and will be made again; check this node's disk",
+			"node", r.cfg.Metadata.NameOf(r.node), "error", err)
 	}
 }
 
-// setDamagedAside moves a damaged replica away, now that its successor is complete. disk is held.
-func (h *held) setDamagedAside() {
-	if h.damage == nil {
+// setDamagedAside moves a damaged replica away, now that its successor is complete. The caller has locked disk.
+func (r *storedReplica) setDamagedAside() {
+	if r.damage == nil {
 		return
 	}
-	h.damage = nil
-	err := quarantine.Keep(h.cfg.FS, h.cfg.FS.PathDir(h.cfg.Dir), replicaPath(h.cfg, h.node), "copy-"+h.node.String(), h.cfg.KeepDamagedBytes)
+	r.damage = nil
+	err := quarantine.Keep(r.cfg.FS, r.cfg.FS.PathDir(r.cfg.Dir), replicaPath(r.cfg, r.node), "copy-"+r.node.String(), r.cfg.KeepDamagedBytes)
 	if err != nil {
-		h.cfg.Logger.Warn("could not keep the files of a damaged second copy", "node", h.cfg.Metadata.NameOf(h.node), "error", err)
+		r.cfg.Logger.Warn("could not keep the files of a damaged second copy", "node", r.cfg.Metadata.NameOf(r.node), "error", err)
 	}
 }
 
-// salvage copies the readable records of a damaged replica to a new directory. disk is held.
-func (h *held) salvage() (dir string, isIncomplete bool, err error) {
-	dir = temporaryPath(h.cfg, "standin")
-	isComplete, err := msgstore.Rebuild(h.cfg.FS, replicaPath(h.cfg, h.node), dir, h.cfg.Logger)
+// salvage copies the readable records of a damaged replica to a new directory. The caller has locked disk.
+func (r *storedReplica) salvage() (dir string, isIncomplete bool, err error) {
+	dir = temporaryPath(r.cfg, "standin")
+	isComplete, err := msgstore.Rebuild(r.cfg.FS, replicaPath(r.cfg, r.node), dir, r.cfg.Logger)
 	if err != nil {
-		return "", false, errors.Join(err, h.cfg.FS.RemoveAll(dir))
+		return "", false, errors.Join(err, r.cfg.FS.RemoveAll(dir))
 	}
 	return dir, !isComplete, nil
 }

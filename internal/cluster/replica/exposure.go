@@ -28,7 +28,7 @@ const everything msgstore.Position = math.MaxUint64
 
 // exposure is the state of exposedFile.
 type exposure struct {
-	turn  *semaphore.Weighted // is held while the file changes
+	turn  *semaphore.Weighted // is locked while the file changes
 	until atomic.Uint64
 	taker atomic.Uint64 // a message.NodeID
 	// parting is never nil.
@@ -108,7 +108,7 @@ func (p *Primary) exposeTakeover(t Takeover) {
 	}
 }
 
-// raiseExposure takes 0 for an unknown position. turn is held.
+// raiseExposure takes 0 for an unknown position. The caller has locked turn.
 func (p *Primary) raiseExposure(until msgstore.Position) error {
 	if r, _ := p.cfg.Metadata.Replica(p.cfg.Self); !p.cfg.Metadata.IsMember(p.FindTaker()) {
 		p.exposure.taker.Store(uint64(r.Holder))
@@ -123,7 +123,7 @@ func (p *Primary) raiseExposure(until msgstore.Position) error {
 	return p.deleteFile(p.exposedPath())
 }
 
-// writeExposure changes the file if necessary. turn is held.
+// writeExposure changes the file if necessary. The caller has locked turn.
 func (p *Primary) writeExposure(until msgstore.Position) error {
 	if p.exposure.until.Load() == uint64(until) {
 		return nil
@@ -202,22 +202,22 @@ func (p *Primary) awaitParting(ctx context.Context) error {
 }
 
 // findTakenTwice returns the jobs that this node has taken from the replica, although a write that only the store has had moved them.
-// control is held.
-func (h *held) findTakenTwice(req *clusterpb.HoldRequest, t Takeover) ([]byte, error) {
+// The caller has locked control.
+func (r *storedReplica) findTakenTwice(req *clusterpb.HoldRequest, t Takeover) ([]byte, error) {
 	isParted := req.GetLog() == 0 && req.GetPartedLog() != 0 && protocol.IsSameSeries(req.GetPartedLog(), t.Log)
 	if !isParted || msgstore.Position(req.GetPartedAt()) < t.Position {
 		return nil, nil
 	}
 	var jobs []byte
-	err := h.readCheckpoint(req.GetStore(), "taken", func(dir string) error {
-		found, err := h.cfg.Host.FindTakenTwice(h.node, dir, req.GetKeptSegments())
+	err := r.readCheckpoint(req.GetStore(), "taken", func(dir string) error {
+		found, err := r.cfg.Host.FindTakenTwice(r.node, dir, req.GetKeptSegments())
 		if err == nil {
 			jobs = found
 		}
 		return err
 	})
 	if err == nil && len(jobs) > 0 {
-		err = h.cfg.Host.ConfirmRescue() // the caller deletes its versions
+		err = r.cfg.Host.ConfirmRescue() // the caller deletes its versions
 	}
 	return jobs, err
 }

@@ -161,7 +161,7 @@ func (g *gate) accept(s *stream, p msgstore.Position) {
 	})
 }
 
-// updateAccepted derives accepted from the streams. mu is held.
+// updateAccepted derives accepted from the streams. The caller has locked mu.
 func (g *gate) updateAccepted() {
 	switch {
 	case g.stream == nil:
@@ -348,7 +348,7 @@ func (f *follower) keepDeferred(c msgstore.Changes) { f.deferred.Store(&c) }
 // continues, it repeats the group, and the replica skips it.
 func (f *follower) storeDeferred() {
 	if c := f.deferred.Load(); c != nil && f.ctx.Err() == nil {
-		_ = f.held.apply([]msgstore.Changes{*c}, f.id, 0) // apply logs the error, and nothing was acknowledged from this group
-		f.deferred.CompareAndSwap(c, nil)                 // only now, so that a concurrent takeover waits for the write too
+		_ = f.stored.apply([]msgstore.Changes{*c}, f.id, 0) // apply logs the error, and nothing was acknowledged from this group
+		f.deferred.CompareAndSwap(c, nil)                   // only now, so that a concurrent takeover waits for the write too
 	}
 }

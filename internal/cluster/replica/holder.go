@@ -36,14 +36,14 @@ type Holder struct {
 	cfg Config
 
 	mu       sync.Mutex // guards the fields below
-	held     map[message.NodeID]*held
+	replicas map[message.NodeID]*storedReplica
 	isClosed bool
 }
 
 // NewHolder returns a Holder with the replicas that former processes have left. They are opened when they are needed.
 func NewHolder(cfg Config) (*Holder, error) {
 	cfg.Logger = slog.New(logging.LimitRepeated(cfg.Logger.Handler()))
-	h := &Holder{cfg: cfg, held: map[message.NodeID]*held{}}
+	h := &Holder{cfg: cfg, replicas: map[message.NodeID]*storedReplica{}}
 	nodes, err := cleanDirectory(&h.cfg)
 	if err != nil {
 		return nil, fmt.Errorf("could not read the copies of other nodes' message stores in %s: %w", cfg.Dir, err)
@@ -56,19 +56,21 @@ func NewHolder(cfg Config) (*Holder, error) {
 }
 
 // find returns the replica of a node, which need not exist yet. After the end of Run it cannot be opened.
-func (h *Holder) find(node message.NodeID) *held {
+func (h *Holder) find(node message.NodeID) *storedReplica {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.held[node] == nil {
-		h.held[node] = &held{cfg: &h.cfg, node: node, control: semaphore.NewWeighted(1), disk: semaphore.NewWeighted(1), isClosed: h.isClosed}
+	if h.replicas[node] == nil {
+		h.replicas[node] = &storedReplica{
+			cfg: &h.cfg, node: node, control: semaphore.NewWeighted(1), disk: semaphore.NewWeighted(1), isClosed: h.isClosed,
+		}
 	}
-	return h.held[node]
+	return h.replicas[node]
 }
 
-func (h *Holder) list() []*held {
+func (h *Holder) list() []*storedReplica {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return slices.Collect(maps.Values(h.held))
+	return slices.Collect(maps.Values(h.replicas))
 }
 
 // Checkpoint copies the replica of a node's store to a directory that can be opened as a message store, and that the caller
@@ -146,7 +148,7 @@ func (h *Holder) removeUnused() {
 
 // isUnused reports whether a replica may be deleted. A replica of a node that this cluster has never had is from before a
 // wipe of the metadata. It stays until the cluster has its store again, because it may be the last copy.
-func (h *Holder) isUnused(replica *held) bool {
+func (h *Holder) isUnused(replica *storedReplica) bool {
 	if !h.cfg.hasCurrentMetadata() {
 		return false
 	}
@@ -181,27 +183,27 @@ func (s service) DescribeHolder(ctx context.Context, req *clusterpb.DescribeHold
 // Hold follows only a log that this node's metadata names. Otherwise removeUnused could delete a replica whose record
 // this node has not applied yet.
 func (s service) Hold(ctx context.Context, req *clusterpb.HoldRequest) (*clusterpb.HoldResponse, error) {
-	if h := s.findRemovedCaller(ctx); h != nil && req.GetLog() == 0 {
-		fence, err := s.h.takeOverRemoved(h)
+	if replica := s.findRemovedCaller(ctx); replica != nil && req.GetLog() == 0 {
+		fence, err := s.h.takeOverRemoved(replica)
 		return &clusterpb.HoldResponse{Fence: fence}, err
 	}
-	h, err := s.findCallersReplica(ctx)
+	replica, err := s.findCallersReplica(ctx)
 	if err != nil {
 		return nil, err
 	}
 	isRecorded := func() bool {
-		r, _ := h.cfg.Metadata.Replica(h.node)
-		isHolder := r.Holder == h.cfg.Self && r.Log == req.GetLog()
-		isNextHolder := r.NextHolder == h.cfg.Self && r.NextHolderLog == req.GetLog()
+		r, _ := replica.cfg.Metadata.Replica(replica.node)
+		isHolder := r.Holder == replica.cfg.Self && r.Log == req.GetLog()
+		isNextHolder := r.NextHolder == replica.cfg.Self && r.NextHolderLog == req.GetLog()
 		return req.GetLog() == 0 || isHolder || isNextHolder
 	}
-	if !h.cfg.Metadata.Changes().Await(ctx, isRecorded) {
+	if !replica.cfg.Metadata.Changes().Await(ctx, isRecorded) {
 		return nil, status.Error(codes.Unavailable, "the node has not caught up with the metadata")
 	}
-	defer lock(h.control)()
-	_, progress, _ := h.describe() // the next step reports an error
+	defer lock(replica.control)()
+	_, progress, _ := replica.describe() // the next step reports an error
 	first := findFirstPosition(req, progress.Log)
-	answer, err := h.handle(protocol.HoldRequested{
+	answer, err := replica.handle(protocol.HoldRequested{
 		Store: msgstore.StoreID(req.GetStore()), Copied: msgstore.Position(req.GetCopied()), Log: req.GetLog(),
 		After: msgstore.Position(req.GetSeal()), FirstPosition: first, SentLog: req.GetSentLog(),
 		CheckedLog: req.GetCheckedLog(),
@@ -210,13 +212,13 @@ func (s service) Hold(ctx context.Context, req *clusterpb.HoldRequest) (*cluster
 		return nil, err
 	}
 	if req.GetInStepAt() != 0 && answer.Required == 0 && answer.Takeover.Log == 0 {
-		answer.Takeover = h.offerTail(msgstore.Position(req.GetInStepAt()))
+		answer.Takeover = replica.offerTail(msgstore.Position(req.GetInStepAt()))
 	}
 	if answer.Takeover.Log == 0 {
-		h.rescued = rescuedTail{}
+		replica.rescued = rescuedTail{}
 	}
-	rescued := h.rescued.findFor(first)
-	takenTwice, err := h.findTakenTwice(req, answer.Takeover)
+	rescued := replica.rescued.findFor(first)
+	takenTwice, err := replica.findTakenTwice(req, answer.Takeover)
 	return &clusterpb.HoldResponse{
 		Required: uint64(answer.Required), LogEnded: answer.HasLogEnded, Fence: takeoverToPB(answer.Takeover),
 		RescuedInbound: rescued.Inbound, RescuedCounts: rescued.Counts, TakenTwice: takenTwice,
@@ -225,21 +227,21 @@ func (s service) Hold(ctx context.Context, req *clusterpb.HoldRequest) (*cluster
 
 // LeaveLog returns the takeover of the caller's replica. A replica without one is no longer recent.
 func (s service) LeaveLog(ctx context.Context, req *clusterpb.LeaveLogRequest) (*clusterpb.LeaveLogResponse, error) {
-	if h := s.findRemovedCaller(ctx); h != nil {
-		fence, err := s.h.takeOverRemoved(h)
+	if replica := s.findRemovedCaller(ctx); replica != nil {
+		fence, err := s.h.takeOverRemoved(replica)
 		return &clusterpb.LeaveLogResponse{Fence: fence}, err
 	}
-	h, err := s.findCallersReplica(ctx)
+	replica, err := s.findCallersReplica(ctx)
 	if err != nil {
 		return nil, err
 	}
-	defer lock(h.control)()
-	answer, err := h.handle(protocol.LeaveRequested{Log: req.GetLog()})
+	defer lock(replica.control)()
+	answer, err := replica.handle(protocol.LeaveRequested{Log: req.GetLog()})
 	return &clusterpb.LeaveLogResponse{Fence: takeoverToPB(answer.Takeover)}, err
 }
 
 // findCallersReplica returns the replica of the member that has made a call.
-func (s service) findCallersReplica(ctx context.Context) (*held, error) {
+func (s service) findCallersReplica(ctx context.Context) (*storedReplica, error) {
 	remote, _ := peer.CallerFrom(ctx)
 	if !s.h.cfg.Metadata.IsMember(remote.Node) {
 		return nil, status.Errorf(codes.PermissionDenied, "%s is not a member of this cluster", remote.Name)

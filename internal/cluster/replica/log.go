@@ -76,7 +76,7 @@ func (l *changeLog) append(c msgstore.Changes) {
 
 var errLogFull = errors.New("the changes that the holder lacks exceed message_store.max_copy_log")
 
-// keep adds an entry. mu is held.
+// keep adds an entry. The caller has locked mu.
 func (l *changeLog) keep(c msgstore.Changes) error {
 	e := logEntry{position: c.Position(), size: int64(len(c))}
 	switch {
@@ -122,7 +122,7 @@ func (l *changeLog) read() (after mark, list []msgstore.Changes, ok bool) {
 	return l.start, list, l.isKeeping
 }
 
-// abandon stops keeping entries until the next snapshot. mu is held.
+// abandon stops keeping entries until the next snapshot. The caller has locked mu.
 func (l *changeLog) abandon(cause error) {
 	l.logger.Warn("the second copy of the message store has to be made again from the beginning", "reason", cause)
 	l.dropOldest(len(l.entries))
@@ -148,7 +148,7 @@ func (l *changeLog) trim(index uint64) bool {
 	return l.isKeeping && len(l.entries) == 0
 }
 
-// dropOldest deletes n entries, and the file once it has none. mu is held.
+// dropOldest deletes n entries, and the file once it has none. The caller has locked mu.
 func (l *changeLog) dropOldest(n int) {
 	for _, e := range l.entries[:n] {
 		l.memoryBytes -= int64(len(e.data))

@@ -36,7 +36,7 @@ type memberZone struct {
 type candidate struct {
 	id         message.NodeID
 	isSameZone bool
-	replicas   int // that it holds
+	replicas   int // that it stores
 }
 
 // chooseHolder returns the node that should hold the replica, or 0 if it cannot be chosen yet. The present holder stays unless it has left the cluster,
@@ -104,16 +104,16 @@ func (f *failure) hasLasted(cfg *Config, holder message.NodeID, s *stream) bool 
 
 // listCandidates returns the other data nodes that can be reached.
 func (p *placement) listCandidates(ctx context.Context) (list []candidate) {
-	held := map[message.NodeID]int{}
+	counts := map[message.NodeID]int{}
 	for _, r := range p.cfg.Metadata.Replicas() {
-		held[r.Holder]++
+		counts[r.Holder]++
 	}
 	for _, m := range p.cfg.Metadata.DataNodes() {
 		if m.ID == p.cfg.Self || !p.cfg.Port.IsUp(m.ID) {
 			continue
 		}
 		if zone, err := p.findZone(ctx, m); err == nil {
-			list = append(list, candidate{m.ID, zone != "" && zone == p.cfg.Zone, held[m.ID]})
+			list = append(list, candidate{m.ID, zone != "" && zone == p.cfg.Zone, counts[m.ID]})
 		}
 	}
 	return list

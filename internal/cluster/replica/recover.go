@@ -184,11 +184,11 @@ func (r *fetchReader) Read(p []byte) (int, error) {
 // FetchReplica sends a checkpoint of the caller's replica. The replica stays until the caller has sent its store again.
 func (s service) FetchReplica(req *clusterpb.FetchReplicaRequest, stream clusterpb.ReplicaService_FetchReplicaServer) error {
 	cfg := &s.h.cfg
-	h, err := s.findReadableReplica(stream.Context())
+	replica, err := s.findReadableReplica(stream.Context())
 	if err != nil {
 		return err
 	}
-	frozen, err := h.freezeForPrimary(req.GetFence())
+	frozen, err := replica.freezeForPrimary(req.GetFence())
 	if errors.Is(err, ErrNoReplica) {
 		return status.Error(codes.NotFound, err.Error())
 	} else if err != nil {
@@ -200,18 +200,18 @@ func (s service) FetchReplica(req *clusterpb.FetchReplicaRequest, stream cluster
 		return err
 	}
 	if err := writeArchive(limitRate(stream.Context(), fetchWriter{stream}, cfg.Host.Settings), cfg.FS, frozen.Dir, headers); err != nil {
-		s.h.ReportFailure(h.node, err)
+		s.h.ReportFailure(replica.node, err)
 		return err
 	}
-	r, _ := cfg.Metadata.Replica(h.node)
+	r, _ := cfg.Metadata.Replica(replica.node)
 	return stream.Send(&clusterpb.FetchReplicaResponse{Exact: cfg.hasCurrentMetadata() && r.Log == frozen.Log && !r.Behind && !r.MayGoAlone})
 }
 
 // freezeForPrimary returns the checkpoint for FetchReplica. A primary that names no takeover has lost its store, and takes whatever is left.
-func (h *held) freezeForPrimary(fence *clusterpb.Fence) (Frozen, error) {
-	f, err := h.freeze(protocol.TakeoverRequested{Purpose: protocol.RestorePrimary})
+func (r *storedReplica) freezeForPrimary(fence *clusterpb.Fence) (Frozen, error) {
+	f, err := r.freeze(protocol.TakeoverRequested{Purpose: protocol.RestorePrimary})
 	if fence != nil && err == nil && !isAtFence(fence, f.Log, f.Position) {
-		return Frozen{}, errors.Join(ErrNoReplica, h.cfg.FS.RemoveAll(f.Dir))
+		return Frozen{}, errors.Join(ErrNoReplica, r.cfg.FS.RemoveAll(f.Dir))
 	}
 	return f, err
 }
@@ -274,43 +274,43 @@ func (p *Primary) replaceTail(ctx context.Context, holder message.NodeID, t Take
 }
 
 // offerTail returns a new takeover if the replica is ahead of a starting store, which then fetches the tail. After a power failure,
-// only the holder has the last deletions. control is held.
-func (h *held) offerTail(store msgstore.Position) Takeover {
-	if f := h.follower.Load(); f != nil {
+// only the holder has the last deletions. The caller has locked control.
+func (r *storedReplica) offerTail(store msgstore.Position) Takeover {
+	if f := r.follower.Load(); f != nil {
 		f.storeDeferred()
 	}
-	unlock := lock(h.disk)
-	view, err := h.readView()
+	unlock := lock(r.disk)
+	view, err := r.readView()
 	unlock()
 	if err != nil || view.Replica.Position <= store {
 		return Takeover{}
 	}
-	answer, _ := h.handle(protocol.TakeoverRequested{Purpose: protocol.RestorePrimary}) // nothing in the tail was acknowledged
+	answer, _ := r.handle(protocol.TakeoverRequested{Purpose: protocol.RestorePrimary}) // nothing in the tail was acknowledged
 	return answer.Takeover
 }
 
 // FetchTail returns the last writes of the caller's replica.
 func (s service) FetchTail(ctx context.Context, req *clusterpb.FetchTailRequest) (*clusterpb.FetchTailResponse, error) {
-	h, err := s.findReadableReplica(ctx)
+	replica, err := s.findReadableReplica(ctx)
 	if err != nil {
 		return nil, err
 	}
-	defer lock(h.disk)()
-	switch err := h.open(); {
+	defer lock(replica.disk)()
+	switch err := replica.open(); {
 	case isMissing(err):
-		return h.fetchLastWrites(req.GetFence())
-	case err == nil && !isAtFence(req.GetFence(), h.replica.Progress().Log, h.replica.Position()):
+		return replica.fetchLastWrites(req.GetFence())
+	case err == nil && !isAtFence(req.GetFence(), replica.replica.Progress().Log, replica.replica.Position()):
 		return nil, status.Error(codes.NotFound, ErrNoReplica.Error())
 	case err != nil:
 		return nil, err
 	}
-	tail, err := h.replica.ReadTail()
+	tail, err := replica.replica.ReadTail()
 	return &clusterpb.FetchTailResponse{Tail: tail}, err
 }
 
 // fetchLastWrites is FetchTail after the replica was deleted.
-func (h *held) fetchLastWrites(fence *clusterpb.Fence) (*clusterpb.FetchTailResponse, error) {
-	last, err := h.loadLastWrites()
+func (r *storedReplica) fetchLastWrites(fence *clusterpb.Fence) (*clusterpb.FetchTailResponse, error) {
+	last, err := r.loadLastWrites()
 	if kept := takeoverFromPB(last.GetFence()); err != nil || !isAtFence(fence, kept.Log, kept.Position) {
 		return nil, status.Error(codes.NotFound, ErrNoReplica.Error())
 	}

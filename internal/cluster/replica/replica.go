@@ -115,7 +115,7 @@ type Config struct {
 	Logger           *slog.Logger
 }
 
-// canAsk reports whether a node is worth waiting for. No member holds a replica for a node that it has given up.
+// canAsk reports whether a node is worth waiting for. No member stores a replica for a node that it has given up.
 func (c *Config) canAsk(node message.NodeID) bool {
 	return c.Metadata.IsMember(node) && !c.Metadata.Stage().IsGivenUp()
 }

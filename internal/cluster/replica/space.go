@@ -159,36 +159,36 @@ func (s *stream) discardReplica(ctx context.Context, dir string, files []*tar.He
 
 // checkDisk returns an error if the holder's own store has failed, or if less than one part in divisor of its minimum free space
 // is left. A replica may use the rest of that space, because deletions reach it in the same way as messages.
-func (h *held) checkDisk(divisor int64) error {
-	err := h.cfg.Store.Err()
+func (r *storedReplica) checkDisk(divisor int64) error {
+	err := r.cfg.Store.Err()
 	if !errors.Is(err, msgstore.ErrDiskFull) {
 		return err
 	}
-	if s := h.cfg.Store.MeasureSpace(); s.Free < s.MinFree/divisor {
+	if s := r.cfg.Store.MeasureSpace(); s.Free < s.MinFree/divisor {
 		return err
 	}
 	return nil
 }
 
 // checkEntries also fails for a full disk on which the replica cannot be compacted, because only a snapshot frees that.
-func (h *held) checkEntries() error {
-	if db := h.database.Load(); db != nil && db.IsStarved() {
-		return h.cfg.Store.Err()
+func (r *storedReplica) checkEntries() error {
+	if db := r.database.Load(); db != nil && db.IsStarved() {
+		return r.cfg.Store.Err()
 	}
-	return h.checkDisk(entriesDivisor)
+	return r.checkDisk(entriesDivisor)
 }
 
 // measureTables returns the size of the replica, or 0 while it is not open. It does not wait for a write.
-func (h *held) measureTables() int64 {
-	if db := h.database.Load(); db != nil {
+func (r *storedReplica) measureTables() int64 {
+	if db := r.database.Load(); db != nil {
 		return db.TableBytes()
 	}
 	return 0
 }
 
 // measureFiles is measureTables with the logs, whose space a replacement frees too.
-func (h *held) measureFiles() int64 {
-	if db := h.database.Load(); db != nil {
+func (r *storedReplica) measureFiles() int64 {
+	if db := r.database.Load(); db != nil {
 		return db.DiskBytes()
 	}
 	return 0
@@ -197,13 +197,13 @@ func (h *held) measureFiles() int64 {
 // incomingReader counts the bytes of a snapshot.
 type incomingReader struct {
 	io.Reader
-	held *held
+	stored *storedReplica
 }
 
 func (r incomingReader) Read(p []byte) (int, error) {
 	n, err := r.Reader.Read(p)
-	r.held.incoming.Add(int64(n))
-	r.held.cfg.Store.CountWritten(n)
+	r.stored.incoming.Add(int64(n))
+	r.stored.cfg.Store.CountWritten(n)
 	return n, err
 }
 
@@ -227,36 +227,36 @@ func (h *Holder) MeasureDisk() diskshare.Disk {
 }
 
 func (s service) MeasureSpace(ctx context.Context, _ *clusterpb.MeasureSpaceRequest) (*clusterpb.MeasureSpaceResponse, error) {
-	h, err := s.findCallersReplica(ctx)
+	replica, err := s.findCallersReplica(ctx)
 	if err != nil {
 		return nil, err
 	}
 	d := s.h.MeasureDisk()
 	return &clusterpb.MeasureSpaceResponse{
 		Size: d.Size, Free: d.Free, MinFree: d.MinFree, Stored: d.Stored, Snapshot: d.Snapshot,
-		ReplicaFiles: h.measureFiles(), ReplicaTables: h.measureTables(),
+		ReplicaFiles: replica.measureFiles(), ReplicaTables: replica.measureTables(),
 	}, nil
 }
 
 // DiscardReplica requires that the holder follows the caller's log, which shows that the caller's store is not outdated.
 func (s service) DiscardReplica(ctx context.Context, req *clusterpb.DiscardReplicaRequest) (*clusterpb.DiscardReplicaResponse, error) {
-	h, err := s.findCallersReplica(ctx)
+	replica, err := s.findCallersReplica(ctx)
 	if err != nil {
 		return nil, err
 	}
-	defer lock(h.control)()
-	record, _ := h.cfg.Metadata.Replica(h.node)
-	f := h.follower.Load()
-	isBehind := record.Behind && record.Log == req.GetLog() && h.cfg.hasCurrentMetadata()
+	defer lock(replica.control)()
+	record, _ := replica.cfg.Metadata.Replica(replica.node)
+	f := replica.follower.Load()
+	isBehind := record.Behind && record.Log == req.GetLog() && replica.cfg.hasCurrentMetadata()
 	if f == nil || f.id != req.GetLog() || !isBehind {
 		return nil, status.Error(codes.FailedPrecondition, "the node may still need its former copy")
 	}
 	defer lock(f.turn)()
-	defer lock(h.disk)()
-	h.cfg.Logger.Warn("deleting the outdated second copy of another node's message store, because the disk has no room for both it and the new one",
-		"node", h.cfg.Metadata.NameOf(h.node))
+	defer lock(replica.disk)()
+	replica.cfg.Logger.Warn("deleting the outdated second copy of another node's message store, because the disk has no room for both it and the new one",
+		"node", replica.cfg.Metadata.NameOf(replica.node))
 	f.last.Store(0)
 	f.deferred.Store(nil)
-	h.closeReplica()
-	return &clusterpb.DiscardReplicaResponse{}, removeDirectory(h.cfg, replicaPath(h.cfg, h.node))
+	replica.closeReplica()
+	return &clusterpb.DiscardReplicaResponse{}, removeDirectory(replica.cfg, replicaPath(replica.cfg, replica.node))
 }

@@ -18,8 +18,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
 )
 
-// held is the replica of one node on its holder.
-type held struct {
+// storedReplica is the replica of one node on its holder.
+type storedReplica struct {
 	cfg  *Config
 	node message.NodeID
 
@@ -61,33 +61,33 @@ func (r rescuedTail) findFor(first msgstore.Position) Rescued {
 	return r.records
 }
 
-// lock takes a semaphore that is held while the disk works, and returns the function that releases it.
+// lock takes a semaphore that stays locked while the disk works, and returns the function that releases it.
 func lock(s *semaphore.Weighted) (unlock func()) {
 	_ = s.Acquire(context.Background(), 1) // fails only when the context ends
 	return func() { s.Release(1) }
 }
 
-// open opens the replica if necessary. The error is fs.ErrNotExist if there is none. disk is held.
-func (h *held) open() (err error) {
-	if h.replica != nil && h.replica.Err() == nil {
+// open opens the replica if necessary. The error is fs.ErrNotExist if there is none. The caller has locked disk.
+func (r *storedReplica) open() (err error) {
+	if r.replica != nil && r.replica.Err() == nil {
 		return nil
 	}
-	if h.isClosed {
+	if r.isClosed {
 		return net.ErrClosed
 	}
-	h.closeReplica()
-	if h.damage != nil {
-		return h.damage
+	r.closeReplica()
+	if r.damage != nil {
+		return r.damage
 	}
-	path := replicaPath(h.cfg, h.node)
-	if err := restoreFormer(h.cfg, path); err != nil {
+	path := replicaPath(r.cfg, r.node)
+	if err := restoreFormer(r.cfg, path); err != nil {
 		return err
 	}
-	h.replica, err = msgstore.OpenReplica(h.cfg.FS, path, h.cfg.Logger)
-	h.recordDamage(err)
+	r.replica, err = msgstore.OpenReplica(r.cfg.FS, path, r.cfg.Logger)
+	r.recordDamage(err)
 	if err == nil {
-		h.replica.ShareDisk(h.cfg.Store)
-		h.database.Store(h.replica.Database())
+		r.replica.ShareDisk(r.cfg.Store)
+		r.database.Store(r.replica.Database())
 	}
 	return err
 }
@@ -95,51 +95,51 @@ func (h *held) open() (err error) {
 // isMissing reports whether an error of open means that there is no replica, or only a damaged one.
 func isMissing(err error) bool { return errors.Is(err, fs.ErrNotExist) || msgstore.IsDamaged(err) }
 
-// closeReplica closes the replica if it is open. disk is held.
-func (h *held) closeReplica() {
-	if h.replica != nil {
-		h.database.Store(nil)
-		h.replica.Close()
-		h.replica = nil
+// closeReplica closes the replica if it is open. The caller has locked disk.
+func (r *storedReplica) closeReplica() {
+	if r.replica != nil {
+		r.database.Store(nil)
+		r.replica.Close()
+		r.replica = nil
 	}
 }
 
 // describe returns the store and the progress of the replica, which are zero if there is none or it is damaged.
-func (h *held) describe() (msgstore.StoreID, msgstore.Progress, error) {
-	defer lock(h.disk)()
-	switch err := h.open(); {
+func (r *storedReplica) describe() (msgstore.StoreID, msgstore.Progress, error) {
+	defer lock(r.disk)()
+	switch err := r.open(); {
 	case isMissing(err):
 		return 0, msgstore.Progress{}, nil
 	case err != nil:
 		return 0, msgstore.Progress{}, err
 	}
-	return h.replica.Store(), h.replica.Progress(), nil
+	return r.replica.Store(), r.replica.Progress(), nil
 }
 
 // errNotFollowing fails a request that has reached a follower while it was being stopped.
 var errNotFollowing = errors.New("the replica no longer follows this log")
 
 // apply writes the changes of a log up to index to the replica.
-func (h *held) apply(list []msgstore.Changes, log, index uint64) (err error) {
-	defer lock(h.disk)()
-	if !h.state.Follows(log) {
+func (r *storedReplica) apply(list []msgstore.Changes, log, index uint64) (err error) {
+	defer lock(r.disk)()
+	if !r.state.Follows(log) {
 		return errNotFollowing
 	}
-	defer func() { h.reportFailure(err) }()
-	if err := errors.Join(h.checkEntries(), h.open()); err != nil {
+	defer func() { r.reportFailure(err) }()
+	if err := errors.Join(r.checkEntries(), r.open()); err != nil {
 		return err
 	}
-	p := h.replica.Progress()
+	p := r.replica.Progress()
 	if p.Log != log {
 		return errors.New("the replica belongs to another log")
 	}
 	p.Index = max(p.Index, index)
-	return h.replica.Apply(list, p)
+	return r.replica.Apply(list, p)
 }
 
 // install makes a received checkpoint the replica.
-func (h *held) install(dir string, p msgstore.Progress) error {
-	next, err := msgstore.OpenReplica(h.cfg.FS, dir, h.cfg.Logger)
+func (r *storedReplica) install(dir string, p msgstore.Progress) error {
+	next, err := msgstore.OpenReplica(r.cfg.FS, dir, r.cfg.Logger)
 	if err != nil {
 		return err
 	}
@@ -148,41 +148,41 @@ func (h *held) install(dir string, p msgstore.Progress) error {
 	if err != nil {
 		return err
 	}
-	defer lock(h.disk)()
-	if !h.state.Follows(p.Log) {
+	defer lock(r.disk)()
+	if !r.state.Follows(p.Log) {
 		return errNotFollowing
 	}
-	h.closeReplica()
-	h.setDamagedAside()
-	if err := replaceDirectory(h.cfg, replicaPath(h.cfg, h.node), dir); err != nil {
+	r.closeReplica()
+	r.setDamagedAside()
+	if err := replaceDirectory(r.cfg, replicaPath(r.cfg, r.node), dir); err != nil {
 		return err
 	}
-	h.state, _ = h.state.Step(protocol.HolderView{Stalls: h.cfg.Stalls.Count()}, protocol.SnapshotInstalled{Log: p.Log})
-	return h.open()
+	r.state, _ = r.state.Step(protocol.HolderView{Stalls: r.cfg.Stalls.Count()}, protocol.SnapshotInstalled{Log: p.Log})
+	return r.open()
 }
 
 // reportFailure logs an error of this node's disk. The primary logs a connection that has ended.
-func (h *held) reportFailure(err error) {
+func (r *storedReplica) reportFailure(err error) {
 	if err != nil && !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, errNotFollowing) {
-		h.cfg.Logger.Warn("could not write the second copy of another node's message store", "node", h.cfg.Metadata.NameOf(h.node), "error", err)
+		r.cfg.Logger.Warn("could not write the second copy of another node's message store", "node", r.cfg.Metadata.NameOf(r.node), "error", err)
 	}
 }
 
 // checkpointStore is checkpoint for a replica that has to be that of a certain store.
-func (h *held) checkpointStore(store uint64, purpose string) (string, error) {
-	defer lock(h.disk)()
-	if err := h.open(); err != nil || uint64(h.replica.Store()) != store {
+func (r *storedReplica) checkpointStore(store uint64, purpose string) (string, error) {
+	defer lock(r.disk)()
+	if err := r.open(); err != nil || uint64(r.replica.Store()) != store {
 		return "", cmp.Or(err, ErrNoReplica)
 	}
-	return h.checkpoint(purpose)
+	return r.checkpoint(purpose)
 }
 
 // readCheckpoint calls read with a temporary checkpoint of the replica of a store. It succeeds for a replica that is missing or
 // damaged, because only a snapshot helps then.
-func (h *held) readCheckpoint(store uint64, purpose string, read func(dir string) error) error {
-	dir, err := h.checkpointStore(store, purpose)
+func (r *storedReplica) readCheckpoint(store uint64, purpose string, read func(dir string) error) error {
+	dir, err := r.checkpointStore(store, purpose)
 	if err == nil {
-		err = errors.Join(read(dir), h.cfg.FS.RemoveAll(dir))
+		err = errors.Join(read(dir), r.cfg.FS.RemoveAll(dir))
 	}
 	if errors.Is(err, ErrNoReplica) || msgstore.IsDamaged(err) {
 		return nil
@@ -190,54 +190,54 @@ func (h *held) readCheckpoint(store uint64, purpose string, read func(dir string
 	return err
 }
 
-// checkpoint copies the open replica to a new directory. disk is held.
-func (h *held) checkpoint(purpose string) (string, error) {
-	dir := temporaryPath(h.cfg, purpose)
-	if err := h.replica.Checkpoint(dir); err != nil {
-		return dir, errors.Join(err, h.cfg.FS.RemoveAll(dir))
+// checkpoint copies the open replica to a new directory. The caller has locked disk.
+func (r *storedReplica) checkpoint(purpose string) (string, error) {
+	dir := temporaryPath(r.cfg, purpose)
+	if err := r.replica.Checkpoint(dir); err != nil {
+		return dir, errors.Join(err, r.cfg.FS.RemoveAll(dir))
 	}
 	return dir, nil
 }
 
 // close stops the follower and closes the replica for good.
-func (h *held) close() {
-	defer lock(h.control)()
-	h.notify(protocol.Released{})
-	defer lock(h.disk)()
-	h.closeReplica()
-	h.isClosed = true
+func (r *storedReplica) close() {
+	defer lock(r.control)()
+	r.notify(protocol.Released{})
+	defer lock(r.disk)()
+	r.closeReplica()
+	r.isClosed = true
 }
 
 // removeIf deletes the replica if isUnused returns true. No log can begin between the two.
-func (h *held) removeIf(isUnused func() bool) error {
-	defer lock(h.control)()
+func (r *storedReplica) removeIf(isUnused func() bool) error {
+	defer lock(r.control)()
 	if !isUnused() {
 		return nil
 	}
-	h.notify(protocol.Released{})
-	defer lock(h.disk)()
-	if err := h.keepLastWrites(); err != nil { // a full disk needs the space of the replica
-		h.cfg.Logger.Warn("could not keep the last writes of a removed node; it may repeat some messages if it joins again",
-			"node", h.cfg.Metadata.NameOf(h.node), "error", err)
+	r.notify(protocol.Released{})
+	defer lock(r.disk)()
+	if err := r.keepLastWrites(); err != nil { // a full disk needs the space of the replica
+		r.cfg.Logger.Warn("could not keep the last writes of a removed node; it may repeat some messages if it joins again",
+			"node", r.cfg.Metadata.NameOf(r.node), "error", err)
 	}
-	h.closeReplica()
-	h.deleteTakeover()
-	err := removeDirectory(h.cfg, replicaPath(h.cfg, h.node))
-	h.isRemoved.Store(err == nil)
-	h.damage = nil
+	r.closeReplica()
+	r.deleteTakeover()
+	err := removeDirectory(r.cfg, replicaPath(r.cfg, r.node))
+	r.isRemoved.Store(err == nil)
+	r.damage = nil
 	return err
 }
 
 // follower writes one log to the replica on its holder. It is the receiver of all connections of that log.
 type follower struct {
-	held *held
-	id   uint64 // of the log
+	stored *storedReplica
+	id     uint64 // of the log
 	// copied is the Lineage.Copied that the primary has reported when the log began.
 	copied msgstore.Position
 	ctx    context.Context // ends with stop, and closes all connections
 	cancel context.CancelFunc
 
-	// turn is held during a request, because one from a former connection may arrive late.
+	// turn is locked during a request, because one from a former connection may arrive late.
 	turn *semaphore.Weighted
 	// last is the index of the last entry in the replica, or 0 if the replica is of another log.
 	last atomic.Uint64
@@ -245,8 +245,8 @@ type follower struct {
 	deferred atomic.Pointer[msgstore.Changes]
 }
 
-func newFollower(h *held, id, last uint64, copied msgstore.Position) *follower {
-	f := &follower{held: h, id: id, copied: copied, turn: semaphore.NewWeighted(1)}
+func newFollower(r *storedReplica, id, last uint64, copied msgstore.Position) *follower {
+	f := &follower{stored: r, id: id, copied: copied, turn: semaphore.NewWeighted(1)}
 	f.last.Store(last)
 	f.ctx, f.cancel = context.WithCancel(context.Background())
 	return f
@@ -277,7 +277,7 @@ func (f *follower) applyEntries(after uint64, list []msgstore.Changes) error {
 	case end <= f.last.Load():
 		return nil
 	}
-	if err := f.held.apply(list, f.id, end); err != nil {
+	if err := f.stored.apply(list, f.id, end); err != nil {
 		return err
 	}
 	f.last.Store(end)
@@ -294,22 +294,22 @@ func (f *follower) installSnapshot(index uint64, archive *io.LimitedReader) erro
 	case index < f.last.Load():
 		return errors.New("the snapshot is older than the replica")
 	}
-	cfg := f.held.cfg
-	if planSnapshot(cfg.Store.MeasureSpace(), replicaSize{files: f.held.measureFiles()}, archive.N) != planBeside {
-		f.held.reportFailure(errNoRoom)
+	cfg := f.stored.cfg
+	if planSnapshot(cfg.Store.MeasureSpace(), replicaSize{files: f.stored.measureFiles()}, archive.N) != planBeside {
+		f.stored.reportFailure(errNoRoom)
 		return errNoRoom
 	}
-	defer f.held.incoming.Store(0)
+	defer f.stored.incoming.Store(0)
 	dir := temporaryPath(cfg, "incoming")
-	err := extractArchive(incomingReader{archive, f.held}, cfg.FS, dir, func() error { return f.held.checkDisk(snapshotDivisor) })
+	err := extractArchive(incomingReader{archive, f.stored}, cfg.FS, dir, func() error { return f.stored.checkDisk(snapshotDivisor) })
 	if err == nil && archive.N > 0 {
 		err = io.ErrUnexpectedEOF
 	}
 	if err == nil {
-		err = f.held.install(dir, msgstore.Progress{Log: f.id, Index: index, Copied: f.copied})
+		err = f.stored.install(dir, msgstore.Progress{Log: f.id, Index: index, Copied: f.copied})
 	}
 	if err != nil {
-		f.held.reportFailure(err)
+		f.stored.reportFailure(err)
 		return errors.Join(err, cfg.FS.RemoveAll(dir))
 	}
 	f.last.Store(index)

@@ -140,8 +140,8 @@ func (s *stream) end() {
 func (s *stream) run(ctx context.Context) {
 	defer s.stopped.Close()
 	for s.awaitAttempt(ctx) {
-		isHeld, err := s.askToFollow(ctx)
-		if isHeld {
+		isFollowed, err := s.askToFollow(ctx)
+		if isFollowed {
 			err = s.sendLog(ctx)
 			if errors.Is(err, os.ErrDeadlineExceeded) && s.primary.cfg.Port.IsUp(s.holder) {
 				s.requestLimit.Extend()

@@ -101,27 +101,27 @@ func (h *Holder) Freeze(node message.NodeID, t Takeover) (Frozen, error) {
 }
 
 // freeze handles a request that is answered with a takeover, and takes a checkpoint before another log can begin.
-func (h *held) freeze(request protocol.HolderEvent) (Frozen, error) {
-	defer lock(h.control)()
-	answer, err := h.handle(request)
+func (r *storedReplica) freeze(request protocol.HolderEvent) (Frozen, error) {
+	defer lock(r.control)()
+	answer, err := r.handle(request)
 	if err != nil {
 		return Frozen{}, err
 	}
-	defer lock(h.disk)()
-	frozen := Frozen{Takeover: answer.Takeover, Ended: h.thawed.Next()}
+	defer lock(r.disk)()
+	frozen := Frozen{Takeover: answer.Takeover, Ended: r.thawed.Next()}
 	if frozen.Basis == protocol.BasisDamaged {
-		frozen.Dir, frozen.IsIncomplete, err = h.salvage()
-	} else if err = h.open(); err == nil {
-		frozen.Dir, err = h.checkpoint("standin")
+		frozen.Dir, frozen.IsIncomplete, err = r.salvage()
+	} else if err = r.open(); err == nil {
+		frozen.Dir, err = r.checkpoint("standin")
 	}
 	return frozen, err
 }
 
 // mirrorTakeover commits a takeover to the metadata, however slow the majority is.
-func (h *held) mirrorTakeover(t Takeover) error {
-	hasMajority := func() bool { return h.cfg.Metadata.Status().Quorum }
+func (r *storedReplica) mirrorTakeover(t Takeover) error {
+	hasMajority := func() bool { return r.cfg.Metadata.Status().Quorum }
 	err := runWhile(context.Background(), callTimeout, hasMajority, func(ctx context.Context) error {
-		return h.cfg.Metadata.FenceReplica(ctx, state.Replica{Node: h.node, Log: t.Log, Fenced: uint64(t.Position)})
+		return r.cfg.Metadata.FenceReplica(ctx, state.Replica{Node: r.node, Log: t.Log, Fenced: uint64(t.Position)})
 	})
 	if errors.Is(err, state.ErrSuperseded) {
 		return ErrNoReplica
@@ -139,24 +139,24 @@ const (
 	fencedSuffix = ".fenced"
 )
 
-func (h *held) storeTakeover(t Takeover) error {
-	path := replicaPath(h.cfg, h.node)
+func (r *storedReplica) storeTakeover(t Takeover) error {
+	path := replicaPath(r.cfg, r.node)
 	content := binary.BigEndian.AppendUint64(nil, t.Number)
 	content = binary.BigEndian.AppendUint64(content, t.Log)
-	err := atomicfile.Replace(h.cfg.FS, path+takeoverSuffix, append(content, byte(t.Basis)))
+	err := atomicfile.Replace(r.cfg.FS, path+takeoverSuffix, append(content, byte(t.Basis)))
 	if err == nil && t.PermitsStandIn() {
-		err = writeLogID(h.cfg.FS, path+fencedSuffix, t.Log)
+		err = writeLogID(r.cfg.FS, path+fencedSuffix, t.Log)
 	}
 	if err != nil {
-		return fmt.Errorf("could not record the takeover of the second copy of node %s: %w", h.cfg.Metadata.NameOf(h.node), err)
+		return fmt.Errorf("could not record the takeover of the second copy of node %s: %w", r.cfg.Metadata.NameOf(r.node), err)
 	}
 	return nil
 }
 
 // loadTakeover reads the last takeover of a replica that has followed a log.
-func (h *held) loadTakeover(log uint64) (protocol.TakeoverLoaded, error) {
-	path := replicaPath(h.cfg, h.node)
-	content, err := atomicfile.Read(h.cfg.FS, path+takeoverSuffix)
+func (r *storedReplica) loadTakeover(log uint64) (protocol.TakeoverLoaded, error) {
+	path := replicaPath(r.cfg, r.node)
+	content, err := atomicfile.Read(r.cfg.FS, path+takeoverSuffix)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return protocol.TakeoverLoaded{}, err
 	}
@@ -167,7 +167,7 @@ func (h *held) loadTakeover(log uint64) (protocol.TakeoverLoaded, error) {
 	if protocol.Continues(t.Log, log) {
 		log = t.Log
 	}
-	isFenced := log != 0 && readLogID(h.cfg.FS, path+fencedSuffix) == log
+	isFenced := log != 0 && readLogID(r.cfg.FS, path+fencedSuffix) == log
 	if isFenced && (t.Log != log || !t.PermitsStandIn()) { // release 0.5 has written it
 		t = Takeover{Number: t.Number + 1, Log: log, Basis: protocol.BasisCurrent}
 	}
@@ -175,10 +175,10 @@ func (h *held) loadTakeover(log uint64) (protocol.TakeoverLoaded, error) {
 }
 
 // deleteTakeover ignores errors, because a file that stays names a log that has ended.
-func (h *held) deleteTakeover() {
-	path := replicaPath(h.cfg, h.node)
-	_ = h.cfg.FS.Remove(path + takeoverSuffix)
-	_ = h.cfg.FS.Remove(path + fencedSuffix)
+func (r *storedReplica) deleteTakeover() {
+	path := replicaPath(r.cfg, r.node)
+	_ = r.cfg.FS.Remove(path + takeoverSuffix)
+	_ = r.cfg.FS.Remove(path + fencedSuffix)
 }
 
 // takeoverToPB returns nil for the zero value.
@@ -204,10 +204,10 @@ const (
 	lastRetention = 30 * 24 * time.Hour
 )
 
-func (h *held) lastPath() string { return replicaPath(h.cfg, h.node) + lastSuffix }
+func (r *storedReplica) lastPath() string { return replicaPath(r.cfg, r.node) + lastSuffix }
 
 // findRemovedCaller returns the replica of a former member that has made a call, and nil for any other caller.
-func (s service) findRemovedCaller(ctx context.Context) *held {
+func (s service) findRemovedCaller(ctx context.Context) *storedReplica {
 	remote, _ := peer.CallerFrom(ctx)
 	if m := s.h.cfg.Metadata; m.IsMember(remote.Node) || !m.WasMember(remote.Node) {
 		return nil
@@ -216,16 +216,16 @@ func (s service) findRemovedCaller(ctx context.Context) *held {
 }
 
 // findReadableReplica is findCallersReplica for the calls that a former member may make too.
-func (s service) findReadableReplica(ctx context.Context) (*held, error) {
-	if h := s.findRemovedCaller(ctx); h != nil {
-		return h, nil
+func (s service) findReadableReplica(ctx context.Context) (*storedReplica, error) {
+	if replica := s.findRemovedCaller(ctx); replica != nil {
+		return replica, nil
 	}
 	return s.findCallersReplica(ctx)
 }
 
 // takeOverRemoved takes over the replica of a removed node, unless that has happened already. It returns the takeover, or nil if
 // the replica was not usable.
-func (h *Holder) takeOverRemoved(replica *held) (*clusterpb.Fence, error) {
+func (h *Holder) takeOverRemoved(replica *storedReplica) (*clusterpb.Fence, error) {
 	// The replica is about to be used in any case. The call fails if that is over, and ends the log even if the disk is full.
 	_, _ = h.TakeOver(TakeoverRequest{Node: replica.node})
 	defer lock(replica.disk)()
@@ -240,17 +240,17 @@ func (h *Holder) takeOverRemoved(replica *held) (*clusterpb.Fence, error) {
 	}
 }
 
-// keepLastWrites precedes the deletion of a replica. disk is held.
-func (h *held) keepLastWrites() error {
-	if h.cfg.Metadata.IsMember(h.node) {
+// keepLastWrites precedes the deletion of a replica. The caller has locked disk.
+func (r *storedReplica) keepLastWrites() error {
+	if r.cfg.Metadata.IsMember(r.node) {
 		return nil
 	}
-	view, _ := h.readView() // the condition shows an error
-	fence := takeoverToPB(h.state.InForce(view))
+	view, _ := r.readView() // the condition shows an error
+	fence := takeoverToPB(r.state.InForce(view))
 	if view.Replica.Condition != protocol.Intact || fence == nil {
 		return nil
 	}
-	tail, err := h.replica.ReadTail()
+	tail, err := r.replica.ReadTail()
 	if err != nil {
 		return err
 	}
@@ -258,14 +258,14 @@ func (h *held) keepLastWrites() error {
 	if err != nil {
 		return err
 	}
-	h.hasLastWrites.Store(true)
-	return atomicfile.Replace(h.cfg.FS, h.lastPath(), content)
+	r.hasLastWrites.Store(true)
+	return atomicfile.Replace(r.cfg.FS, r.lastPath(), content)
 }
 
 // loadLastWrites returns an empty message if there is no file.
-func (h *held) loadLastWrites() (*clusterpb.LastWrites, error) {
+func (r *storedReplica) loadLastWrites() (*clusterpb.LastWrites, error) {
 	last := &clusterpb.LastWrites{}
-	content, err := atomicfile.Read(h.cfg.FS, h.lastPath())
+	content, err := atomicfile.Read(r.cfg.FS, r.lastPath())
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
@@ -273,18 +273,18 @@ func (h *held) loadLastWrites() (*clusterpb.LastWrites, error) {
 }
 
 // expireLastWrites deletes the file when its node is a member again, or after lastRetention.
-func (h *held) expireLastWrites() {
-	if !h.hasLastWrites.Load() || !h.cfg.hasCurrentMetadata() {
+func (r *storedReplica) expireLastWrites() {
+	if !r.hasLastWrites.Load() || !r.cfg.hasCurrentMetadata() {
 		return
 	}
-	info, err := h.cfg.FS.Stat(h.lastPath())
+	info, err := r.cfg.FS.Stat(r.lastPath())
 	if errors.Is(err, fs.ErrNotExist) {
-		h.hasLastWrites.Store(false)
+		r.hasLastWrites.Store(false)
 	}
 	if err != nil {
 		return
 	}
-	if h.cfg.Metadata.IsMember(h.node) || time.Since(info.ModTime()) > lastRetention {
-		_ = h.cfg.FS.Remove(h.lastPath()) // the next call tries again
+	if r.cfg.Metadata.IsMember(r.node) || time.Since(info.ModTime()) > lastRetention {
+		_ = r.cfg.FS.Remove(r.lastPath()) // the next call tries again
 	}
 }

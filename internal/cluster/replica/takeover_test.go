@@ -31,10 +31,10 @@ func TestTakeoverOutlivesProcessesOfBothReleases(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := &Config{FS: vfs.NewMem(), Dir: "replicas", Logger: slog.New(slog.DiscardHandler)}
-			h, fencePath := &held{cfg: cfg, node: 2}, replicaPath(cfg, 2)+fencedSuffix
+			r, fencePath := &storedReplica{cfg: cfg, node: 2}, replicaPath(cfg, 2)+fencedSuffix
 			err := cfg.FS.MkdirAll(cfg.Dir, 0o750)
 			if err == nil && c.stored.Number != 0 {
-				err = h.storeTakeover(c.stored)
+				err = r.storeTakeover(c.stored)
 			}
 			if err == nil && c.fenced != 0 {
 				err = writeLogID(cfg.FS, fencePath, c.fenced)
@@ -42,7 +42,7 @@ func TestTakeoverOutlivesProcessesOfBothReleases(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got, err := h.loadTakeover(log); got.Takeover != c.want || err != nil {
+			if got, err := r.loadTakeover(log); got.Takeover != c.want || err != nil {
 				t.Errorf("loaded %+v, %v; want %+v", got.Takeover, err, c.want)
 			}
 			if got := readLogID(cfg.FS, fencePath); got != c.wantFenced {

@@ -225,7 +225,7 @@ func (r *Router) RejoinGroups(registered map[message.SessionID]message.Epoch) {
 	joining.Wait()
 }
 
-// announceMembers passes start one proposal for each shared subscription of a clean session. The caller holds r.clean.mu.
+// announceMembers passes start one proposal for each shared subscription of a clean session. The caller has locked r.clean.mu.
 func (r *Router) announceMembers(start func(func())) {
 	for id, cs := range r.clean.sessions {
 		epoch := cs.epoch

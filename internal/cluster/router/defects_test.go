@@ -59,7 +59,7 @@ func TestManyFiltersAtOnce(t *testing.T) {
 		res, _ := w.Subscribe(context.Background(), who, subs)
 		done <- res
 	}()
-	held := func() int {
+	blocked := func() int {
 		w.meta.mu.Lock()
 		defer w.meta.mu.Unlock()
 		return w.meta.blocked
@@ -69,7 +69,7 @@ func TestManyFiltersAtOnce(t *testing.T) {
 		defer w.clean.mu.Unlock()
 		return len(w.clean.routes)
 	}
-	for held() == 0 || entered() < len(subs) {
+	for blocked() == 0 || entered() < len(subs) {
 		runtime.Gosched()
 	}
 	if n := runtime.NumGoroutine() - before; n > maxAnnouncers+10 {

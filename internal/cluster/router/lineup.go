@@ -32,7 +32,7 @@ type candidate struct {
 // refusalPause is the time for which members that have refused a message come after the others.
 const refusalPause = 100 * time.Millisecond
 
-// updateLineup sorts the members again if they have changed, or if refusalPause has passed. mu is held.
+// updateLineup sorts the members again if they have changed, or if refusalPause has passed. The caller has locked mu.
 func (g *roster) updateLineup() {
 	l := &g.lineup
 	if l.version == g.Version() && (l.refusedAt.IsZero() || time.Since(l.refusedAt) < refusalPause) {

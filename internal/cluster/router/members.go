@@ -19,7 +19,7 @@ type presence struct {
 	groups  smallmap.Map[*roster, struct{}] // guarded by tables.sessionsMu
 }
 
-// deleteIfEmpty deletes a group without members, unless another has taken its place. The caller holds
+// deleteIfEmpty deletes a group without members, unless another has taken its place. The caller has locked
 // sessionsMu.
 func (t *tables) deleteIfEmpty(g *roster) {
 	groups := t.getOrCreate(g.key.Mountpoint).groups
@@ -29,7 +29,7 @@ func (t *tables) deleteIfEmpty(g *roster) {
 	}
 }
 
-// openRoster finds or adds a group. The caller holds sessionsMu.
+// openRoster finds or adds a group. The caller has locked sessionsMu.
 func (t *tables) openRoster(key group.Key) *roster {
 	groups := t.getOrCreate(key.Mountpoint).groups
 	g, ok := groups.Get(key.Filter, key)
@@ -100,7 +100,7 @@ func (t *tables) setMember(sm state.SharedMember, session *state.Session, presen
 	}
 }
 
-// removeMember does nothing unless the session is a member. The caller holds sessionsMu.
+// removeMember does nothing unless the session is a member. The caller has locked sessionsMu.
 func (t *tables) removeMember(g *roster, id message.SessionID) {
 	p := t.presences[id]
 	if p == nil {

@@ -66,7 +66,7 @@ func TestOverlappingWaitsForRetained(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, nil)
 		w.meta.blockRoutes = make(chan struct{})
-		w.publish(t, retain("t", "held", 0))
+		w.publish(t, retain("t", "uncommitted", 0))
 		ended := make(chan struct{}, 3)
 		for range cap(ended) {
 			go func() {
@@ -116,7 +116,7 @@ func TestAwaitRetainedGivesUp(t *testing.T) {
 		w.links.linked = nil
 		w.meta.blockRoutes = make(chan struct{})
 		defer close(w.meta.blockRoutes)
-		w.Publish(retain("t", "held", 0), session.PublishOptions{}, func(session.PublishResult) {})
+		w.Publish(retain("t", "uncommitted", 0), session.PublishOptions{}, func(session.PublishResult) {})
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		w.AwaitRetained(ctx) // returns

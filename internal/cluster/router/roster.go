@@ -136,7 +136,7 @@ func (g *roster) Members() []dispatch.Member {
 	return g.listMembers()
 }
 
-// listMembers is Members for callers that hold mu. The jobs of a sink are only for its built-in members, but a client may have
+// listMembers is Members for callers that have locked mu. The jobs of a sink are only for its built-in members, but a client may have
 // subscribed before the sink was added, or on the other side of a netsplit. A history lists no member at all.
 func (g *roster) listMembers() []dispatch.Member {
 	if g.Declaration().IsHistory() {

@@ -119,7 +119,7 @@ type Router struct {
 	ctx      context.Context // ends with Close
 	stop     context.CancelFunc
 	wg       sync.WaitGroup
-	closeMu  sync.Mutex // held by Close, and while starting work that no connection waits for
+	closeMu  sync.Mutex // locked by Close, and while starting work that no connection waits for
 
 	// Subscriptions and members, from the metadata.
 	tables  tables

@@ -49,7 +49,7 @@ type batchKey struct {
 }
 
 // announceRoute queues rt for an announcer if the metadata has to change. It returns a function that waits
-// until the cluster has the route. The caller holds the lock, and calls startAnnouncers without it.
+// until the cluster has the route. The caller has locked mu, and calls startAnnouncers after it has unlocked it.
 func (c *cleanTable) announceRoute(key routeKey, rt *route, allowOverlay bool) awaitFunc {
 	if rt.announced && rt.subscribers > 0 && len(rt.waiters) == 0 {
 		return c.awaitVisible(rt.index, allowOverlay)

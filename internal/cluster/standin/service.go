@@ -63,7 +63,7 @@ type Service struct {
 	cfg  Config
 	ctx  context.Context // ends with Run
 	stop context.CancelFunc
-	// opening is held while a stand-in is looked up or opened. It guards standIns.
+	// opening is locked while a stand-in is looked up or opened. It guards standIns.
 	opening  *semaphore.Weighted
 	standIns map[message.NodeID]*standIn
 	open     sync.Map       // its keys are the stand-ins that are not closed

@@ -50,7 +50,7 @@ func (s *Service) RescueTail(lost replica.LostTail) (_ replica.Rescued, failure 
 
 // FindTakenTwice is replica.Host.FindTakenTwice.
 func (s *Service) FindTakenTwice(node message.NodeID, dir string, segments []byte) ([]byte, error) {
-	held, err := group.DecodeSegments(segments)
+	kept, err := group.DecodeSegments(segments)
 	if err != nil {
 		return nil, err
 	}
@@ -58,7 +58,7 @@ func (s *Service) FindTakenTwice(node message.NodeID, dir string, segments []byt
 	if err != nil {
 		return nil, err
 	}
-	jobs, err := s.cfg.Groups.FindTakenTwice(node, store, held)
+	jobs, err := s.cfg.Groups.FindTakenTwice(node, store, kept)
 	return jobs, errors.Join(err, store.Close())
 }
 

@@ -117,7 +117,7 @@ func (m *model) resumePrimary() bool {
 	}
 	p.run = running
 	p.stalls++
-	if p.stream == held || p.stream == working {
+	if p.stream == agreed || p.stream == working {
 		p.stream = asking
 	}
 	switch a := m.actions.values[p.pending].(type) {

@@ -10,7 +10,7 @@ type streamState uint8
 const (
 	collecting streamState = iota // also without a log
 	asking
-	held // the holder has agreed, but has confirmed nothing yet
+	agreed // the holder has agreed, but has confirmed nothing yet
 	working
 	ended
 	outdated
@@ -40,7 +40,7 @@ func streamSteps() []step {
 		}},
 		{"notice the failure", work, 0, func(m *model) bool {
 			p := &m.w.primary
-			isSending := p.run == running && (p.stream == held || p.stream == working)
+			isSending := p.run == running && (p.stream == agreed || p.stream == working)
 			if isSending && (!m.isFollowed() || p.isSealed) { // a node that stops closes its links
 				p.stream = asking
 			}
@@ -105,7 +105,7 @@ func (m *model) askToFollow() bool {
 	case answer.HasLogEnded:
 		p.stream = ended
 	default:
-		p.stream = held
+		p.stream = agreed
 	}
 	return true
 }
@@ -113,7 +113,7 @@ func (m *model) askToFollow() bool {
 // sendLog gives the holder all groups, including one that is not on the primary's disk yet. The first request is confirmed at once.
 func (m *model) sendLog() bool {
 	w, p := &m.w, &m.w.primary
-	if p.stream != held && p.stream != working || !m.isFollowed() {
+	if p.stream != agreed && p.stream != working || !m.isFollowed() {
 		return false
 	}
 	head := m.head()
@@ -132,7 +132,7 @@ func (m *model) sendLog() bool {
 		head = w.replica
 	}
 	w.replica, w.isReplicaReset = head, false
-	if p.stream == held {
+	if p.stream == agreed {
 		p.stream, p.accepted = working, max(p.accepted, head.position)
 	}
 	return true
