@@ -28,7 +28,8 @@ type Bans struct {
 func (b *Bans) CheckLimit(t ban.Target) error {
 	limit, bans := b.Max(), b.List() // only a leader deletes expired bans, so they do not count
 	if len(bans) >= limit && !slices.ContainsFunc(bans, func(o ban.Ban) bool { return o.Target == t }) {
-		return apierror.New(pb.ErrorReason_ERROR_REASON_LIMIT_REACHED, fmt.Sprintf("the cluster already has %d bans, the limit set by max_bans", limit), "limit", "max_bans")
+		return apierror.New(pb.ErrorReason_ERROR_REASON_LIMIT_REACHED,
+			fmt.Sprintf("the cluster already has %d bans, the limit set by max_bans", limit), "limit", "max_bans")
 	}
 	return nil
 }

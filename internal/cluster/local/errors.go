@@ -14,7 +14,8 @@ import (
 )
 
 // ErrNoLeader is the refusal of a change of the membership.
-var ErrNoLeader = apierror.New(pb.ErrorReason_ERROR_REASON_NO_QUORUM, "the cluster has no leader with a majority, so its membership cannot change now; bring a majority of the members up first")
+var ErrNoLeader = apierror.New(pb.ErrorReason_ERROR_REASON_NO_QUORUM,
+	"the cluster has no leader with a majority, so its membership cannot change now; bring a majority of the members up first")
 
 // statusCodes has the gRPC code of each reason that has one. It also gives a reason to a status without google.rpc.ErrorInfo, such as
 // the answer of the previous release to a call that it lacks.

@@ -112,7 +112,8 @@ func (d *departure) closeConnections(ctx context.Context, interval, timeout time
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		err := d.cfg.Sessions.CloseAll(ctx, useAnotherServer, serverReference(d.node)) // the broker may have opened some of its own meanwhile
-		d.cfg.Registry.AwaitRecordedEnds(ctx)                                          // other members cannot take over a session before the end of its connection is recorded
+		// Other members cannot take over a session before the end of its connection is recorded.
+		d.cfg.Registry.AwaitRecordedEnds(ctx)
 		done <- err
 	}()
 	report := func() (online int) {
@@ -124,7 +125,8 @@ func (d *departure) closeConnections(ctx context.Context, interval, timeout time
 		select {
 		case err := <-done:
 			if online := report(); err != nil || online > 0 {
-				return apierror.New(pb.ErrorReason_ERROR_REASON_SESSIONS_ONLINE, fmt.Sprintf("%d sessions are still online after %v; repeat the command, with a longer --timeout if necessary", online, timeout))
+				return apierror.New(pb.ErrorReason_ERROR_REASON_SESSIONS_ONLINE,
+					fmt.Sprintf("%d sessions are still online after %v; repeat the command, with a longer --timeout if necessary", online, timeout))
 			}
 			return nil
 		case <-time.After(interval):

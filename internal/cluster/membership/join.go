@@ -119,7 +119,9 @@ func (j *Joiner) checkOwnState(a attempt) error {
 }
 
 // changeCluster is the part of a join that follows the checks.
-func (j *Joiner) changeCluster(ctx context.Context, client clusterpb.ClusterServiceClient, other *clusterpb.DescribeResponse, a attempt) (*pb.JoinResult, error) {
+func (j *Joiner) changeCluster(
+	ctx context.Context, client clusterpb.ClusterServiceClient, other *clusterpb.DescribeResponse, a attempt,
+) (*pb.JoinResult, error) {
 	before := j.node.Meta.Stage()
 	j.cfg.Failover.OnJoinBegun()
 	defer j.cfg.Publishes.PauseForMerge(false)
@@ -168,7 +170,9 @@ func (j *Joiner) awaitFullMember(ctx context.Context) {
 
 // becomeMember replaces the metadata of this node by a replica of the cluster's, and names the objects that it has added to the
 // cluster. After an error it restores both sides.
-func (j *Joiner) becomeMember(ctx context.Context, client clusterpb.ClusterServiceClient, other *clusterpb.DescribeResponse, a attempt) (added []string, err error) {
+func (j *Joiner) becomeMember(
+	ctx context.Context, client clusterpb.ClusterServiceClient, other *clusterpb.DescribeResponse, a attempt,
+) (added []string, err error) {
 	before := j.node.Port.Identity()
 	if err := j.node.Meta.PrepareJoin(ctx); err != nil {
 		if j.node.Meta.Stage().IsCopying() {

@@ -43,7 +43,8 @@ func (j *Joiner) discover(ctx context.Context, name, address string) (conn *grpc
 	case name == j.node.Name && address == j.node.Address: // a script runs the same join on every node
 		err = apierror.New(pb.ErrorReason_ERROR_REASON_SELF_JOIN, name+" is this node itself").MarkGoalReached()
 	case errors.Is(err, peer.ErrSelf):
-		err = apierror.New(pb.ErrorReason_ERROR_REASON_SELF_JOIN, fmt.Sprintf("%s is this node itself (%s, cluster port %s); specify another node, for example discovery-node=VerneMQ@192.168.100.124", name, j.node.Name, j.node.Address))
+		err = apierror.New(pb.ErrorReason_ERROR_REASON_SELF_JOIN, fmt.Sprintf("%s is this node itself (%s, cluster port %s); "+
+			"specify another node, for example discovery-node=VerneMQ@192.168.100.124", name, j.node.Name, j.node.Address))
 	case errors.Is(err, peer.ErrDuplicate):
 		err = apierror.New(pb.ErrorReason_ERROR_REASON_SELF_JOIN, fmt.Sprintf("%s: %v", name, err))
 	case errors.Is(err, peer.ErrCookie), errors.Is(err, peer.ErrVersion), errors.Is(err, peer.ErrCertificate):
@@ -112,7 +113,9 @@ func describeSide(d *clusterpb.DescribeResponse) (side stage.Side, newcomers []s
 
 // checkJoin makes all checks of a join, on both sides, before anything is changed. If the move is stage.Invite, the other node
 // makes most of them.
-func (j *Joiner) checkJoin(ctx context.Context, client clusterpb.ClusterServiceClient, remote peer.Identity, a attempt) (*clusterpb.DescribeResponse, stage.Move, error) {
+func (j *Joiner) checkJoin(
+	ctx context.Context, client clusterpb.ClusterServiceClient, remote peer.Identity, a attempt,
+) (*clusterpb.DescribeResponse, stage.Move, error) {
 	other, err := describeCluster(ctx, client, remote)
 	if err != nil {
 		return nil, stage.Wait, err

@@ -17,7 +17,9 @@ import (
 )
 
 func TestJoinMakesOneCluster(t *testing.T) {
-	a, b, c := nodetest.Start(t, "a@127.0.0.1", nodetest.Cookie), nodetest.Start(t, "b@127.0.0.1", nodetest.Cookie), nodetest.Start(t, "c@127.0.0.1", nodetest.Cookie)
+	a := nodetest.Start(t, "a@127.0.0.1", nodetest.Cookie)
+	b := nodetest.Start(t, "b@127.0.0.1", nodetest.Cookie)
+	c := nodetest.Start(t, "c@127.0.0.1", nodetest.Cookie)
 	before := b.Connect(t, nodetest.Durable("from-b"))
 	b.End(before, nodetest.Durable("from-b"))
 	var steps []pb.JoinPhase
@@ -40,7 +42,9 @@ func TestJoinMakesOneCluster(t *testing.T) {
 
 func TestJoinIsRefused(t *testing.T) {
 	a, b := nodetest.StartTwo(t)
-	lone, sameName, stranger := nodetest.Start(t, "lone@127.0.0.1", nodetest.Cookie), nodetest.Start(t, "a@127.0.0.1", nodetest.Cookie), nodetest.Start(t, "s@127.0.0.1", "quite another cookie")
+	lone := nodetest.Start(t, "lone@127.0.0.1", nodetest.Cookie)
+	sameName := nodetest.Start(t, "a@127.0.0.1", nodetest.Cookie)
+	stranger := nodetest.Start(t, "s@127.0.0.1", "quite another cookie")
 	for _, c := range []struct {
 		what string
 		n    *nodetest.Node
@@ -95,11 +99,13 @@ func TestStrangerWithTheCookieChangesNothing(t *testing.T) {
 			return err
 		},
 		"add": func() error {
-			_, err := metadata.Control(ctx, &metapb.ControlRequest{Action: &metapb.ControlRequest_Add{Add: &metapb.Member{Id: 99, Name: "x@127.0.0.1", Address: nodetest.Unreachable}}})
+			member := &metapb.Member{Id: 99, Name: "x@127.0.0.1", Address: nodetest.Unreachable}
+			_, err := metadata.Control(ctx, &metapb.ControlRequest{Action: &metapb.ControlRequest_Add{Add: member}})
 			return err
 		},
 		"probe of another": func() error {
-			_, err := metadata.Control(ctx, &metapb.ControlRequest{Action: &metapb.ControlRequest_Probe{Probe: &metapb.Hello{Node: uint64(b.ID), Address: nodetest.Unreachable}}})
+			hello := &metapb.Hello{Node: uint64(b.ID), Address: nodetest.Unreachable}
+			_, err := metadata.Control(ctx, &metapb.ControlRequest{Action: &metapb.ControlRequest_Probe{Probe: hello}})
 			return err
 		},
 		"forward as another": func() error {
@@ -192,7 +198,9 @@ func TestJoinChecksBothDirections(t *testing.T) {
 				bad = b
 			}
 			err := b.JoinTo(t, a)
-			if apierror.ReasonOf(err) != pb.ErrorReason_ERROR_REASON_NODE_UNREACHABLE || !strings.Contains(err.Error(), bad.Address) || !strings.Contains(err.Error(), "cluster.announced_address") || !strings.Contains(err.Error(), bad.Name) {
+			mentions := func(text string) bool { return strings.Contains(err.Error(), text) }
+			isUnreachable := apierror.ReasonOf(err) == pb.ErrorReason_ERROR_REASON_NODE_UNREACHABLE
+			if !isUnreachable || !mentions(bad.Address) || !mentions("cluster.announced_address") || !mentions(bad.Name) {
 				t.Errorf("%s, joins %v: %v", what, joins, err)
 			}
 			for _, n := range []*nodetest.Node{a, b} {

@@ -102,7 +102,8 @@ func TestLeaveOfUnknownNodeIsRefused(t *testing.T) {
 // The only member stops instead of leaving, because its metadata is the only copy of the retained messages.
 func TestLeaveOfOnlyMemberStopsIt(t *testing.T) {
 	a := nodetest.Start(t, "a@127.0.0.1", nodetest.Cookie)
-	if _, err := a.Membership.Leaver.Leave(t.Context(), nodetest.LeaveRequest(a, true, time.Second), func(*pb.LeaveProgress) {}); err != nil || !a.IsStopped.Load() {
+	_, err := a.Membership.Leaver.Leave(t.Context(), nodetest.LeaveRequest(a, true, time.Second), func(*pb.LeaveProgress) {})
+	if err != nil || !a.IsStopped.Load() {
 		t.Errorf("stopped: %v, error: %v", a.IsStopped.Load(), err)
 	}
 	select {

@@ -21,7 +21,8 @@ const DefaultPort = "44053"
 func ParseNode(s string) (name, address string, err error) {
 	at := strings.LastIndexByte(s, '@')
 	if at <= 0 || at == len(s)-1 {
-		return "", "", apierror.New(pb.ErrorReason_ERROR_REASON_BAD_NODE_NAME, fmt.Sprintf("%q is not a valid node name; use name@host, such as VerneMQ@192.168.100.124, or name@host:port", s))
+		return "", "", apierror.New(pb.ErrorReason_ERROR_REASON_BAD_NODE_NAME,
+			fmt.Sprintf("%q is not a valid node name; use name@host, such as VerneMQ@192.168.100.124, or name@host:port", s))
 	}
 	host := s[at+1:]
 	if h, port, err := net.SplitHostPort(host); err == nil && h != "" && port != "" {
@@ -60,7 +61,8 @@ func findMember(members []*state.Member, text string) (*state.Member, error) {
 	for _, m := range named {
 		list = append(list, fmt.Sprintf("%s at %s", m.ID, m.Address))
 	}
-	return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNKNOWN, fmt.Sprintf("%d members are named %s: %s; select one by its id, for example node=%s", len(named), text, strings.Join(list, ", "), named[0].ID))
+	return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNKNOWN,
+		fmt.Sprintf("%d members are named %s: %s; select one by its id, for example node=%s", len(named), text, strings.Join(list, ", "), named[0].ID))
 }
 
 // findSameName returns another member with the name of a node, nil without one.

@@ -32,7 +32,9 @@ func TestParseNode(t *testing.T) {
 // A name that two members have selects neither of them, so that a removal cannot hit the wrong
 // one.
 func TestFindMember(t *testing.T) {
-	a, twin, b := &state.Member{ID: 0xa, Name: "a@h", Address: "h:1"}, &state.Member{ID: 0xb, Name: "a@h", Address: "h:2"}, &state.Member{ID: 0xc, Name: "b@h", Address: "h:3"}
+	a := &state.Member{ID: 0xa, Name: "a@h", Address: "h:1"}
+	twin := &state.Member{ID: 0xb, Name: "a@h", Address: "h:2"}
+	b := &state.Member{ID: 0xc, Name: "b@h", Address: "h:3"}
 	for text, want := range map[string]*state.Member{
 		"b@h": b, "b@h:3": b, "b@h:44053": b, "a@h:1": a, "a@h:2": twin, "000000000000000b": twin,
 		"a@h": nil, "a@h:3": nil, "c@h": nil, "": nil, "000000000000000d": nil,

@@ -76,7 +76,8 @@ func (r *Recovery) findLost(ctx context.Context, name string, reported []*cluste
 			"join the recovered cluster; see mqadmin cluster show", later)
 	}
 	if up[target.ID] {
-		return nil, nil, notNeeded("%s is running and reachable, so there is no need to force its removal; to remove it: mqadmin cluster leave node=%s -k", target.Name, target.Name)
+		return nil, nil, notNeeded("%s is running and reachable, so there is no need to force its removal; to remove it: mqadmin cluster leave node=%s -k",
+			target.Name, target.Name)
 	}
 	majority := r.node.HasMajority(r.node.Meta.Status().Voters, func(id message.NodeID) bool { return up[id] })
 	if majority || !r.awaitQuorumLost(ctx) {
@@ -252,7 +253,10 @@ func (r *Recovery) beginGeneration(ctx context.Context, req *clusterpb.RecoverRe
 	for _, m := range gone {
 		names, ids = append(names, m.Name), append(ids, m.ID)
 	}
-	progress(&pb.LeaveProgress{Phase: pb.LeavePhase_LEAVE_PHASE_REMOVE, Text: fmt.Sprintf("%s cannot be reached; recovering the cluster with the remaining members", strings.Join(names, ", "))})
+	progress(&pb.LeaveProgress{
+		Phase: pb.LeavePhase_LEAVE_PHASE_REMOVE,
+		Text:  fmt.Sprintf("%s cannot be reached; recovering the cluster with the remaining members", strings.Join(names, ", ")),
+	})
 	limited, cancel := context.WithTimeout(context.WithoutCancel(ctx), recoverTimeout)
 	defer cancel()
 	g, err := r.node.Meta.Recover(limited, ids)

@@ -26,7 +26,9 @@ type Remover struct {
 
 // removeUnreachable moves the durable sessions of an unreachable member to other members, and then removes
 // it. If the disk of the member returns, the messages on it are fetched. For acceptsLoss, see CheckRemoval.
-func (r *Remover) removeUnreachable(ctx context.Context, target *state.Member, req *pb.LeaveClusterRequest, acceptsLoss bool, progress func(*pb.LeaveProgress)) error {
+func (r *Remover) removeUnreachable(
+	ctx context.Context, target *state.Member, req *pb.LeaveClusterRequest, acceptsLoss bool, progress func(*pb.LeaveProgress),
+) error {
 	if err := r.status.beginChange(); err != nil {
 		return err
 	}

@@ -85,5 +85,6 @@ func checkStoredCopies(n *local.Node, holder message.NodeID) error {
 		return apierror.New(pb.ErrorReason_ERROR_REASON_RISK_NOT_ACCEPTED, fmt.Sprintf("%s has the only available copy of the queues of %s, which is down; "+
 			"first start that node, or remove it: mqadmin cluster remove node=%s", name, owner.Name, owner.Name))
 	}
-	return apierror.New(pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING, name+" is still delivering the only copy of the queues of a removed node; repeat the command later")
+	return apierror.New(pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING,
+		name+" is still delivering the only copy of the queues of a removed node; repeat the command later")
 }

@@ -220,7 +220,9 @@ func (s *separation) recognize(remote peer.Identity, req *clusterpb.RecognizeReq
 
 // checkGeneration refuses a join within one cluster, unless this node is of another generation and
 // gives up its own.
-func (s *separation) checkGeneration(ctx context.Context, client clusterpb.ClusterServiceClient, remote peer.Identity, other *clusterpb.DescribeResponse) error {
+func (s *separation) checkGeneration(
+	ctx context.Context, client clusterpb.ClusterServiceClient, remote peer.Identity, other *clusterpb.DescribeResponse,
+) error {
 	v := s.node.Meta.View()
 	cluster, own := v.Cluster()
 	theirs := message.Generation{Number: other.GetGeneration(), Random: other.GetGenerationId()}

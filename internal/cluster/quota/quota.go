@@ -76,7 +76,8 @@ func New(self message.NodeID, meta Metadata, peers Peers, s *Settings, r *metric
 	k.settings.Store(s)
 	k.accounts.Store(&account.Table{})
 	for resource := range account.NumResources {
-		k.exceeded[resource] = r.Counter("user_quota_exceeded", "Clients that were refused, and messages that were delayed or refused, because of a quota of their user.",
+		k.exceeded[resource] = r.Counter("user_quota_exceeded",
+			"Clients that were refused, and messages that were delayed or refused, because of a quota of their user.",
 			metrics.Label{Name: "quota", Value: resource.Key()})
 	}
 	k.refusedForMemory = r.Counter("memory_sessions_refused", "New durable sessions that were refused because of max_session_memory.")

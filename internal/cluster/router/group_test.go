@@ -53,7 +53,8 @@ func TestWorkForAGroupDoesNotGrow(t *testing.T) {
 				allocations[i] = testing.AllocsPerRun(10*n, func() { w.publish(t, m) }) // equally many for each queue, which grows with them
 			}
 			if links[0] != links[1] || refusals != [2]float64{} || allocations[1] > allocations[0]+2 {
-				t.Errorf("%s, %s: with 10 and 300 members the state of links was read %v times, %v members refused, %v allocations", name, policy, links, refusals, allocations)
+				t.Errorf("%s, %s: with 10 and 300 members the state of links was read %v times, %v members refused, %v allocations",
+					name, policy, links, refusals, allocations)
 			}
 		}
 	}

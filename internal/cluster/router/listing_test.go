@@ -51,7 +51,8 @@ func TestEachRoute(t *testing.T) {
 	}}
 	w.joinMany("m", 3, self, true)
 	w.joinMany("n", 3, other, false)
-	w.tables.setMember(state.SharedMember{Session: message.SessionID{Mountpoint: "mp", ClientID: "c"}, Node: self, Group: "h", Inner: "z"}, &state.Session{Owner: self}, true)
+	mounted := state.SharedMember{Session: message.SessionID{Mountpoint: "mp", ClientID: "c"}, Node: self, Group: "h", Inner: "z"}
+	w.tables.setMember(mounted, &state.Session{Owner: self}, true)
 	w.tables.addSubscriptions(&state.Session{ID: clientID("large"), Owner: other, Large: true}, []message.Subscription{{Filter: "b/#"}, {Filter: "$share/g/no"}})
 	here, both := fmt.Sprint([]message.NodeID{self}), fmt.Sprint([]message.NodeID{self, other})
 	all := []string{"a  " + both, "b/#  " + both, "t g " + both, "t  " + here, "mpa  " + fmt.Sprint([]message.NodeID{other}), "mpz h " + here}

@@ -86,7 +86,10 @@ func TestTooLargeForTheMetadata(t *testing.T) {
 // At max_retained_bytes a message can still be replaced by one of about the same size.
 func TestMaxRetainedBytes(t *testing.T) {
 	w := newWorld(t, func(c *testConfig) { c.MaxRetainedBytes = int64(2 * retain("a", "12345", 1).Size()) })
-	for _, m := range []*message.Message{retain("a", "12345", 1), retain("b", "12345", 1), retain("c", "12345", 1), retain("a", "54321", 1), retain("b", "123456", 1)} {
+	for _, m := range []*message.Message{
+		retain("a", "12345", 1), retain("b", "12345", 1), retain("c", "12345", 1),
+		retain("a", "54321", 1), retain("b", "123456", 1),
+	} {
 		w.publish(t, m)
 	}
 	var got []string

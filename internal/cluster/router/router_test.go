@@ -224,7 +224,8 @@ func (f *fakeMeta) routes(what string, filters []string) (uint64, error) {
 }
 
 func (f *fakeMeta) JoinShared(_ context.Context, id message.SessionID, _ message.Epoch, sub message.Subscription, _ meta.Options) (uint64, error) {
-	return f.propose("join "+sub.Filter, state.SharedChanged{Present: true, Member: state.SharedMember{Session: id, Node: self, Group: "g", Inner: "t", Subscription: sub}})
+	member := state.SharedMember{Session: id, Node: self, Group: "g", Inner: "t", Subscription: sub}
+	return f.propose("join "+sub.Filter, state.SharedChanged{Present: true, Member: member})
 }
 
 func (f *fakeMeta) LeaveShared(_ context.Context, _ message.SessionID, filter string, _ meta.Options) (uint64, error) {
@@ -268,7 +269,11 @@ func newWorld(t testing.TB, change func(*testConfig)) *world {
 		meta:  &fakeMeta{sessions: map[message.SessionID]*state.Session{}, subs: map[message.SessionID][]message.Subscription{}},
 	}
 	cfg := &testConfig{
-		Config:   Config{Self: self, Cluster: fakeCluster{w.links}, Losses: loss.New(1), Links: w.links, Metadata: w.meta, Subscriptions: w.meta, Routes: w.meta, Retained: w.meta, Metrics: metrics.New(), Logger: slog.New(slog.DiscardHandler)},
+		Config: Config{
+			Self: self, Cluster: fakeCluster{w.links}, Losses: loss.New(1), Links: w.links,
+			Metadata: w.meta, Subscriptions: w.meta, Routes: w.meta, Retained: w.meta,
+			Metrics: metrics.New(), Logger: slog.New(slog.DiscardHandler),
+		},
 		Settings: Settings{Policy: dispatch.Random},
 	}
 	if change != nil {
@@ -377,7 +382,8 @@ func TestCleanSessionsShareOneRoute(t *testing.T) {
 	w.subscribe(t, "a", message.Subscription{Filter: "t"})
 	w.subscribe(t, "b", message.Subscription{Filter: "t"})
 	for _, id := range []string{"a", "b"} {
-		if ok, err := w.Unsubscribe(context.Background(), session.Subject{ID: clientID(id)}, []string{"t", "none"}); err != nil || !slices.Equal(ok, []bool{true, false}) {
+		ok, err := w.Unsubscribe(context.Background(), session.Subject{ID: clientID(id)}, []string{"t", "none"})
+		if err != nil || !slices.Equal(ok, []bool{true, false}) {
 			t.Errorf("%s: %v %v", id, ok, err)
 		}
 	}
