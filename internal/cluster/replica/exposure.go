@@ -28,12 +28,16 @@ const everything msgstore.Position = math.MaxUint64
 
 // exposure is the state of exposedFile.
 type exposure struct {
-	turn  *semaphore.Weighted // is locked while the file changes
+	turn *semaphore.Weighted // is locked while the file changes
+	// until is the position in the file. It is everything while the file is missing or its content is unknown, and 0 after EndExposure.
 	until atomic.Uint64
-	taker atomic.Uint64 // a message.NodeID
-	// parting is never nil.
+	// taker is the message.NodeID of the holder to which the work was exposed. It stays after a change of holder, for as long as that node
+	// is a member, because only that node can report what it has taken.
+	taker atomic.Uint64
+	// parting is never nil. It reaches the file only together with a change of until.
 	parting atomic.Pointer[parting]
 	// isStartOpen: the previous process has ended in step, and this one does not know yet whether the holder has taken over.
+	// While it is set, everything is exposed, whatever until says. Once cleared, it is never set again.
 	isStartOpen atomic.Bool
 }
 
@@ -119,6 +123,7 @@ func (p *Primary) raiseExposure(until msgstore.Position) error {
 	if until != 0 && p.writeExposure(until) == nil {
 		return nil
 	}
+	// A missing file exposes everything. That is always safe, and needs no free space.
 	p.exposure.until.Store(uint64(everything))
 	return p.deleteFile(p.exposedPath())
 }

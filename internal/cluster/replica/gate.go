@@ -27,16 +27,24 @@ type gate struct {
 	sendTime atomic.Int64
 	changed  latch.Changes
 
-	mu       sync.Mutex        // guards the fields below
-	stream   *stream           // receives the changes; nil between two logs
-	next     *stream           // also receives them while the replica moves; otherwise nil
-	isJoint  bool              // groups wait for next too
-	appended msgstore.Position // of the last group
-	accepted msgstore.Position // the holder has the groups up to it
-	deferred msgstore.Changes  // follows appended; nil if there is no deferred group
-	canDefer bool              // the holder understands deferred groups
-	isOpen   bool
-	// isLate: the present group has waited for longer than the timeout.
+	mu sync.Mutex // guards the fields below
+	// stream receives the changes. It is nil between two logs, and accepted does not advance then.
+	stream *stream
+	// next also receives them while the replica moves, and is nil otherwise.
+	next *stream
+	// isJoint: groups wait for next too. It implies that next is not nil.
+	isJoint bool
+	// appended is the position of the last group that was passed to Append.
+	appended msgstore.Position
+	// accepted is the last group that may be answered at the closed gate. It never falls, so after a change of holder it can be ahead of
+	// the new one. It advances only to a group that every awaited holder has.
+	accepted msgstore.Position
+	// deferred follows appended, and is in no log yet. It is nil if there is no deferred group.
+	deferred msgstore.Changes
+	canDefer bool // the holder understands deferred groups
+	// isOpen changes only at the request of the state machine. A timeout never opens the gate by itself.
+	isOpen bool
+	// isLate: the present group has waited for longer than the timeout. It is cleared when that group passes.
 	isLate bool
 	// refuses and timeout are from Settings.
 	refuses bool
@@ -80,7 +88,7 @@ func (g *gate) Await(p msgstore.Position, onStalled func()) error {
 	g.mu.Lock()
 	s, lateAt := g.stream, time.Now().Add(g.timeout-time.Duration(g.sendTime.Load()))
 	g.mu.Unlock()
-	if s != nil {
+	if s != nil { // if Append has sent the group itself, its answer usually ends the wait here
 		s.tryReceive(lateAt)
 	}
 	var timeout <-chan time.Time
@@ -95,6 +103,7 @@ func (g *gate) Await(p msgstore.Position, onStalled func()) error {
 		select {
 		case <-changed:
 		case <-timeout:
+			// The group keeps waiting until the Primary has opened the gate. That can need the metadata, so the store stops blocking its callers.
 			g.update(func() { g.isLate = true })
 			g.wake()
 			onStalled()
@@ -127,7 +136,7 @@ func (g *gate) update(change func()) {
 	defer g.mu.Unlock()
 	change()
 	g.changed.Wake()
-	if g.reading != nil {
+	if g.reading != nil { // a deadline in the past interrupts the read
 		g.reading.SetReadDeadline(time.Unix(1, 0))
 	}
 }
@@ -305,6 +314,7 @@ var _ msgstore.DeferringLog = (*gate)(nil)
 func (g *gate) Defer(c msgstore.Changes) bool {
 	g.mu.Lock()
 	s, limit := g.stream, g.timeout
+	// The holder can store a deferred group only if it has all earlier ones. A next holder would not get the group, but may take over.
 	isInStep := s != nil && !g.isOpen && g.accepted == c.Previous()
 	mayDefer := g.canDefer && isInStep && !g.isStopping && g.next == nil
 	g.mu.Unlock()

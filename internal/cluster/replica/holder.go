@@ -191,13 +191,7 @@ func (s service) Hold(ctx context.Context, req *clusterpb.HoldRequest) (*cluster
 	if err != nil {
 		return nil, err
 	}
-	isRecorded := func() bool {
-		r, _ := replica.cfg.Metadata.Replica(replica.node)
-		isHolder := r.Holder == replica.cfg.Self && r.Log == req.GetLog()
-		isNextHolder := r.NextHolder == replica.cfg.Self && r.NextHolderLog == req.GetLog()
-		return req.GetLog() == 0 || isHolder || isNextHolder
-	}
-	if !replica.cfg.Metadata.Changes().Await(ctx, isRecorded) {
+	if req.GetLog() != 0 && !replica.awaitRecord(ctx, req.GetLog()) {
 		return nil, status.Error(codes.Unavailable, "the node has not caught up with the metadata")
 	}
 	defer lock(replica.control)()
@@ -211,9 +205,11 @@ func (s service) Hold(ctx context.Context, req *clusterpb.HoldRequest) (*cluster
 	if err != nil {
 		return nil, err
 	}
+	// A starting store that was in step may lack the last groups, even if nobody has used the replica.
 	if req.GetInStepAt() != 0 && answer.Required == 0 && answer.Takeover.Log == 0 {
 		answer.Takeover = replica.offerTail(msgstore.Position(req.GetInStepAt()))
 	}
+	// The rescued records are kept while the takeover is in force, because an answer can be lost.
 	if answer.Takeover.Log == 0 {
 		replica.rescued = rescuedTail{}
 	}
@@ -223,6 +219,16 @@ func (s service) Hold(ctx context.Context, req *clusterpb.HoldRequest) (*cluster
 		Required: uint64(answer.Required), LogEnded: answer.HasLogEnded, Fence: takeoverToPB(answer.Takeover),
 		RescuedInbound: rescued.Inbound, RescuedCounts: rescued.Counts, TakenTwice: takenTwice,
 	}, err
+}
+
+// awaitRecord reports whether the metadata of this node names it as the holder or next holder of a log before ctx ends.
+func (r *storedReplica) awaitRecord(ctx context.Context, log uint64) bool {
+	return r.cfg.Metadata.Changes().Await(ctx, func() bool {
+		record, _ := r.cfg.Metadata.Replica(r.node)
+		isHolder := record.Holder == r.cfg.Self && record.Log == log
+		isNextHolder := record.NextHolder == r.cfg.Self && record.NextHolderLog == log
+		return isHolder || isNextHolder
+	})
 }
 
 // LeaveLog returns the takeover of the caller's replica. A replica without one is no longer recent.

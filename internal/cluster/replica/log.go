@@ -27,15 +27,17 @@ type changeLog struct {
 	maxBytes func() int64
 	logger   *slog.Logger
 
-	mu      sync.Mutex // guards the fields below
-	start   mark       // the entries follow it without gaps
+	mu sync.Mutex // guards the fields below
+	// start is the end of the last group that the log no longer has. The entries follow it without gaps, and it never moves back.
+	start   mark
 	entries []logEntry
-	// isKeeping: entries are kept. That is of use only after a snapshot that all of them follow.
-	isKeeping    bool
-	memoryBytes  int64
-	waitingBytes int64    // of all entries
-	file         vfs.File // nil while all entries are in memory
-	fileBytes    int64
+	// isKeeping: entries are kept. That is of use only after a snapshot that all of them follow. While it is false, entries is empty.
+	isKeeping bool
+	// waitingBytes is the size of all entries, and memoryBytes that of those in memory. They are equal if file is nil.
+	memoryBytes, waitingBytes int64
+	// file is only appended to, so fileBytes includes accepted entries until the file is deleted.
+	file      vfs.File
+	fileBytes int64
 }
 
 // mark is the end of a log entry. Index 1 stands for the content of the store when the log began.

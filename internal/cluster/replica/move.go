@@ -40,7 +40,7 @@ func findBest(list []candidate, self message.NodeID) candidate {
 // findBetterHolder returns a candidate to which the replica should move, or 0. It prefers a move that has begun.
 func findBetterHolder(list []candidate, record state.Replica) (id message.NodeID, leavesZone bool) {
 	at := slices.IndexFunc(list, func(c candidate) bool { return c.id == record.Holder })
-	if at < 0 {
+	if at < 0 { // the holder is unreachable, so it is for chooseHolder to replace it
 		return 0, false
 	}
 	present := list[at]
@@ -59,6 +59,7 @@ func findBetterHolder(list []candidate, record state.Replica) (id message.NodeID
 	return 0, false
 }
 
+// isBetterThan puts the zone before the load. The loads have to differ by two, because a move would only reverse a difference of one.
 func (c candidate) isBetterThan(holder candidate) bool {
 	if c.isSameZone != holder.isSameZone {
 		return holder.isSameZone
@@ -85,6 +86,7 @@ func (p *Primary) chooseNextHolder(ctx context.Context) message.NodeID {
 	better, leavesZone := findBetterHolder(place.listCandidates(ctx), record)
 	switch {
 	case record.NextHolder != 0:
+		// A move is running. Any result but its next holder gives it up, and another attempt then begins with a longer pause.
 		place.moveAt = time.Time{}
 		if place.nextFailure.hasLasted(&p.cfg, record.NextHolder, p.next) {
 			return 0
@@ -92,20 +94,26 @@ func (p *Primary) chooseNextHolder(ctx context.Context) message.NodeID {
 	case better == 0:
 		place.moveAt, place.movePause = time.Time{}, 0
 	case place.moveAt.IsZero():
-		first := firstLoadPause
-		if leavesZone {
-			first = firstZonePause
-		}
-		place.movePause = backoff.Next(place.movePause, first, maxMovePause)
-		place.moveAt, place.nextFailure = time.Now().Add(place.movePause), failure{}
+		place.scheduleMove(leavesZone)
 		return 0
 	case time.Now().Before(place.moveAt) || p.cfg.Metadata.IsMovingReplica():
+		// The move of another node changes the loads, so the choice is made again after it.
 		return 0
 	case !hasRoomForMove(p.askForSpace(ctx, better, callTimeout), p.cfg.Store.Database().TableBytes()):
-		place.moveAt = time.Time{}
+		place.moveAt = time.Time{} // this counts as a failed move
 		return 0
 	}
 	return better
+}
+
+// scheduleMove begins the pause before an attempt.
+func (p *placement) scheduleMove(leavesZone bool) {
+	first := firstLoadPause
+	if leavesZone {
+		first = firstZonePause
+	}
+	p.movePause = backoff.Next(p.movePause, first, maxMovePause)
+	p.moveAt, p.nextFailure = time.Now().Add(p.movePause), failure{}
 }
 
 // The remaining functions perform the actions of protocol/primary_move.go, for which a second stream runs beside the first.
@@ -118,7 +126,7 @@ func (p *Primary) startNextStream(a protocol.StartNextLog) {
 	p.next = s
 	p.gate.update(func() { p.gate.next = s })
 	go s.run(ctx)
-	p.writeEmptyGroup()
+	p.writeEmptyGroup() // a stream sends its snapshot only after its first group, and the store may be idle
 }
 
 func (p *Primary) stopNextStream() {
@@ -139,6 +147,8 @@ func (p *Primary) joinNextStream(ctx context.Context) bool {
 	if _, err := p.placement.describeHolder(ctx, p.stream.holder, &clusterpb.DescribeHolderRequest{Applied: applied}); err != nil {
 		return false
 	}
+	// What the gate has accepted so far says nothing about the next holder. A group that is written from now on proves two things: the
+	// next holder has all earlier groups, and the present one had not taken over when it applied the record.
 	p.gate.update(func() { p.gate.isJoint = true })
 	position := p.gate.findNextPosition()
 	p.writeEmptyGroup()
@@ -147,6 +157,7 @@ func (p *Primary) joinNextStream(ctx context.Context) bool {
 	if p.await(ctx, func() bool { return p.gate.state().accepted >= position }) {
 		return true
 	}
+	// Step 3 has not been proposed, so the waiting group may pass with the present holder alone.
 	p.gate.update(func() {
 		p.gate.isJoint = false
 		p.gate.updateAccepted()

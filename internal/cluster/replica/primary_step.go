@@ -252,7 +252,14 @@ func (p *Primary) isCommitWorthWaiting() bool {
 	return m.isCurrent && !mayOpenGate && p.reported.Load() == nil
 }
 
-// The remaining actions precede the opening of the gate.
+// The remaining actions precede the opening of the gate, after which the store answers batches that its replica lacks. Each of them
+// warns somebody who could otherwise rely on the replica. The state machine asks for them in this order:
+//
+//  1. leaveLog warns a holder that can take over without the metadata. Its answer says whether it has done so already.
+//  2. writeAloneFile warns later processes that a store which no holder has confirmed may have messages of its own.
+//  3. deleteInStep warns later processes that the last groups of the store may have been answered, and must not be dropped.
+//
+// The gate stays closed if step 2 or 3 fails. It does not if step 1 fails, because the usual reason to go alone is that the holder is down.
 
 // Files of the primary in Config.Dir.
 const (
@@ -273,6 +280,7 @@ func (p *Primary) writeAloneFile() error {
 	return atomicfile.Replace(p.cfg.FS, p.alonePath(), nil)
 }
 
+// deleteInStep first records what is exposed, because in-step is the only other evidence that the holder may have taken over.
 func (p *Primary) deleteInStep() error {
 	if err := p.closeStart(); err != nil {
 		return err
@@ -283,10 +291,10 @@ func (p *Primary) deleteInStep() error {
 // deleteFile returns nil when a file in Config.Dir is gone from the disk.
 func (p *Primary) deleteFile(path string) error {
 	err := p.cfg.FS.Remove(path)
-	if err == nil || errors.Is(err, fs.ErrNotExist) {
+	if err == nil || errors.Is(err, fs.ErrNotExist) { // an earlier call may have removed the file, and then failed to sync
 		err = atomicfile.SyncDir(p.cfg.FS, p.cfg.Dir)
 	}
-	if errors.Is(err, fs.ErrNotExist) {
+	if errors.Is(err, fs.ErrNotExist) { // the directory does not exist either
 		return nil
 	}
 	return err
@@ -307,6 +315,7 @@ func (p *Primary) noticeStall() {
 func (p *Primary) leaveLog(ctx context.Context, a protocol.LeaveLog) error {
 	limit := min(p.cfg.Host.Settings().Timeout/4, callTimeout) // clients are waiting, and the holder has probably failed
 	p.noticeStall()
+	// After a stall of this node, the holder is probably up and may well have taken over, so its answer is worth a long wait.
 	if time.Since(p.stalledAt) < stallMemory {
 		limit = requestTimeout
 	}

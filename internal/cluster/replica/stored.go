@@ -24,7 +24,9 @@ type storedReplica struct {
 	node message.NodeID
 
 	// control orders the events of the state machine with their actions. It is taken before disk, which a follower takes for each write.
-	control  *semaphore.Weighted
+	control *semaphore.Weighted
+	// follower is that of the log which state follows, or nil. It changes only while control is locked, and a moment later than state,
+	// so each write asks state again.
 	follower atomic.Pointer[follower]
 	thawed   latch.Broadcast // see Frozen.Ended; control guards it
 	rescued  rescuedTail     // control guards it

@@ -51,10 +51,11 @@ type stream struct {
 	// needsSnapshot: the next attempt replaces the replica, even if the log could continue it. Only run uses it.
 	needsSnapshot bool
 
-	// accepted is the last group that the holder has. gate.mu guards it.
+	// accepted is the last group that the holder has confirmed in this log. It never falls. gate.mu guards it.
 	accepted msgstore.Position
 
-	// last is the position of the last changes. Only the committer uses it.
+	// last is the position of the last changes, or seal before the first. A group that does not follow it ends the log, so a log has no
+	// gaps. Only the committer uses it.
 	last msgstore.Position
 	// begun is closed with the first changes. No snapshot is taken before, because the store may not have a position.
 	begun latch.Latch
@@ -62,9 +63,9 @@ type stream struct {
 	hasSnapshot atomic.Bool
 	// failure is why the holder does not follow the log at present, or nil.
 	failure atomic.Pointer[error]
-	// hasEnded: the log cannot be continued.
+	// hasEnded: the log cannot be continued. It is never cleared.
 	hasEnded atomic.Bool
-	// isRefused: the holder has refused the log, because its replica has messages that the store has lost.
+	// isRefused: the holder has refused the log, because its replica has messages that the store has lost. It is set before hasEnded.
 	isRefused atomic.Bool
 }
 
@@ -143,19 +144,24 @@ func (s *stream) run(ctx context.Context) {
 		isFollowed, err := s.askToFollow(ctx)
 		if isFollowed {
 			err = s.sendLog(ctx)
-			if errors.Is(err, os.ErrDeadlineExceeded) && s.primary.cfg.Port.IsUp(s.holder) {
-				s.requestLimit.Extend()
-			}
-			if lacksRoom(err) {
-				s.primary.cfg.Store.RequestShrinking()
-			}
-			s.needsSnapshot = s.wouldSnapshotFreeHolder(ctx)
+			s.prepareRetry(ctx, err)
 		}
 		if err != nil {
 			s.pause = backoff.Next(s.pause, minRetry, maxRetry)
 			s.setFailure(&err)
 		}
 	}
+}
+
+// prepareRetry keeps the next attempt from failing for the same reason, if the holder is slow or full.
+func (s *stream) prepareRetry(ctx context.Context, failure error) {
+	if errors.Is(failure, os.ErrDeadlineExceeded) && s.primary.cfg.Port.IsUp(s.holder) {
+		s.requestLimit.Extend()
+	}
+	if lacksRoom(failure) {
+		s.primary.cfg.Store.RequestShrinking()
+	}
+	s.needsSnapshot = s.wouldSnapshotFreeHolder(ctx)
 }
 
 // awaitAttempt waits until the holder can be asked to follow the log. It returns false if the log or ctx has ended.
@@ -209,12 +215,13 @@ func (s *stream) sendLog(ctx context.Context) error {
 		case <-s.appended: // read returns these groups too
 		default:
 		}
+		// An empty list is sent too. Its answer shows that the holder still follows, and has all earlier entries.
 		after, list, ok := s.log.read()
 		err := errGap
 		if ok && !s.needsSnapshot {
 			err = to.sendEntries(after.index, list)
 		}
-		if errors.Is(err, errGap) {
+		if errors.Is(err, errGap) { // either side may have found that the log cannot continue the replica
 			if err = s.sendSnapshot(ctx, to); err == nil {
 				continue
 			}
@@ -228,6 +235,7 @@ func (s *stream) sendLog(ctx context.Context) error {
 		if !hasAll {
 			continue
 		}
+		// The holder has caught up, so the committer sends the next groups itself until it signals, or a probe is due.
 		reclaim := s.lend(to)
 		select {
 		case <-s.appended:
@@ -250,6 +258,7 @@ func (s *stream) sendSnapshot(ctx context.Context, to *frameSender) error {
 	if space != nil && planForHolder(space, cfg.Store.Database().TableBytes()) == planWait {
 		return errNoRoom // without the cost of a checkpoint
 	}
+	// The log keeps entries before the checkpoint is taken, so no group falls between the two.
 	end, dir := s.log.restart(), temporaryPath(cfg, "checkpoint")
 	defer func() { _ = cfg.FS.RemoveAll(dir) }() // the next start deletes what is left
 	err := cfg.Store.Checkpoint(dir)             // creates Config.Dir too

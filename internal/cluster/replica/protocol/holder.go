@@ -9,21 +9,30 @@ import (
 
 // Holder is the state of one replica in the process of its holder. A process begins with the zero value.
 type Holder struct {
-	// following is the log whose entries may change the replica, or 0.
+	// following is the log whose entries may change the replica, or 0. Only HoldRequested sets it, after the store has passed the
+	// comparison. It is 0 while a stand-in may be opened, so all checkpoints of one takeover are equal.
 	following uint64
-	contact   contact
-	// takeover is the last one, which need not be in force.
+	// contact makes a replica recent. It is set when the replica belongs to the log that this process follows. It stays when the
+	// follower stops, because the primary may have failed. LeaveRequested clears it, and a stall makes it invalid.
+	contact contact
+	// takeover is the last one, which need not be in force. Each has a higher Number than the one before. Its Position may be
+	// outdated or missing, so InForce takes that from the replica.
 	takeover Takeover
-	stage    takeoverStage
-	// endedLog is the log that a takeover has interrupted. During a snapshot it differs from that of the replica.
+	// stage is that of takeover. Only takeoverGranted permits a stand-in, and no process begins in that stage, so a restart repeats
+	// the steps that lead to it.
+	stage takeoverStage
+	// endedLog is the last log that a takeover has interrupted, and is not followed again. It is needed beside takeover.Log, because
+	// the replica still belongs to an earlier log while a snapshot arrives.
 	endedLog uint64
-	// rescuedLog is the last log whose tail was rescued, or is known to be in the store.
+	// rescuedLog is the last log whose tail was rescued, or is known to be in the store. A process rescues each tail once at most.
 	rescuedLog uint64
-	// brokenSeal is the position of the replica when the primary last started. A seal at this position no longer applies.
+	// brokenSeal is the position of the replica when the primary last compared its store. A seal at this position no longer applies,
+	// because the primary has started since. The seal of its next stop has a higher position.
 	brokenSeal msgstore.Position
 }
 
-// contact says that this process has followed a log after a number of stalls.
+// contact says that this process has followed a log after a number of stalls. It is valid until HolderView.Stalls changes, because the
+// LeaveLog of the primary may have timed out during a stall.
 type contact struct{ log, stalls uint64 }
 
 // takeoverStage says how far a takeover has come. Its log has ended in all stages.
@@ -35,32 +44,6 @@ const (
 	takeoverGranted                      // stand-ins may be opened
 )
 
-// State says whether a replica may be used.
-type State uint8
-
-// The states of a replica.
-const (
-	// StateNone means that this node has no readable replica of the store.
-	StateNone State = iota
-	// StateDamaged means that the readable records are used only after the primary was removed.
-	StateDamaged
-	// StateBehind means that the replica is known to lack messages. It is used only after the primary was removed.
-	StateBehind
-	// StateStale means that the replica is not known to be recent: the primary may have gone on alone unnoticed.
-	StateStale
-	// StateCurrent means that the replica is exact, or that this node was following the log when it last heard of the primary.
-	StateCurrent
-	// StateSealed means that the primary has stopped in order, and has not been heard of since.
-	StateSealed
-	// StateTakenOver means that a takeover is in force.
-	StateTakenOver
-)
-
-// String returns the name of the state.
-func (s State) String() string {
-	return [...]string{"none", "damaged", "behind", "stale", "current", "sealed", "taken over"}[s]
-}
-
 // State returns the state of the replica.
 func (h Holder) State(v HolderView) State {
 	isRecorded := v.isRecordedAsCurrent()
@@ -70,12 +53,14 @@ func (h Holder) State(v HolderView) State {
 	case v.Replica.Condition != Intact:
 		return StateNone
 	case h.InForce(v).PermitsStandIn() && (isRecorded || !v.IsMember):
+		// The takeover alone is not enough. If the record of a member no longer describes this replica, the member has continued without it.
 		return StateTakenOver
 	case !isRecorded:
 		return StateBehind
 	case h.IsSealed(v):
 		return StateSealed
 	case h.isInContact(v, v.Replica.Log) || !v.Record.MayGoAlone:
+		// Without MayGoAlone, the primary records Behind before it goes alone, so the contact does not matter.
 		return StateCurrent
 	}
 	return StateStale
@@ -84,6 +69,7 @@ func (h Holder) State(v HolderView) State {
 // isRecordedAsCurrent reports whether the metadata describes this replica, and not a later state that its disk has lost.
 func (v HolderView) isRecordedAsCurrent() bool {
 	r, record := v.Replica, v.Record
+	// A start records its log before the holder has it. The replica of an earlier log stands for it, unless this disk was put back.
 	isResumed := Continues(record.Log, r.Log) && uint64(r.Position) >= record.Copied
 	hasLog := record.Log == r.Log || isResumed
 	return record.Store == uint64(r.Store) && hasLog && !record.Behind
@@ -92,6 +78,7 @@ func (v HolderView) isRecordedAsCurrent() bool {
 // InForce returns the takeover of the replica, or the zero value.
 func (h Holder) InForce(v HolderView) Takeover {
 	t := h.takeover
+	// The log of a damaged replica cannot be read, so its takeover is in force until a snapshot replaces the replica.
 	isSalvaged := v.Replica.Condition == Damaged && t.Basis == BasisDamaged
 	if !isSalvaged && (t.Log == 0 || !Continues(t.Log, v.Replica.Log)) {
 		return Takeover{}
@@ -186,22 +173,40 @@ func (s *holderStep) reportTakeover() Takeover {
 
 // answerHold never lets a store replace a replica that has messages which the store has lost.
 func (s *holderStep) answerHold(req HoldRequested) {
-	r, t := s.v.Replica, s.reportTakeover()
-	switch {
+	switch r := s.v.Replica; {
 	case r.Condition == Unreadable:
 		s.do(Answer{Refusal: RefusedDisk})
-	case r.Condition == Intact && r.Store != req.Store: // the id of a store is on its disk before the first snapshot
+	case r.Condition == Intact && r.Store != req.Store:
+		// The id of a store is on its disk before the first snapshot, so the primary has lost that disk. No position is high enough.
 		s.do(Answer{Required: math.MaxUint64})
 	case req.Copied < r.Copied:
+		// Either the store was put back, or the log has overtaken the request. The primary tells them apart with IsOutdated.
 		s.do(Answer{Required: r.Copied})
 	case req.Log == 0:
-		s.brokenSeal = r.Position
-		if s.v.IsDiskFailing || s.secureTail(req, t) {
-			s.do(Answer{Takeover: t})
-		}
+		s.answerComparison(req)
+	default:
+		s.answerLog(req)
+	}
+}
+
+// answerComparison reports the takeover to a store that is not outdated. The replica stays as it is, and so do its stand-ins.
+func (s *holderStep) answerComparison(req HoldRequested) {
+	t := s.reportTakeover()
+	s.brokenSeal = s.v.Replica.Position
+	// A failing disk cannot take the tail, but the primary must still learn of the takeover. answerLog rescues the tail later.
+	if s.v.IsDiskFailing || s.secureTail(req, t) {
+		s.do(Answer{Takeover: t})
+	}
+}
+
+// answerLog decides whether to follow the log of a store that is not outdated.
+func (s *holderStep) answerLog(req HoldRequested) {
+	switch t := s.reportTakeover(); {
 	case req.Log == s.endedLog || Continues(s.takeover.Log, req.Log):
+		// A takeover has ended this log. A further entry would let the primary answer a batch that the stand-in lacks.
 		s.do(Answer{Takeover: t, HasLogEnded: true})
-	case IsSameSeries(req.Log, t.Log) && !Continues(req.CheckedLog, t.Log): // the store may have to drop what this log would confirm
+	case IsSameSeries(req.Log, t.Log) && !Continues(req.CheckedLog, t.Log):
+		// The primary has begun this log without knowing of the takeover. It may have to drop groups that the log would confirm.
 		s.do(Answer{Takeover: t, HasLogEnded: true})
 	case s.v.IsDiskFailing:
 		s.do(Answer{Refusal: RefusedDisk})
@@ -232,22 +237,27 @@ func (s *holderStep) findLostTail(req HoldRequested, t Takeover) (after msgstore
 		return 0, false
 	case s.v.Replica.Log == req.SentLog || req.FirstPosition == 0: // the process that has sent the group has also written it
 		return 0, false
-	case req.FirstPosition < t.Position:
+	case req.FirstPosition < t.Position: // the store is certain to lack the groups between the two
 		return req.FirstPosition, true
 	}
 	// Each process skips a position, so a higher one was written by a process after the takeover, and says nothing about the group.
+	// The rescue then begins after Copied, which the store is certain to have.
 	hasRestartedSince := req.FirstPosition > t.Position+1
 	return req.Copied, hasRestartedSince && req.Copied < t.Position
 }
 
+// followLog lets a log change the replica.
 func (s *holderStep) followLog(req HoldRequested) {
 	r := s.v.Replica
+	// The primary is back, so its own store serves the queues again. An earlier follower must not write beside the new one.
 	s.closeStandIns()
 	s.stopFollowing()
+	// A replica that equals the store at the beginning of the log needs no snapshot.
 	isAtBeginning := r.IsComplete && r.Store == req.Store && r.Position == req.After
 	if r.Log != req.Log && isAtBeginning {
 		s.do(AdoptLog{req.Log})
 	}
+	// Any other replica becomes recent only with SnapshotInstalled.
 	if r.Log == req.Log || isAtBeginning {
 		s.contact = contact{req.Log, s.v.Stalls}
 	}
@@ -285,6 +295,22 @@ func (s *holderStep) takeOver(purpose Purpose) {
 		s.do(Answer{Refusal: RefusedUnusable})
 		return
 	}
+	s.endLog(basis)
+	// Each result leads here again, until the takeover is stored, mirrored if necessary, and granted.
+	switch t := s.InForce(s.v); {
+	case s.stage == takeoverBegun: // a process that forgot the takeover would follow its log again
+		s.do(StoreTakeover{t, purpose})
+	case purpose == RestorePrimary: // the answer goes to the primary itself, so the metadata need not tell it
+		s.do(Answer{Takeover: t})
+	case s.needsMirror():
+		s.do(MirrorTakeover{t})
+	default:
+		s.grantTakeover()
+	}
+}
+
+// endLog makes the position of the replica final. It begins a takeover, unless the one in force has the same basis and log.
+func (s *holderStep) endLog(basis Basis) {
 	if s.following != 0 {
 		s.endedLog = s.following
 	}
@@ -292,16 +318,6 @@ func (s *holderStep) takeOver(purpose Purpose) {
 	if t, log := s.InForce(s.v), s.findLogToEnd(); basis != t.Basis || log != t.Log {
 		s.takeover = Takeover{Number: s.takeover.Number + 1, Log: log, Position: s.v.Replica.Position, Basis: basis}
 		s.stage = takeoverBegun
-	}
-	switch t := s.InForce(s.v); {
-	case s.stage == takeoverBegun:
-		s.do(StoreTakeover{t, purpose})
-	case purpose == RestorePrimary:
-		s.do(Answer{Takeover: t})
-	case s.needsMirror():
-		s.do(MirrorTakeover{t})
-	default:
-		s.grantTakeover()
 	}
 }
 
@@ -325,15 +341,15 @@ func (s *holderStep) findBasis(purpose Purpose) Basis {
 		return 0
 	case state == StateDamaged && isLastCopy:
 		return BasisDamaged
-	case purpose == RestorePrimary && inForce.Basis != 0:
+	case purpose == RestorePrimary && inForce.Basis != 0: // a fetch must not replace the takeover under which stand-ins are open
 		return inForce.Basis
-	case purpose != RestorePrimary && s.v.Record.Store != uint64(r.Store):
+	case purpose != RestorePrimary && s.v.Record.Store != uint64(r.Store): // the record names another holder or another store
 		return 0
 	case state == StateTakenOver:
 		return inForce.Basis
 	case state == StateCurrent || state == StateSealed:
 		return BasisCurrent
-	case purpose == RestorePrimary:
+	case purpose == RestorePrimary: // the replica is behind or stale, and the fetch must not make it usable for stand-ins
 		return BasisFetched
 	case isLastCopy, state == StateStale && purpose == ServeEvenIfStale:
 		return BasisStale
@@ -353,6 +369,7 @@ func (s *holderStep) grantTakeover() {
 	s.do(Answer{Takeover: s.InForce(s.v)})
 }
 
+// answerCheckpoint refuses a caller whose takeover has ended since it was granted, because the replica may have changed.
 func (s *holderStep) answerCheckpoint(t Takeover) {
 	switch {
 	case s.v.Replica.Condition == Unreadable:

@@ -5,10 +5,29 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
+// This file has the inputs and outputs of Holder.Step. They form three exchanges. An action is in parentheses if it is not always needed.
+//
+// The primary starts or reconnects. It first compares its store, and then asks the holder to follow a log:
+//
+//	HoldRequested without a log  (RescueTail, TailRescued), Answer
+//	HoldRequested with a log     (RescueTail, TailRescued), CloseStandIns, (StopFollower), (AdoptLog), StartFollower, Answer
+//	SnapshotInstalled            follows if the replica could not adopt the log
+//
+// The primary is down, and this node wants to serve its queues:
+//
+//	TakeoverRequested    (StopFollower), (StoreTakeover, TakeoverStored), (MirrorTakeover, TakeoverMirrored), Answer
+//	CheckpointRequested  Answer, once for each stand-in
+//
+// The primary may continue without this node, so the replica is no longer recent:
+//
+//	LeaveRequested  (StopFollower), Answer
+//	Stalled         (StopFollower)
+
 // HolderView describes the surroundings of a Holder at the time of an event.
 type HolderView struct {
 	Replica Replica
-	// Record is the metadata of the primary's store. It is zero unless it names this node as the holder.
+	// Record is the metadata of the primary's store. It is zero unless it names this node as the holder, so the replica of a next holder
+	// counts as behind. It may be outdated, which is why MirrorTakeover can fail.
 	Record state.Replica
 	// IsMember: the primary is a member of the cluster.
 	IsMember bool
@@ -23,13 +42,16 @@ type HolderView struct {
 // Replica describes the files of a replica. The fields after Condition are zero unless it is Intact.
 type Replica struct {
 	Condition Condition
-	Store     msgstore.StoreID
-	Log       uint64
-	// Position is that of the last group. The store is known to have had Copied as its Lineage.Copied.
-	Position, Copied msgstore.Position
+	// Store is the store of which this is a copy, and Log is the last log that the replica has adopted, or whose snapshot it has installed.
+	Store msgstore.StoreID
+	Log   uint64
+	// Position is that of the last group. The store may lack that group, because both nodes write it at the same time.
+	Position msgstore.Position
+	// Copied is a Lineage.Copied that the store is known to have had on its disk. A store with a lower one was put back.
+	Copied msgstore.Position
 	// EndsWithSeal: the last group is the seal of a planned stop.
 	EndsWithSeal bool
-	// IsComplete: the replica has no write after Position.
+	// IsComplete: the replica has no write after Position. Only then is it equal to a store that was opened at that position.
 	IsComplete bool
 }
 
@@ -57,19 +79,21 @@ type (
 	}
 	// HoldRequested is the primary's request to compare its store with the replica, and to follow Log unless that is 0.
 	HoldRequested struct {
+		// Store and Copied are from the lineage of the store when the request was sent.
 		Store  msgstore.StoreID
 		Copied msgstore.Position
 		Log    uint64
 		// After is the position that the first entry of the log follows, or 0 if the log begins with a snapshot.
 		After msgstore.Position
-		// FirstPosition is that of the store when the primary's process began. SentLog is the last log that was in step since.
-		// A comparison has FirstPosition only if Primary.MayKeepStore is true.
+		// FirstPosition is that of the store when the primary's process began. It shows whether the store lacks the tail of the replica.
+		// A comparison has it only if Primary.MayKeepStore is true, because any other store fetches that tail itself.
 		FirstPosition msgstore.Position
-		SentLog       uint64
-		// CheckedLog is the log of the last takeover that the primary has checked.
+		// SentLog is the last log that was in step in the primary's process. The store has every group of that log.
+		SentLog uint64
+		// CheckedLog is the log of the last takeover that the primary has checked. The holder continues a series only after that check.
 		CheckedLog uint64
 	}
-	// TailRescued is the result of RescueTail.
+	// TailRescued is the result of RescueTail. It repeats the request, which can be answered now.
 	TailRescued struct{ Request HoldRequested }
 	// LeaveRequested announces that the primary will answer batches without the holder of Log.
 	LeaveRequested struct{ Log uint64 }
@@ -131,9 +155,11 @@ type (
 	}
 	// MirrorTakeover commits the record to the metadata. That fails if the primary has recorded Behind first.
 	MirrorTakeover struct{ Takeover Takeover }
-	// Answer ends a request.
+	// Answer ends a request, and is the last action of its step.
 	Answer struct {
-		Refusal  Refusal
+		// Refusal is 0 unless the request has failed. The other fields are zero after a failure.
+		Refusal Refusal
+		// Takeover is the one that was in force when the request was decided, or the zero value.
 		Takeover Takeover
 		// Required is a position that the store must know to have been copied. A store that does not is outdated.
 		Required msgstore.Position

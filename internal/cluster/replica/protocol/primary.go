@@ -10,31 +10,45 @@ import (
 // It works in rounds. A round begins with Woken, continues with the result of each action that has one, and ends with the first
 // step that has no such action.
 type Primary struct {
+	// phase never returns to an earlier one. From PhaseDiverged on, the gate is closed and there is no log.
 	phase Phase
-	gate  gateState
-	log   ownLog
-	move  move
-	// aloneUntil is the last group that may have been answered without the holder.
+	// gate opens only after the file in-step is deleted. If the store has a record, it also needs Behind or PrimaryView.MayGoAlone.
+	gate gateState
+	// log is the one for whose holder the closed gate waits.
+	log ownLog
+	// move is set only while log is recorded, and ends with it.
+	move move
+	// aloneUntil is the last group that may have been answered without the holder. It is set whenever the gate closes for a holder that
+	// has caught up. Neither is in-step written nor Behind cleared before the holder has accepted that group.
 	aloneUntil msgstore.Position
-	proposal   proposal
-	// comparedBy is the holder that has found the store not to be outdated.
+	// proposal shows whether Behind in the record can be trusted. A proposal that has timed out may still clear it, so only
+	// committedBehind permits a node that needs a majority to open the gate.
+	proposal proposal
+	// comparedBy is the holder that has found the store not to be outdated, or 0. If the record names another one, that is asked too.
 	comparedBy message.NodeID
 
 	inStep inStepFile
-	// sentLog is the last log that was in step in this process.
+	// sentLog is the last log that was in step in this process, or 0. Unlike inStep.log, it stays when the gate opens, and never names
+	// the log of a former process.
 	sentLog uint64
-	// wasCurrent: the holder has followed a log of this process closely, which ends the start.
+	// wasCurrent: the holder has followed a log of this process closely, which ends the start. It is never cleared, so any further log
+	// that the gate waits for begins with Behind or with a move.
 	wasCurrent bool
-	// hasAloneFile: the store may have answered batches before any holder has compared it.
+	// hasAloneFile: the store may have answered batches before any holder has compared it. Before PhaseConfirmed, the gate of a store
+	// with a record opens only if it is set. That phase clears it.
 	hasAloneFile bool
-	opening      Opening
+	// opening never changes.
+	opening Opening
 
-	// reported is a takeover that has not been checked yet, and checked is the last one that has.
-	reported, checked Takeover
+	// reported is a takeover that has not been checked yet. A view has a report only once, so it waits here for checkTakeover.
+	reported Takeover
+	// checked is the last takeover that has been announced and compared with the store. Further reports of its log have no effect.
+	checked Takeover
 
+	// round is zero between two rounds, so the next round repeats whatever has failed.
 	round round
 	// inexactLog is the log during which this process has cleared Record.MayGoAlone. The holder may have taken it over just before,
-	// and the metadata would not show that.
+	// and the metadata would not show that. While in-step names this log, the gate therefore opens only after LeaveLog.
 	inexactLog uint64
 }
 
@@ -78,9 +92,10 @@ const (
 
 // ownLog is the log of this process. It is zero between two logs.
 type ownLog struct {
+	// id can change until isRecorded is set, because a start learns only from a leader which log of the series comes next.
 	id     uint64
 	holder message.NodeID
-	// isRecorded: the metadata names the log. Until then it only collects groups.
+	// isRecorded: the metadata has named the log. Until then it only collects groups, and no holder knows of it.
 	isRecorded bool
 }
 
@@ -96,8 +111,9 @@ const (
 // inStepFile is what this process knows about the file in-step, which names a log whose holder has every answered batch. A store
 // without it may have been alone, so it never drops a write.
 type inStepFile struct {
+	// log is from Opening or from the last write that has succeeded. It is 0 from the first attempt to delete the file.
 	log uint64
-	// isDeleted: the file is known not to exist. After a failed write, neither field is set.
+	// isDeleted: the file is known not to exist, so log is 0. It is false after a failed write or deletion, which may have left a file.
 	isDeleted bool
 }
 
@@ -106,15 +122,16 @@ type round struct {
 	task task
 	// agreed has compared the store, and the former holder is being asked.
 	agreed        message.NodeID
-	isUnreachable bool // Compare has failed
-	// holder and nextHolder are from HolderChosen.
+	isUnreachable bool // Compare has failed, and is not repeated in this round
+	// holder and nextHolder are from HolderChosen. While holder is 0, the choice has yet to be made.
 	holder, nextHolder message.NodeID
 	hasJoinFailed      bool // see JoinNextLog
-	// hasLeft: LeaveLog was called, after this number of stalls.
+	// hasLeft: LeaveLog was called, after this number of stalls. The call is valid only until the next stall.
 	hasLeft bool
 	stalls  uint64
-	wait    waitResult
-	// A full disk fails writes only.
+	// wait is the result of AwaitHolder. GateClosed resets it, so a round waits once at the open gate and once at the closed one.
+	wait waitResult
+	// These keep a round from repeating a change of a file for ever. They are separate, because a full disk fails writes only.
 	hasWriteFailed, hasDeleteFailed bool
 }
 
@@ -212,12 +229,7 @@ func (s *primaryStep) onFinished(action PrimaryAction, hasSucceeded bool) (conti
 	case WriteInStep:
 		s.round.hasWriteFailed = !hasSucceeded
 		if hasSucceeded {
-			s.inStep.log = a.Log
-		}
-		if hasSucceeded && s.round.task == taskResume {
-			s.sendLog(s.round.holder, a.Log)
-			s.sentLog = a.Log
-			return false
+			return s.onInStepWritten(a.Log)
 		}
 	case DeleteInStep:
 		s.round.hasDeleteFailed = !hasSucceeded
@@ -233,20 +245,39 @@ func (s *primaryStep) onFinished(action PrimaryAction, hasSucceeded bool) (conti
 	case JoinNextLog:
 		s.move.isJoint, s.round.hasJoinFailed = hasSucceeded, !hasSucceeded
 	case PutRecord:
-		if hasSucceeded && a.Reason == ReasonMoveBegun {
-			s.startNextLog(a.Record)
-		}
-		if hasSucceeded && a.Reason == ReasonResumed {
-			s.onResumeRecorded(a.Record.Log)
-		}
-		if !hasSucceeded || !a.Record.Behind {
+		if !hasSucceeded { // the record is unknown, so the next round decides again
 			return false
 		}
-		s.onBehindRecorded(a)
+		return s.onRecorded(a)
 	case DropRecord:
 		return false
 	}
 	return true
+}
+
+func (s *primaryStep) onInStepWritten(log uint64) (continues bool) {
+	s.inStep.log = log
+	if s.round.task != taskResume {
+		return true
+	}
+	s.sendLog(s.round.holder, log) // the last step of resumeLog
+	s.sentLog = log
+	return false
+}
+
+// onRecorded takes the step that had to wait for a change of the record. Only Behind is followed by further decisions at once, because
+// batches may be waiting for the gate to open.
+func (s *primaryStep) onRecorded(put PutRecord) (continues bool) {
+	switch {
+	case put.Reason == ReasonMoveBegun:
+		s.startNextLog(put.Record)
+	case put.Reason == ReasonResumed:
+		s.onResumeRecorded(put.Record.Log)
+	case put.Record.Behind:
+		s.onBehindRecorded(put)
+		return true
+	}
+	return false
 }
 
 // advance takes the next step towards a current replica.
@@ -257,7 +288,7 @@ func (s *primaryStep) advance() {
 		s.openStore()
 	case s.phase == PhaseOutdated || s.phase == PhaseDiverged:
 		s.replaceStore()
-	case s.phase >= PhaseSealed:
+	case s.phase >= PhaseSealed: // the record is final, or the process is about to end
 	case s.v.IsSealed:
 		s.phase = PhaseSealed
 	case s.round.task == taskOpenGate:
@@ -275,6 +306,7 @@ func (s *primaryStep) openStore() {
 	if s.isWaiting {
 		return
 	}
+	// A store without a replica has nothing to be compared with. Any other answers no batch before its holder was asked.
 	if s.gate == gateOpen {
 		s.detachGate()
 		s.phase = PhaseProvisional

@@ -15,11 +15,11 @@ func (s *primaryStep) maintainReplica() {
 		s.giveUpReplica()
 	case s.round.holder == 0:
 		s.ask(ChooseHolder{s.v.Record.Holder})
-	case isFollowed && s.log.holder == s.round.holder:
+	case isFollowed && s.log.holder == s.round.holder: // the usual case
 		s.followLog()
 	case s.mayResume():
 		s.resumeLog()
-	default:
+	default: // there is no log, it has ended, or the holder changes
 		s.beginLog(s.round.holder)
 	}
 }
@@ -51,7 +51,7 @@ func (s *primaryStep) beginLog(holder message.NodeID) {
 	}
 	record := s.v.Record
 	record.Holder, record.Log = holder, s.v.UnusedLog
-	if s.isCollectingFor(holder) {
+	if s.isCollectingFor(holder) { // the log has all groups since the start, which may save the snapshot
 		record.Log = s.log.id
 	} else {
 		s.stopLog()
@@ -75,9 +75,10 @@ func (s *primaryStep) stopLog() {
 // followLog opens the gate when the holder fails, and closes it when the holder has caught up.
 func (s *primaryStep) followLog() {
 	if s.v.Stream == StreamFailing || s.v.IsLate || s.isNextHolderFailing() {
-		if s.mayResume() {
+		if s.mayResume() { // a start waits for the holder's first answer, so that the replica stays usable if the start fails
 			return
 		}
+		// The decision lasts for the round. After LeaveLog, the holder no longer follows, even if the stream seems to work again.
 		s.round.task = taskInterrupt
 	}
 	switch {
@@ -85,7 +86,7 @@ func (s *primaryStep) followLog() {
 		s.interruptLog()
 	case s.gate == gateOpen:
 		s.catchUp()
-	case s.v.Accepted >= s.aloneUntil:
+	case s.v.Accepted >= s.aloneUntil: // the gate is closed, so the holder has every answered group
 		s.recordCurrent()
 	case s.round.wait == notAwaited:
 		s.ask(AwaitHolder{s.aloneUntil})
@@ -109,12 +110,12 @@ func (s *primaryStep) interruptLog() {
 // catchUp closes the gate when the holder is so close that batches can wait for it again.
 func (s *primaryStep) catchUp() {
 	switch {
-	case s.round.wait == notAwaited:
+	case s.round.wait == notAwaited: // a trial: a holder that misses the timeout now would make batches late at a closed gate
 		s.ask(AwaitHolder{s.v.Appended})
 	case s.round.wait == waitSucceeded && s.v.Stream == StreamWorking:
 		s.gate = gateClosed
 		s.ask(CloseGate{})
-	case !s.v.Record.Behind:
+	case !s.v.Record.Behind: // the gate has opened without a majority, and the record has yet to say so
 		s.putRecord(s.v.Record, ReasonStillBehind)
 	}
 }
@@ -124,11 +125,13 @@ func (s *primaryStep) recordCurrent() {
 	s.wasCurrent = true
 	switch {
 	case s.inStep.log != s.log.id && !s.round.hasWriteFailed:
+		// The file comes first, because the holder may take over as soon as Behind is cleared. The next process then needs the file to
+		// know that it may drop its last groups. A failed write does not keep the replica behind.
 		s.sentLog, s.inStep.isDeleted = s.log.id, false
 		s.ask(WriteInStep{s.log.id})
 	case s.v.Record.Behind:
 		s.putRecord(s.v.Record, ReasonCaughtUp)
-	case s.move.isJoint:
+	case s.move.isJoint: // batches are waiting for two holders, so this precedes the changes that can wait
 		s.recordNextHolder()
 	case s.v.Record.MayGoAlone != s.v.MayGoAlone:
 		s.putRecord(s.v.Record, ReasonSettings)
@@ -143,10 +146,11 @@ func (s *primaryStep) putRecord(record state.Replica, reason Reason) {
 		return
 	}
 	record.Behind = reason.setsBehind()
-	if reason != ReasonMoveBegun {
+	if reason != ReasonMoveBegun { // every other change ends a move
 		record.NextHolder = 0
 	}
 	record.Store, record.Copied = uint64(s.v.Store.Store), uint64(s.v.Store.Copied)
+	// Until the holder has applied this record, it can take over without the metadata. An earlier LeaveLog says nothing about that.
 	if s.v.Record.MayGoAlone && !s.v.MayGoAlone {
 		s.inexactLog, s.round.hasLeft = s.inStep.log, false
 	}
@@ -178,6 +182,8 @@ func (s *primaryStep) sendLog(holder message.NodeID, log uint64) {
 // leaveLog reports whether the store may stop waiting for the holder. It opens the gate if that needs no majority. In the other
 // case the metadata has any takeover, and refuses Behind until this node has seen it.
 func (s *primaryStep) leaveLog() bool {
+	// The holder of an inexact replica takes over without the metadata, so only a call can find that out. The call also tells the holder
+	// that its replica is no longer recent.
 	isInexact := s.v.MayGoAlone || s.v.Record.MayGoAlone || s.inStep.log == s.inexactLog
 	mustTellHolder := s.inStep.log != 0 && isInexact
 	hasStalled := s.v.Stalls != s.round.stalls || s.v.IsIsolated
@@ -187,7 +193,7 @@ func (s *primaryStep) leaveLog() bool {
 		s.ask(LeaveLog{s.v.Record.Holder, s.inStep.log})
 	case mustTellHolder && hasStalled: // the call may have failed because of this node, so it says nothing about the holder
 		return false
-	case s.v.MayGoAlone:
+	case s.v.MayGoAlone: // the holder was told or cannot be reached, and batches must not wait for a majority
 		s.goAlone()
 	}
 	return !s.isWaiting
@@ -201,12 +207,13 @@ func (s *primaryStep) openAfterBehind() {
 	case isInexact && !hasAnswer:
 		s.round.hasLeft, s.round.stalls = true, s.v.Stalls
 		s.ask(LeaveLog{s.v.Record.Holder, s.inStep.log})
-	case !isInexact || s.checkStore():
+	case !isInexact || s.checkStore(): // the answer may have reported a takeover that supersedes the store
 		s.goAlone()
 	}
 }
 
-// goAlone opens the gate although the store has a replica.
+// goAlone opens the gate although the store has a replica. A store that is not confirmed may still turn out to be outdated, and the
+// file alone then keeps the replica from replacing the messages that it is about to accept.
 func (s *primaryStep) goAlone() {
 	if s.phase == PhaseConfirmed || s.writeAloneFile() {
 		s.openGate()
@@ -223,6 +230,7 @@ func (s *primaryStep) openWithoutReplica() {
 	}
 }
 
+// openGate deletes in-step first. A process that found the file would take the state of the replica, and drop answered batches.
 func (s *primaryStep) openGate() {
 	if s.deleteInStep() && s.gate == gateClosed {
 		s.gate = gateOpen

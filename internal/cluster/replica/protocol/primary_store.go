@@ -13,10 +13,12 @@ func (s *primaryStep) checkStore() bool {
 	if s.v.HasRecord && !(s.compareStore() && s.checkTakeover()) {
 		return false
 	}
+	// Nothing speaks against the store, so the node may serve, even if the holder could not be asked.
 	if s.phase == PhaseChecking {
 		s.phase = PhaseProvisional
 		s.do(ReportChecked{})
 	}
+	// Outdated metadata may name a former holder, or lack the record. So only a leader makes the comparison final.
 	isCompared := !s.v.HasRecord || s.comparedBy == s.v.Record.Holder
 	if s.phase == PhaseProvisional && s.v.IsCurrent && isCompared {
 		s.confirmStore()
@@ -40,7 +42,7 @@ func (s *primaryStep) confirmStore() {
 func (s *primaryStep) compareStore() (mayBeUsed bool) {
 	record := s.v.Record
 	switch {
-	case s.v.Stream == StreamRefused:
+	case s.v.Stream == StreamRefused: // each request to follow a log is a comparison too
 		s.markOutdated()
 		s.replaceStore()
 		return false
@@ -50,6 +52,7 @@ func (s *primaryStep) compareStore() (mayBeUsed bool) {
 		s.ask(Compare{record.Holder})
 		return false
 	}
+	// The holder is unreachable. The record has a position that the store has had, although not the latest one.
 	hasCopiedGroups := record.Store == uint64(s.v.Store.Store) && record.Copied <= uint64(s.v.Store.Copied)
 	wasNeverCurrent := record.Copied == 0 && record.Behind // a crash before its first group gives a store another id
 	return hasCopiedGroups || wasNeverCurrent
@@ -135,22 +138,13 @@ func (s *primaryStep) end(last PrimaryAction) {
 // checkTakeover reports whether this process may continue with its store, as far as the known takeovers show. Clients may have
 // repeated their unanswered requests on other nodes, so the store should have exactly those requests that the replica had.
 func (s *primaryStep) checkTakeover() bool {
-	t := s.reported
+	t := s.findTakeover()
 	s.reported = Takeover{}
-	record := s.v.Record
-	isReplaced := Continues(s.inStep.log, NextLog(record.Log)) // a starting node may see an earlier record
-	if record.Fenced != 0 && !isReplaced {
-		mirrored := Takeover{Log: record.Log, Position: msgstore.Position(record.Fenced)}
-		if t.Log == mirrored.Log {
-			mirrored.Number = t.Number
-		}
-		t = mirrored
-	}
 	if t.Log == 0 || t.Log == s.checked.Log {
 		return true
 	}
 	s.checked = t
-	s.do(AnnounceTakeover{t})
+	s.do(AnnounceTakeover{t}) // even if the store stays, because the holder may have dispatched its jobs
 	if !s.isSupersededBy(t) {
 		return true
 	}
@@ -159,6 +153,22 @@ func (s *primaryStep) checkTakeover() bool {
 	return false
 }
 
+// findTakeover returns the takeover in the record, or else the one that a holder has reported, or the zero value.
+func (s *primaryStep) findTakeover() Takeover {
+	record := s.v.Record
+	isReplaced := Continues(s.inStep.log, NextLog(record.Log)) // a starting node may see an earlier record
+	if record.Fenced == 0 || isReplaced {
+		return s.reported
+	}
+	mirrored := Takeover{Log: record.Log, Position: msgstore.Position(record.Fenced)}
+	if s.reported.Log == mirrored.Log {
+		mirrored.Number = s.reported.Number
+	}
+	return mirrored
+}
+
+// isSupersededBy reports whether the store has to take the state of the replica. That drops the groups after the takeover, so it is
+// true only if none of them can have been answered.
 func (s *primaryStep) isSupersededBy(t Takeover) bool {
 	switch {
 	case !IsSameSeries(t.Log, s.inStep.log) && !s.precedes(t): // the store may have been alone
@@ -186,7 +196,7 @@ func (s *primaryStep) onMatched(e Fetched) {
 		s.end(Reopen{})
 	case e.Result == FetchFailed || mustWait:
 		s.ask(MatchReplica{Holder: e.Holder, Takeover: s.checked})
-	default:
+	default: // the replica no longer exists, or this node has to serve while the holder is down
 		s.do(KeepStore{})
 		s.end(Reopen{})
 	}

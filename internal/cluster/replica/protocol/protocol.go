@@ -40,6 +40,32 @@ const (
 // PermitsStandIn reports whether the holder may serve the queues of an intact replica under this takeover.
 func (t Takeover) PermitsStandIn() bool { return t.Basis == BasisCurrent || t.Basis == BasisStale }
 
+// State says whether a replica may be used.
+type State uint8
+
+// The states of a replica.
+const (
+	// StateNone means that this node has no readable replica of the store.
+	StateNone State = iota
+	// StateDamaged means that the readable records are used only after the primary was removed.
+	StateDamaged
+	// StateBehind means that the replica is known to lack messages. It is used only after the primary was removed.
+	StateBehind
+	// StateStale means that the replica is not known to be recent: the primary may have gone on alone unnoticed.
+	StateStale
+	// StateCurrent means that the replica is exact, or that this node was following the log when it last heard of the primary.
+	StateCurrent
+	// StateSealed means that the primary has stopped in order, and has not been heard of since.
+	StateSealed
+	// StateTakenOver means that a takeover is in force.
+	StateTakenOver
+)
+
+// String returns the name of the state.
+func (s State) String() string {
+	return [...]string{"none", "damaged", "behind", "stale", "current", "sealed", "taken over"}[s]
+}
+
 // A series consists of logs between which the store has answered no batch alone. The replica of an earlier log is therefore as good as
 // that of a later one that has not reached the holder yet. The low bits of an id name the series, and the high bits count its logs.
 
