@@ -18,6 +18,9 @@ type Primary struct {
 	log ownLog
 	// move is set only while log is recorded, and ends with it.
 	move move
+	// formerLog is the log that the last move has replaced, or 0. The gate does not wait for its holder, so a takeover of that log does
+	// not keep further groups from being answered.
+	formerLog uint64
 	// aloneUntil is the last group that may have been answered without the holder. It is set whenever the gate closes for a holder that
 	// has caught up. Neither is in-step written nor Behind cleared before the holder has accepted that group.
 	aloneUntil msgstore.Position

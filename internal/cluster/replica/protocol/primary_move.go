@@ -79,6 +79,7 @@ func (s *primaryStep) followMove() {
 	switch {
 	case next.id == 0:
 	case s.v.Record.Log == next.id || s.reported.Log == next.id: // the next holder can take over only after step 3
+		s.formerLog = s.log.id
 		s.log, s.move = next, move{}
 		// The new holder has compared the store before it followed the log, and has been in step since step 2.
 		s.comparedBy, s.sentLog = next.holder, next.id

@@ -32,6 +32,13 @@ type sentLog struct {
 	id     uint64
 }
 
+func newMoveRig(t *rapid.T) *moveRig {
+	return &moveRig{
+		t: t, primary: protocol.NewPrimary(protocol.Opening{}), record: state.Replica{Node: 1, Holder: 2, Log: 1, Behind: true},
+		usedLogs: map[uint64]bool{}, wanted: 2,
+	}
+}
+
 func (r *moveRig) happens(what string) bool {
 	return !r.isCalm && rapid.IntRange(0, 4).Draw(r.t, what) == 0
 }
@@ -153,10 +160,7 @@ func (r *moveRig) settle() (wasBehind bool) {
 
 func TestRecordNamesOnlyAHolderForWhichGroupsWait(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		r := &moveRig{
-			t: t, primary: protocol.NewPrimary(protocol.Opening{}), record: state.Replica{Node: 1, Holder: 2, Log: 1, Behind: true},
-			usedLogs: map[uint64]bool{}, wanted: 2,
-		}
+		r := newMoveRig(t)
 		r.settle()
 		if r.wanted = 3; r.settle() {
 			t.Fatal("a move without faults has made the replica behind")
@@ -168,5 +172,28 @@ func TestRecordNamesOnlyAHolderForWhichGroupsWait(t *testing.T) {
 			r.runRound()
 		}
 		r.settle()
+	})
+}
+
+// The former holder can begin a takeover just before the record names the next one. The metadata refuses that takeover, but the holder
+// still reports it. The new holder confirms further groups meanwhile, so the store must not go back to the position of the takeover.
+func TestTakeoverByTheFormerHolderDoesNotSupersedeTheStore(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		r := newMoveRig(t)
+		r.settle()
+		late := protocol.Takeover{Number: 1, Log: r.log.id, Position: 5}
+		r.wanted, r.isCalm = 3, true
+		for r.record.Holder != r.wanted {
+			r.runRound()
+		}
+		if rapid.Bool().Draw(t, "the primary has switched before the report") {
+			r.runRound()
+		}
+		v := r.readView()
+		v.Reported = late
+		v.Accepted, v.Appended = late.Position, late.Position+1
+		if next, actions := r.primary.Step(v, protocol.Woken{}); next.IsSuspended() {
+			t.Fatalf("the store drops a group that the new holder can confirm: %#v", actions)
+		}
 	})
 }

@@ -175,6 +175,8 @@ func (s *primaryStep) isSupersededBy(t Takeover) bool {
 		return false
 	case t.Position < max(s.v.Store.Copied, s.v.Accepted): // the holder has lost groups that it had confirmed
 		return false
+	case t.Log == s.formerLog: // the metadata has refused this takeover, and the new holder can confirm a later group at any moment
+		return false
 	}
 	// A process that has sent the log ends even without a tail, because repeated requests may be in its sockets.
 	return t.Position != s.opening.OpenedAt || t.Log == s.log.id
