@@ -39,7 +39,7 @@ func (l *lines) String() string {
 // read is a Refuse that reads the client's data and answers it.
 func read(c net.Conn, _ *Info) bool {
 	b := make([]byte, 16)
-	n, _ := c.Read(b)
+	n, _ := io.ReadAtLeast(c, b, 1) // one Read of a WebSocket may get only a part of a frame's header
 	if n > 0 {
 		_, _ = c.Write([]byte("busy"))
 	}
@@ -249,7 +249,7 @@ func TestRefusalsBehindAHandshake(t *testing.T) {
 				t.Fatal(err)
 			}
 			if got, err := io.ReadAll(conn); err != nil || string(got) != "busy" {
-				t.Errorf("%q, %v", got, err)
+				t.Fatalf("%q, %v", got, err)
 			}
 			if i := <-known; i.Peer.String() != peer {
 				t.Errorf("the client has the address %v, want %s", i.Peer, peer)

@@ -89,7 +89,7 @@ func release(turn chan struct{}) { <-turn }
 // Read waits for payload.
 func (c *wsConn) Read(b []byte) (int, error) { return c.read(b, false) }
 
-// Read returns no bytes and no error if only a control frame has arrived, so that the connection can become idle again.
+// Read returns no bytes and no error if only a header or a control frame has arrived, so that the connection can become idle again.
 func (c pollableWSConn) Read(b []byte) (int, error) {
 	acquire(c.reading)
 	defer release(c.reading)
