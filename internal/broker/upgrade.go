@@ -3,8 +3,8 @@ package broker
 import (
 	"context"
 	"fmt"
-
-	"golang.org/x/sync/errgroup"
+	"slices"
+	"sync"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
@@ -22,31 +22,76 @@ func convertMetadataLogs(b *Broker) error {
 	})
 }
 
-// checkMemberVersions refuses the start while a member runs a release that is too old for a rolling upgrade. The two could not
-// connect, so each side might serve the sessions of the other. The check precedes the conversion of the message store, so that the
-// operator can go back to the release that ran here before.
+// memberRelease is what a starting node has learned about another member.
+type memberRelease struct {
+	*state.Member
+	kind    releaseKind
+	version string // of its process
+}
+
+type releaseKind int
+
+const (
+	releaseUnknown releaseKind = iota // the member does not answer
+	releaseTooOld
+	releasePrevious
+	releaseCurrent
+)
+
+// checkMemberVersions refuses the start if a rolling upgrade cannot work. The check precedes the conversion of the message store, so
+// that the operator can go back to the release that ran here before.
 //
-// A member that does not answer cannot prevent the start, because it may be lost. If it returns, the handshake refuses it.
+// A member that does not answer cannot prevent the start by itself, because it may be lost. If it returns with a release that is too
+// old, the handshake refuses it.
 func checkMemberVersions(b *Broker) error {
 	if b.meta.View().Level() >= state.LevelOfPreviousRelease {
 		return nil
 	}
-	var asking errgroup.Group
-	for _, m := range b.meta.Members() {
-		if m.ID == b.id.node {
-			continue
-		}
-		asking.Go(func() error {
-			_, err := b.port.Greet(context.Background(), m.Address)
-			other, isTooOld := peer.FindOldNode(err)
-			if !isTooOld || other.Node != m.ID {
-				return nil
-			}
-			return fmt.Errorf("this node cannot start, because member %s runs version %s, which is too old for a rolling upgrade: "+
-				"first upgrade each node to release %s, or stop all nodes and upgrade them together", other.Name, other.Version, peer.PreviousRelease)
-		})
+	others := slices.DeleteFunc(slices.Clone(b.meta.Members()), func(m *state.Member) bool { return m.ID == b.id.node })
+	releases := make([]memberRelease, len(others))
+	var asking sync.WaitGroup
+	for i, m := range others {
+		asking.Go(func() { releases[i] = askRelease(b.port, m) })
 	}
-	return asking.Wait()
+	asking.Wait()
+	return checkReleases(releases)
+}
+
+func askRelease(port *peer.Port, m *state.Member) memberRelease {
+	other, isPrevious, err := port.AskRelease(context.Background(), m.Address)
+	if old, isTooOld := peer.FindOldNode(err); isTooOld && old.Node == m.ID {
+		return memberRelease{m, releaseTooOld, old.Version}
+	}
+	switch {
+	case err != nil || other.Node != m.ID:
+		return memberRelease{Member: m}
+	case isPrevious:
+		return memberRelease{m, releasePrevious, other.Version}
+	}
+	return memberRelease{m, releaseCurrent, other.Version}
+}
+
+// checkReleases judges the other members of a cluster whose level is below that of the previous release.
+func checkReleases(members []memberRelease) error {
+	var previous, lagging *memberRelease
+	for _, m := range members {
+		switch {
+		case m.kind == releaseTooOld: // the two could not connect, so each might serve the sessions of the other
+			return fmt.Errorf("this node cannot start, because member %s runs version %s, which is too old for a rolling upgrade: "+
+				"first upgrade each node to release %s, or stop all nodes and upgrade them together", m.Name, m.version, peer.PreviousRelease)
+		case m.kind == releasePrevious:
+			previous = &m
+		case m.kind == releaseUnknown && m.Level < state.LevelOfPreviousRelease:
+			lagging = &m
+		}
+	}
+	// This release works with the previous one only at the level of that one. The level rises by itself unless a member keeps it down.
+	if previous == nil || lagging == nil {
+		return nil
+	}
+	return fmt.Errorf("this node cannot start beside member %s, which runs version %s, because member %s has not finished its upgrade to that "+
+		"release: start or remove that member and run \"mqadmin cluster finalize\" with release %s, or stop all nodes and upgrade them together",
+		previous.Name, previous.version, lagging.Name, peer.PreviousRelease)
 }
 
 // newConverter returns the function that converts the message store of a node, or a checkpoint of its replica, to the present format.

@@ -364,103 +364,6 @@ func (*DeleteQueueResponse) Descriptor() ([]byte, []int) {
 	return file_transfer_proto_rawDescGZIP(), []int{4}
 }
 
-type FlushOutboxRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Claim         *Claim                 `protobuf:"bytes,1,opt,name=claim,proto3" json:"claim,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *FlushOutboxRequest) Reset() {
-	*x = FlushOutboxRequest{}
-	mi := &file_transfer_proto_msgTypes[5]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *FlushOutboxRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*FlushOutboxRequest) ProtoMessage() {}
-
-func (x *FlushOutboxRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transfer_proto_msgTypes[5]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use FlushOutboxRequest.ProtoReflect.Descriptor instead.
-func (*FlushOutboxRequest) Descriptor() ([]byte, []int) {
-	return file_transfer_proto_rawDescGZIP(), []int{5}
-}
-
-func (x *FlushOutboxRequest) GetClaim() *Claim {
-	if x != nil {
-		return x.Claim
-	}
-	return nil
-}
-
-type FlushOutboxResponse struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Entries for other sessions of the caller are still waiting.
-	HasBacklog    bool   `protobuf:"varint,1,opt,name=has_backlog,json=hasBacklog,proto3" json:"has_backlog,omitempty"`
-	Clock         uint64 `protobuf:"varint,2,opt,name=clock,proto3" json:"clock,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *FlushOutboxResponse) Reset() {
-	*x = FlushOutboxResponse{}
-	mi := &file_transfer_proto_msgTypes[6]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *FlushOutboxResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*FlushOutboxResponse) ProtoMessage() {}
-
-func (x *FlushOutboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transfer_proto_msgTypes[6]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use FlushOutboxResponse.ProtoReflect.Descriptor instead.
-func (*FlushOutboxResponse) Descriptor() ([]byte, []int) {
-	return file_transfer_proto_rawDescGZIP(), []int{6}
-}
-
-func (x *FlushOutboxResponse) GetHasBacklog() bool {
-	if x != nil {
-		return x.HasBacklog
-	}
-	return false
-}
-
-func (x *FlushOutboxResponse) GetClock() uint64 {
-	if x != nil {
-		return x.Clock
-	}
-	return 0
-}
-
 type FlushOutboxesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The index of the caller's metadata.
@@ -475,7 +378,7 @@ type FlushOutboxesRequest struct {
 
 func (x *FlushOutboxesRequest) Reset() {
 	*x = FlushOutboxesRequest{}
-	mi := &file_transfer_proto_msgTypes[7]
+	mi := &file_transfer_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -487,7 +390,7 @@ func (x *FlushOutboxesRequest) String() string {
 func (*FlushOutboxesRequest) ProtoMessage() {}
 
 func (x *FlushOutboxesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transfer_proto_msgTypes[7]
+	mi := &file_transfer_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -500,7 +403,7 @@ func (x *FlushOutboxesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlushOutboxesRequest.ProtoReflect.Descriptor instead.
 func (*FlushOutboxesRequest) Descriptor() ([]byte, []int) {
-	return file_transfer_proto_rawDescGZIP(), []int{7}
+	return file_transfer_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *FlushOutboxesRequest) GetApplied() uint64 {
@@ -535,7 +438,7 @@ type FlushOutboxesResponse struct {
 
 func (x *FlushOutboxesResponse) Reset() {
 	*x = FlushOutboxesResponse{}
-	mi := &file_transfer_proto_msgTypes[8]
+	mi := &file_transfer_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -547,7 +450,7 @@ func (x *FlushOutboxesResponse) String() string {
 func (*FlushOutboxesResponse) ProtoMessage() {}
 
 func (x *FlushOutboxesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transfer_proto_msgTypes[8]
+	mi := &file_transfer_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -560,7 +463,7 @@ func (x *FlushOutboxesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlushOutboxesResponse.ProtoReflect.Descriptor instead.
 func (*FlushOutboxesResponse) Descriptor() ([]byte, []int) {
-	return file_transfer_proto_rawDescGZIP(), []int{8}
+	return file_transfer_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *FlushOutboxesResponse) GetIsComplete() bool {
@@ -586,7 +489,7 @@ type AwaitClosedRequest struct {
 
 func (x *AwaitClosedRequest) Reset() {
 	*x = AwaitClosedRequest{}
-	mi := &file_transfer_proto_msgTypes[9]
+	mi := &file_transfer_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -598,7 +501,7 @@ func (x *AwaitClosedRequest) String() string {
 func (*AwaitClosedRequest) ProtoMessage() {}
 
 func (x *AwaitClosedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transfer_proto_msgTypes[9]
+	mi := &file_transfer_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -611,7 +514,7 @@ func (x *AwaitClosedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitClosedRequest.ProtoReflect.Descriptor instead.
 func (*AwaitClosedRequest) Descriptor() ([]byte, []int) {
-	return file_transfer_proto_rawDescGZIP(), []int{9}
+	return file_transfer_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *AwaitClosedRequest) GetClaim() *Claim {
@@ -630,7 +533,7 @@ type AwaitClosedResponse struct {
 
 func (x *AwaitClosedResponse) Reset() {
 	*x = AwaitClosedResponse{}
-	mi := &file_transfer_proto_msgTypes[10]
+	mi := &file_transfer_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -642,7 +545,7 @@ func (x *AwaitClosedResponse) String() string {
 func (*AwaitClosedResponse) ProtoMessage() {}
 
 func (x *AwaitClosedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transfer_proto_msgTypes[10]
+	mi := &file_transfer_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -655,7 +558,7 @@ func (x *AwaitClosedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitClosedResponse.ProtoReflect.Descriptor instead.
 func (*AwaitClosedResponse) Descriptor() ([]byte, []int) {
-	return file_transfer_proto_rawDescGZIP(), []int{10}
+	return file_transfer_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *AwaitClosedResponse) GetClock() uint64 {
@@ -675,7 +578,7 @@ type ReportTakenRequest struct {
 
 func (x *ReportTakenRequest) Reset() {
 	*x = ReportTakenRequest{}
-	mi := &file_transfer_proto_msgTypes[11]
+	mi := &file_transfer_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -687,7 +590,7 @@ func (x *ReportTakenRequest) String() string {
 func (*ReportTakenRequest) ProtoMessage() {}
 
 func (x *ReportTakenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transfer_proto_msgTypes[11]
+	mi := &file_transfer_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -700,7 +603,7 @@ func (x *ReportTakenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportTakenRequest.ProtoReflect.Descriptor instead.
 func (*ReportTakenRequest) Descriptor() ([]byte, []int) {
-	return file_transfer_proto_rawDescGZIP(), []int{11}
+	return file_transfer_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ReportTakenRequest) GetLanes() []byte {
@@ -719,7 +622,7 @@ type ReportTakenResponse struct {
 
 func (x *ReportTakenResponse) Reset() {
 	*x = ReportTakenResponse{}
-	mi := &file_transfer_proto_msgTypes[12]
+	mi := &file_transfer_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -731,7 +634,7 @@ func (x *ReportTakenResponse) String() string {
 func (*ReportTakenResponse) ProtoMessage() {}
 
 func (x *ReportTakenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transfer_proto_msgTypes[12]
+	mi := &file_transfer_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -744,7 +647,7 @@ func (x *ReportTakenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportTakenResponse.ProtoReflect.Descriptor instead.
 func (*ReportTakenResponse) Descriptor() ([]byte, []int) {
-	return file_transfer_proto_rawDescGZIP(), []int{12}
+	return file_transfer_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ReportTakenResponse) GetLanes() []byte {
@@ -762,7 +665,7 @@ type AnnounceClosingRequest struct {
 
 func (x *AnnounceClosingRequest) Reset() {
 	*x = AnnounceClosingRequest{}
-	mi := &file_transfer_proto_msgTypes[13]
+	mi := &file_transfer_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -774,7 +677,7 @@ func (x *AnnounceClosingRequest) String() string {
 func (*AnnounceClosingRequest) ProtoMessage() {}
 
 func (x *AnnounceClosingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transfer_proto_msgTypes[13]
+	mi := &file_transfer_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -787,7 +690,7 @@ func (x *AnnounceClosingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceClosingRequest.ProtoReflect.Descriptor instead.
 func (*AnnounceClosingRequest) Descriptor() ([]byte, []int) {
-	return file_transfer_proto_rawDescGZIP(), []int{13}
+	return file_transfer_proto_rawDescGZIP(), []int{11}
 }
 
 type AnnounceClosingResponse struct {
@@ -798,7 +701,7 @@ type AnnounceClosingResponse struct {
 
 func (x *AnnounceClosingResponse) Reset() {
 	*x = AnnounceClosingResponse{}
-	mi := &file_transfer_proto_msgTypes[14]
+	mi := &file_transfer_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -810,7 +713,7 @@ func (x *AnnounceClosingResponse) String() string {
 func (*AnnounceClosingResponse) ProtoMessage() {}
 
 func (x *AnnounceClosingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transfer_proto_msgTypes[14]
+	mi := &file_transfer_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -823,7 +726,7 @@ func (x *AnnounceClosingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceClosingResponse.ProtoReflect.Descriptor instead.
 func (*AnnounceClosingResponse) Descriptor() ([]byte, []int) {
-	return file_transfer_proto_rawDescGZIP(), []int{14}
+	return file_transfer_proto_rawDescGZIP(), []int{12}
 }
 
 var File_transfer_proto protoreflect.FileDescriptor
@@ -859,13 +762,7 @@ const file_transfer_proto_rawDesc = "" +
 	"\x12DeleteQueueRequest\x12/\n" +
 	"\x05claim\x18\x01 \x01(\v2\x19.mqadmin.cluster.v1.ClaimR\x05claim\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\"\x15\n" +
-	"\x13DeleteQueueResponse\"E\n" +
-	"\x12FlushOutboxRequest\x12/\n" +
-	"\x05claim\x18\x01 \x01(\v2\x19.mqadmin.cluster.v1.ClaimR\x05claim\"L\n" +
-	"\x13FlushOutboxResponse\x12\x1f\n" +
-	"\vhas_backlog\x18\x01 \x01(\bR\n" +
-	"hasBacklog\x12\x14\n" +
-	"\x05clock\x18\x02 \x01(\x04R\x05clock\"s\n" +
+	"\x13DeleteQueueResponse\"s\n" +
 	"\x14FlushOutboxesRequest\x12\x18\n" +
 	"\aapplied\x18\x01 \x01(\x04R\aapplied\x12\x1d\n" +
 	"\n" +
@@ -884,11 +781,10 @@ const file_transfer_proto_rawDesc = "" +
 	"\x13ReportTakenResponse\x12\x14\n" +
 	"\x05lanes\x18\x01 \x01(\fR\x05lanes\"\x18\n" +
 	"\x16AnnounceClosingRequest\"\x19\n" +
-	"\x17AnnounceClosingResponse2\xbd\x05\n" +
+	"\x17AnnounceClosingResponse2\xdd\x04\n" +
 	"\x0fTransferService\x12X\n" +
 	"\tReadQueue\x12$.mqadmin.cluster.v1.ReadQueueRequest\x1a%.mqadmin.cluster.v1.ReadQueueResponse\x12^\n" +
-	"\vDeleteQueue\x12&.mqadmin.cluster.v1.DeleteQueueRequest\x1a'.mqadmin.cluster.v1.DeleteQueueResponse\x12^\n" +
-	"\vFlushOutbox\x12&.mqadmin.cluster.v1.FlushOutboxRequest\x1a'.mqadmin.cluster.v1.FlushOutboxResponse\x12d\n" +
+	"\vDeleteQueue\x12&.mqadmin.cluster.v1.DeleteQueueRequest\x1a'.mqadmin.cluster.v1.DeleteQueueResponse\x12d\n" +
 	"\rFlushOutboxes\x12(.mqadmin.cluster.v1.FlushOutboxesRequest\x1a).mqadmin.cluster.v1.FlushOutboxesResponse\x12^\n" +
 	"\vAwaitClosed\x12&.mqadmin.cluster.v1.AwaitClosedRequest\x1a'.mqadmin.cluster.v1.AwaitClosedResponse\x12^\n" +
 	"\vReportTaken\x12&.mqadmin.cluster.v1.ReportTakenRequest\x1a'.mqadmin.cluster.v1.ReportTakenResponse\x12j\n" +
@@ -906,48 +802,43 @@ func file_transfer_proto_rawDescGZIP() []byte {
 	return file_transfer_proto_rawDescData
 }
 
-var file_transfer_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_transfer_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_transfer_proto_goTypes = []any{
 	(*Claim)(nil),                   // 0: mqadmin.cluster.v1.Claim
 	(*ReadQueueRequest)(nil),        // 1: mqadmin.cluster.v1.ReadQueueRequest
 	(*ReadQueueResponse)(nil),       // 2: mqadmin.cluster.v1.ReadQueueResponse
 	(*DeleteQueueRequest)(nil),      // 3: mqadmin.cluster.v1.DeleteQueueRequest
 	(*DeleteQueueResponse)(nil),     // 4: mqadmin.cluster.v1.DeleteQueueResponse
-	(*FlushOutboxRequest)(nil),      // 5: mqadmin.cluster.v1.FlushOutboxRequest
-	(*FlushOutboxResponse)(nil),     // 6: mqadmin.cluster.v1.FlushOutboxResponse
-	(*FlushOutboxesRequest)(nil),    // 7: mqadmin.cluster.v1.FlushOutboxesRequest
-	(*FlushOutboxesResponse)(nil),   // 8: mqadmin.cluster.v1.FlushOutboxesResponse
-	(*AwaitClosedRequest)(nil),      // 9: mqadmin.cluster.v1.AwaitClosedRequest
-	(*AwaitClosedResponse)(nil),     // 10: mqadmin.cluster.v1.AwaitClosedResponse
-	(*ReportTakenRequest)(nil),      // 11: mqadmin.cluster.v1.ReportTakenRequest
-	(*ReportTakenResponse)(nil),     // 12: mqadmin.cluster.v1.ReportTakenResponse
-	(*AnnounceClosingRequest)(nil),  // 13: mqadmin.cluster.v1.AnnounceClosingRequest
-	(*AnnounceClosingResponse)(nil), // 14: mqadmin.cluster.v1.AnnounceClosingResponse
+	(*FlushOutboxesRequest)(nil),    // 5: mqadmin.cluster.v1.FlushOutboxesRequest
+	(*FlushOutboxesResponse)(nil),   // 6: mqadmin.cluster.v1.FlushOutboxesResponse
+	(*AwaitClosedRequest)(nil),      // 7: mqadmin.cluster.v1.AwaitClosedRequest
+	(*AwaitClosedResponse)(nil),     // 8: mqadmin.cluster.v1.AwaitClosedResponse
+	(*ReportTakenRequest)(nil),      // 9: mqadmin.cluster.v1.ReportTakenRequest
+	(*ReportTakenResponse)(nil),     // 10: mqadmin.cluster.v1.ReportTakenResponse
+	(*AnnounceClosingRequest)(nil),  // 11: mqadmin.cluster.v1.AnnounceClosingRequest
+	(*AnnounceClosingResponse)(nil), // 12: mqadmin.cluster.v1.AnnounceClosingResponse
 }
 var file_transfer_proto_depIdxs = []int32{
 	0,  // 0: mqadmin.cluster.v1.ReadQueueRequest.claim:type_name -> mqadmin.cluster.v1.Claim
 	0,  // 1: mqadmin.cluster.v1.DeleteQueueRequest.claim:type_name -> mqadmin.cluster.v1.Claim
-	0,  // 2: mqadmin.cluster.v1.FlushOutboxRequest.claim:type_name -> mqadmin.cluster.v1.Claim
-	0,  // 3: mqadmin.cluster.v1.AwaitClosedRequest.claim:type_name -> mqadmin.cluster.v1.Claim
-	1,  // 4: mqadmin.cluster.v1.TransferService.ReadQueue:input_type -> mqadmin.cluster.v1.ReadQueueRequest
-	3,  // 5: mqadmin.cluster.v1.TransferService.DeleteQueue:input_type -> mqadmin.cluster.v1.DeleteQueueRequest
-	5,  // 6: mqadmin.cluster.v1.TransferService.FlushOutbox:input_type -> mqadmin.cluster.v1.FlushOutboxRequest
-	7,  // 7: mqadmin.cluster.v1.TransferService.FlushOutboxes:input_type -> mqadmin.cluster.v1.FlushOutboxesRequest
-	9,  // 8: mqadmin.cluster.v1.TransferService.AwaitClosed:input_type -> mqadmin.cluster.v1.AwaitClosedRequest
-	11, // 9: mqadmin.cluster.v1.TransferService.ReportTaken:input_type -> mqadmin.cluster.v1.ReportTakenRequest
-	13, // 10: mqadmin.cluster.v1.TransferService.AnnounceClosing:input_type -> mqadmin.cluster.v1.AnnounceClosingRequest
-	2,  // 11: mqadmin.cluster.v1.TransferService.ReadQueue:output_type -> mqadmin.cluster.v1.ReadQueueResponse
-	4,  // 12: mqadmin.cluster.v1.TransferService.DeleteQueue:output_type -> mqadmin.cluster.v1.DeleteQueueResponse
-	6,  // 13: mqadmin.cluster.v1.TransferService.FlushOutbox:output_type -> mqadmin.cluster.v1.FlushOutboxResponse
-	8,  // 14: mqadmin.cluster.v1.TransferService.FlushOutboxes:output_type -> mqadmin.cluster.v1.FlushOutboxesResponse
-	10, // 15: mqadmin.cluster.v1.TransferService.AwaitClosed:output_type -> mqadmin.cluster.v1.AwaitClosedResponse
-	12, // 16: mqadmin.cluster.v1.TransferService.ReportTaken:output_type -> mqadmin.cluster.v1.ReportTakenResponse
-	14, // 17: mqadmin.cluster.v1.TransferService.AnnounceClosing:output_type -> mqadmin.cluster.v1.AnnounceClosingResponse
-	11, // [11:18] is the sub-list for method output_type
-	4,  // [4:11] is the sub-list for method input_type
-	4,  // [4:4] is the sub-list for extension type_name
-	4,  // [4:4] is the sub-list for extension extendee
-	0,  // [0:4] is the sub-list for field type_name
+	0,  // 2: mqadmin.cluster.v1.AwaitClosedRequest.claim:type_name -> mqadmin.cluster.v1.Claim
+	1,  // 3: mqadmin.cluster.v1.TransferService.ReadQueue:input_type -> mqadmin.cluster.v1.ReadQueueRequest
+	3,  // 4: mqadmin.cluster.v1.TransferService.DeleteQueue:input_type -> mqadmin.cluster.v1.DeleteQueueRequest
+	5,  // 5: mqadmin.cluster.v1.TransferService.FlushOutboxes:input_type -> mqadmin.cluster.v1.FlushOutboxesRequest
+	7,  // 6: mqadmin.cluster.v1.TransferService.AwaitClosed:input_type -> mqadmin.cluster.v1.AwaitClosedRequest
+	9,  // 7: mqadmin.cluster.v1.TransferService.ReportTaken:input_type -> mqadmin.cluster.v1.ReportTakenRequest
+	11, // 8: mqadmin.cluster.v1.TransferService.AnnounceClosing:input_type -> mqadmin.cluster.v1.AnnounceClosingRequest
+	2,  // 9: mqadmin.cluster.v1.TransferService.ReadQueue:output_type -> mqadmin.cluster.v1.ReadQueueResponse
+	4,  // 10: mqadmin.cluster.v1.TransferService.DeleteQueue:output_type -> mqadmin.cluster.v1.DeleteQueueResponse
+	6,  // 11: mqadmin.cluster.v1.TransferService.FlushOutboxes:output_type -> mqadmin.cluster.v1.FlushOutboxesResponse
+	8,  // 12: mqadmin.cluster.v1.TransferService.AwaitClosed:output_type -> mqadmin.cluster.v1.AwaitClosedResponse
+	10, // 13: mqadmin.cluster.v1.TransferService.ReportTaken:output_type -> mqadmin.cluster.v1.ReportTakenResponse
+	12, // 14: mqadmin.cluster.v1.TransferService.AnnounceClosing:output_type -> mqadmin.cluster.v1.AnnounceClosingResponse
+	9,  // [9:15] is the sub-list for method output_type
+	3,  // [3:9] is the sub-list for method input_type
+	3,  // [3:3] is the sub-list for extension type_name
+	3,  // [3:3] is the sub-list for extension extendee
+	0,  // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_transfer_proto_init() }
@@ -961,7 +852,7 @@ func file_transfer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_transfer_proto_rawDesc), len(file_transfer_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   15,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -21,7 +21,6 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	TransferService_ReadQueue_FullMethodName       = "/mqadmin.cluster.v1.TransferService/ReadQueue"
 	TransferService_DeleteQueue_FullMethodName     = "/mqadmin.cluster.v1.TransferService/DeleteQueue"
-	TransferService_FlushOutbox_FullMethodName     = "/mqadmin.cluster.v1.TransferService/FlushOutbox"
 	TransferService_FlushOutboxes_FullMethodName   = "/mqadmin.cluster.v1.TransferService/FlushOutboxes"
 	TransferService_AwaitClosed_FullMethodName     = "/mqadmin.cluster.v1.TransferService/AwaitClosed"
 	TransferService_ReportTaken_FullMethodName     = "/mqadmin.cluster.v1.TransferService/ReportTaken"
@@ -38,9 +37,6 @@ type TransferServiceClient interface {
 	ReadQueue(ctx context.Context, in *ReadQueueRequest, opts ...grpc.CallOption) (*ReadQueueResponse, error)
 	// DeleteQueue deletes a queue of which the owner has merged all pages.
 	DeleteQueue(ctx context.Context, in *DeleteQueueRequest, opts ...grpc.CallOption) (*DeleteQueueResponse, error)
-	// FlushOutbox returns when the caller has the entries that wait on this node for one of its sessions. It is used
-	// only until the upgrade from release 0.6 is finalized.
-	FlushOutbox(ctx context.Context, in *FlushOutboxRequest, opts ...grpc.CallOption) (*FlushOutboxResponse, error)
 	// FlushOutboxes returns when the caller has answered the entries that wait for any of its sessions. Since release 0.7.
 	FlushOutboxes(ctx context.Context, in *FlushOutboxesRequest, opts ...grpc.CallOption) (*FlushOutboxesResponse, error)
 	// AwaitClosed returns when this node has delivered what came from a replaced connection, including its will. Since release 0.6.
@@ -73,16 +69,6 @@ func (c *transferServiceClient) DeleteQueue(ctx context.Context, in *DeleteQueue
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(DeleteQueueResponse)
 	err := c.cc.Invoke(ctx, TransferService_DeleteQueue_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
-func (c *transferServiceClient) FlushOutbox(ctx context.Context, in *FlushOutboxRequest, opts ...grpc.CallOption) (*FlushOutboxResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(FlushOutboxResponse)
-	err := c.cc.Invoke(ctx, TransferService_FlushOutbox_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -139,9 +125,6 @@ type TransferServiceServer interface {
 	ReadQueue(context.Context, *ReadQueueRequest) (*ReadQueueResponse, error)
 	// DeleteQueue deletes a queue of which the owner has merged all pages.
 	DeleteQueue(context.Context, *DeleteQueueRequest) (*DeleteQueueResponse, error)
-	// FlushOutbox returns when the caller has the entries that wait on this node for one of its sessions. It is used
-	// only until the upgrade from release 0.6 is finalized.
-	FlushOutbox(context.Context, *FlushOutboxRequest) (*FlushOutboxResponse, error)
 	// FlushOutboxes returns when the caller has answered the entries that wait for any of its sessions. Since release 0.7.
 	FlushOutboxes(context.Context, *FlushOutboxesRequest) (*FlushOutboxesResponse, error)
 	// AwaitClosed returns when this node has delivered what came from a replaced connection, including its will. Since release 0.6.
@@ -165,9 +148,6 @@ func (UnimplementedTransferServiceServer) ReadQueue(context.Context, *ReadQueueR
 }
 func (UnimplementedTransferServiceServer) DeleteQueue(context.Context, *DeleteQueueRequest) (*DeleteQueueResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeleteQueue not implemented")
-}
-func (UnimplementedTransferServiceServer) FlushOutbox(context.Context, *FlushOutboxRequest) (*FlushOutboxResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method FlushOutbox not implemented")
 }
 func (UnimplementedTransferServiceServer) FlushOutboxes(context.Context, *FlushOutboxesRequest) (*FlushOutboxesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method FlushOutboxes not implemented")
@@ -234,24 +214,6 @@ func _TransferService_DeleteQueue_Handler(srv interface{}, ctx context.Context, 
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(TransferServiceServer).DeleteQueue(ctx, req.(*DeleteQueueRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
-func _TransferService_FlushOutbox_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(FlushOutboxRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(TransferServiceServer).FlushOutbox(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: TransferService_FlushOutbox_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(TransferServiceServer).FlushOutbox(ctx, req.(*FlushOutboxRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -342,10 +304,6 @@ var TransferService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "DeleteQueue",
 			Handler:    _TransferService_DeleteQueue_Handler,
-		},
-		{
-			MethodName: "FlushOutbox",
-			Handler:    _TransferService_FlushOutbox_Handler,
 		},
 		{
 			MethodName: "FlushOutboxes",

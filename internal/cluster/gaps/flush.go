@@ -117,7 +117,7 @@ func (f *flusher) flush(ctx context.Context, isWanted bool) outcome {
 	cfg := &f.cfg
 	isDataNode := cfg.Meta.IsMember(f.node) && !cfg.Meta.IsWitness(f.node)
 	switch {
-	case !isDataNode || cfg.IsWitness() || handover.IsUnfinalized(cfg.Meta):
+	case !isDataNode || cfg.IsWitness():
 		return flushed
 	case cfg.IsRunning(f.node):
 		result, _ := f.callFlush(ctx, f.node, &clusterpb.FlushOutboxesRequest{}) // the next attempt follows any error

@@ -21,8 +21,6 @@ import (
 type StandIns interface {
 	// ReadQueue answers a request for a replica that this node holds. The code NotFound means that it has no usable one.
 	ReadQueue(ctx context.Context, owner message.NodeID, req *clusterpb.ReadQueueRequest) (*clusterpb.ReadQueueResponse, error)
-	// FlushOutbox is outbox.Manager.Flush for the open replicas.
-	FlushOutbox(ctx context.Context, id message.SessionID)
 }
 
 // FindReplica returns the replica from which the messages of an unreachable node can be fetched, or could be if its holder were reachable.

@@ -32,8 +32,6 @@ type Metadata interface {
 	Member(id message.NodeID) (*state.Member, bool)
 	IsMember(id message.NodeID) bool
 	NameOf(id message.NodeID) string
-	Members() []*state.Member
-	HasLevel(level uint32) bool
 	// WaitApplied returns when this node has applied index, WaitVisible when every member has.
 	WaitApplied(ctx context.Context, index uint64) error
 	WaitVisible(ctx context.Context, index uint64) error

@@ -34,11 +34,9 @@ func (r *Receiver) Open(ctx context.Context, o queue.OpenRequest, reg state.Regi
 		err = r.cfg.Metadata.WaitVisible(ctx, reg.Index)
 	}
 	if err == nil && reg.Present {
-		awaitOutboxes := r.flushOutboxes(ctx, &reg.Session)
 		if len(reg.Sources) > 0 {
 			err = r.fetchForClient(ctx, &result, reg)
 		}
-		awaitOutboxes()
 		r.countWithheld(result.Queue)
 	}
 	if err == nil && reg.ResetPending && !result.ReportAsNew {
@@ -210,7 +208,6 @@ func (r *Receiver) openOffline(s *state.Session) error {
 		since = time.UnixMilli(s.OfflineSince)
 	}
 	q.SetOfflineSince(since)
-	r.forgetFlushes()
 	return nil
 }
 

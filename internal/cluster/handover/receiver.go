@@ -22,8 +22,7 @@ type Receiver struct {
 	opening       map[message.SessionID]bool // openExpected opens the queue
 	opened        *sync.Cond                 // opening has changed
 	transfers     map[message.SessionID]*transfer
-	nodeBack      latch.Broadcast         // woken by Retry
-	flushed       map[message.NodeID]bool // see flushOutboxes; replaced as a whole
+	nodeBack      latch.Broadcast // woken by Retry
 	servers       map[message.NodeID]*server
 
 	watchOnce    sync.Once     // see watchReplicas
@@ -50,7 +49,6 @@ func NewReceiver(ctx context.Context, cfg Config) *Receiver {
 		"node that was down.")
 	r.uncertain = cfg.Metrics.Counter("cluster_messages_from_copy_uncertain", "Queued messages that this node fetched from a second copy "+
 		"that may have been outdated. The client may have received each of them before, also at QoS 2.")
-	r.forgetFlushes()
 	r.opened = sync.NewCond(&r.mu)
 	cfg.Metrics.Gauge("cluster_sessions_incomplete", "Sessions on this node that may still have queued messages on another node. "+
 		"Such messages are delayed while the node that holds them is not responding or is waiting for a third node.", r.countIncomplete)
@@ -94,7 +92,6 @@ func (r *Receiver) FetchFrom(node message.NodeID) {
 
 // Retry has all incomplete transfers ask their missing sources again, because a link has gone up or down.
 func (r *Receiver) Retry() {
-	r.forgetFlushes()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.nodeBack.Wake()

@@ -127,7 +127,7 @@ func (s *Store) runLeader(ctx context.Context, n *node) error {
 	}
 }
 
-// run maintains the members, the level of commands and the tombstones until ctx ends.
+// run maintains the members and the tombstones until ctx ends.
 func (l *leadership) run(ctx context.Context) {
 	trimmed := time.Now()
 	for cadence.Sleep(ctx, updateEvery) {
@@ -139,7 +139,6 @@ func (l *leadership) run(ctx context.Context) {
 			if len(l.trimQueue) == 0 {
 				l.planTrims()
 			}
-			l.proposeLevel()
 		}
 	}
 }

@@ -136,6 +136,9 @@ func (s *Store) runStep(now time.Time) {
 		return
 	}
 	s.loop.checkedAt = now
+	if s.mode.hasLeader() {
+		s.proposeLevel()
+	}
 	s.compactQuietJournal()
 	s.node.updateInventory()
 	if err := s.node.log.Err(); errors.Is(err, pebbledb.ErrDamaged) {

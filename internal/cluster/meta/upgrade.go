@@ -20,13 +20,6 @@ func (s *Store) HasLegacyLevel() bool {
 	return s.activeState().Level() < state.LevelSeals
 }
 
-// HasLevel reports whether the cluster has at least a level.
-func (s *Store) HasLevel(level uint32) bool {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.activeState().Level() >= level
-}
-
 // Supports reports whether the cluster's level includes a feature. It is for callers that can do without it.
 func (s *Store) Supports(f feature.Feature) bool {
 	s.mu.RLock()
@@ -70,8 +63,9 @@ func (s *Store) findCommonLevel(st *state.View) uint32 {
 }
 
 // proposeLevel brings older metadata to the level of the previous release, because no node can go back further than that.
-func (l *leadership) proposeLevel() {
-	s := l.store
+// Followers propose it too. A leader of the previous release would wait for cluster finalize, and meanwhile keep the order of
+// messages in ways that this release lacks.
+func (s *Store) proposeLevel() {
 	st := s.committed()
 	if level := min(s.findCommonLevel(st), state.LevelOfPreviousRelease); level > max(st.Level(), state.LevelFirst) {
 		s.enqueue(&metapb.RaiseLevel{Level: level}, Options{})

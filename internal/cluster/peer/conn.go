@@ -21,10 +21,12 @@ type conn struct {
 	peer     Identity
 	// peerProcess is hello.process of the other node.
 	peerProcess uint64
-	isDialled   bool   // by this node
-	secret      Secret // that both sides have proven
-	session     SessionID
-	progress    progress
+	// isPreviousRelease: the other node runs PreviousRelease.
+	isPreviousRelease bool
+	isDialled         bool   // by this node
+	secret            Secret // that both sides have proven
+	session           SessionID
+	progress          progress
 }
 
 func (c *conn) peerHello() hello     { return hello{id: c.peer, process: c.peerProcess} }
@@ -34,6 +36,7 @@ func (c *conn) isOutgoingLink() bool { return c.isDialled && c.kind == KindLink 
 // port was closed, or its identity, members or cookie changed, during the handshake.
 func (p *Port) newConn(tls net.Conn, below *netio.BelowTLS, s handshake, kind Kind, own Identity, peer hello, isDialled bool) *conn {
 	c := &conn{Conn: tls, below: below, port: p, kind: kind, own: own, peer: peer.id, peerProcess: peer.process, isDialled: isDialled}
+	c.isPreviousRelease = peer.versions.Max == previousProtocol
 	c.secret, c.session = s.secret, sha256.Sum256(s.exporter)
 	c.ctx, c.cancel = context.WithCancel(p.ctx)
 	p.mu.Lock()

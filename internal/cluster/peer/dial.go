@@ -44,12 +44,8 @@ func (p *Port) newHello(kind Kind, expect message.NodeID, anyCluster bool) hello
 // Greet makes a handshake with the node at an address, and returns its identity. If it is a member, each side learns the address of the
 // other one.
 func (p *Port) Greet(ctx context.Context, address string) (Identity, error) {
-	c, err := p.dialNode(ctx, KindGRPC, address, 0, true)
-	if err != nil {
-		return Identity{}, err
-	}
-	c.abort()
-	return c.peer, nil
+	id, _, err := p.AskRelease(ctx, address)
+	return id, err
 }
 
 // IsReachable reports whether another member answers now. If its link is silent, that takes a handshake, after which the link is dialled

@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"context"
 	"errors"
 	"fmt"
 )
@@ -49,3 +50,13 @@ func FindOldNode(err error) (Identity, bool) {
 
 // addUpgradeAdvice changes the refusal for a node that is too old. That node logs no other text of the answer than the version.
 func (h *hello) addUpgradeAdvice() { h.id.Version += "; " + upgradeAdvice }
+
+// AskRelease is Greet, and also reports whether the node runs PreviousRelease.
+func (p *Port) AskRelease(ctx context.Context, address string) (id Identity, isPrevious bool, err error) {
+	c, err := p.dialNode(ctx, KindGRPC, address, 0, true)
+	if err != nil {
+		return Identity{}, false, err
+	}
+	c.abort()
+	return c.peer, c.isPreviousRelease, nil
+}

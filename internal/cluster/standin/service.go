@@ -135,15 +135,6 @@ func (s *Service) eachOpen(fn func(*standIn)) {
 	}
 }
 
-// FlushOutbox implements handover.StandIns.
-func (s *Service) FlushOutbox(ctx context.Context, id message.SessionID) {
-	s.eachOpen(func(in *standIn) {
-		ctx, cancel := in.whileOpen(ctx)
-		defer cancel()
-		_ = in.outboxes.Flush(ctx, id) // only the order depends on it
-	})
-}
-
 // Settle implements group.StandIns.
 func (s *Service) Settle(node message.NodeID, id ticket.ID) {
 	go s.eachOpen(func(in *standIn) { in.txns.Do(func(tx *txn.Tx) { in.outboxes.Settle(tx, node, id) }) })

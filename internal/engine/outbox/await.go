@@ -19,26 +19,17 @@ const (
 	maxAwaitPoll = 100 * time.Millisecond
 )
 
-// Flush waits until the owner of a session has the entries that are in its outbox now, or is unreachable.
-func (m *Manager) Flush(ctx context.Context, id message.SessionID) error {
-	return m.flush(ctx, Target{Kind: ToSession, Session: id})
-}
-
-func (m *Manager) flush(ctx context.Context, t Target) error {
+// FlushDispatched waits until a node has the entries for its groups that are in the outbox now, or is unreachable.
+func (m *Manager) FlushDispatched(ctx context.Context, node message.NodeID) error {
 	_, err := m.await(ctx, flushRequest{boxes: func(yield func(*box) bool) {
-		if b := m.boxes[t]; b != nil {
+		if b := m.boxes[Target{Kind: ToGroups, Node: node}]; b != nil {
 			yield(b)
 		}
 	}})
 	return err
 }
 
-// FlushDispatched is Flush for the entries of the kind ToGroups.
-func (m *Manager) FlushDispatched(ctx context.Context, node message.NodeID) error {
-	return m.flush(ctx, Target{Kind: ToGroups, Node: node})
-}
-
-// FlushAll is Flush for all outboxes. An owner that has kept refusing its entries gets only one more offer. It may have
+// FlushAll is FlushDispatched for all outboxes. An owner that has kept refusing its entries gets only one more offer. It may have
 // finished its start during the last pause.
 func (m *Manager) FlushAll(ctx context.Context) error {
 	_, err := m.await(ctx, flushRequest{boxes: maps.Keys(m.busy), lastPause: maxPause / 2})
@@ -113,20 +104,6 @@ func (m *Manager) await(ctx context.Context, r flushRequest) (areAllAnswered boo
 		}
 	}
 	return areAllAnswered, nil
-}
-
-// HasBacklog reports whether entries for the sessions of a node were acknowledged to their publishers without its answer.
-func (m *Manager) HasBacklog(node message.NodeID) (has bool) {
-	m.cfg.Txns.Do(func(*txn.Tx) {
-		for b := range m.busy {
-			mayBeOwner := b.node == node || b.node == 0
-			if b.target.Kind == ToSession && mayBeOwner && b.list.CountStored() > 0 {
-				has = true
-				return
-			}
-		}
-	})
-	return has
 }
 
 // FindWaiting returns a node for which entries wait, or 0. It ignores sessions that the cluster does not know.

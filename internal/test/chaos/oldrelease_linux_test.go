@@ -96,6 +96,41 @@ func TestUpgradeOfAClusterThatWasNeverFinalized(t *testing.T) {
 	r.upgradeUnderLoad(ctx)
 }
 
+// A member that has never run the former release keeps the level too low for a rolling upgrade. Once it has, one upgraded follower
+// is enough to raise the level.
+func TestUpgradeOfAClusterWithALaggingMember(t *testing.T) {
+	old, former := findRelease(t, refusedRelease, *refusedBin), findFormerRelease(t)
+	ctx, r := t.Context(), formPlainRing(t, 1, 3, old, spreadsJobs)
+	first, lagging := r.nodes[0], r.nodes[2]
+	loads := r.queueOnEachNode(ctx)
+	for _, n := range r.others(lagging) {
+		r.install(ctx, n, former)
+	}
+	r.stopToInstall(lagging, former)
+
+	t.Log("the upgraded node does not start, and can go back")
+	r.stopToInstall(first, clustertest.Bin())
+	refusal := fmt.Sprint(first.Start(ctx))
+	if !strings.Contains(refusal, lagging.Name+" has not finished") || !strings.Contains(refusal, "cluster finalize") {
+		t.Fatalf("the start does not name the member and the remedy: %s", refusal)
+	}
+	first.Bin = former
+	r.start(ctx, first)
+	r.start(ctx, lagging)
+	r.whole(ctx)
+	r.awaitCopies(ctx)
+
+	t.Log("an upgraded follower gives the cluster the formats of the former release, and can go back")
+	leader := r.leader(ctx)
+	follower := r.others(leader)[0]
+	addGroup := []string{"group", "add", "name=new", "topic=new/#", "unconfirmed=dead", "unconfirmed-overflow=drop_old"}
+	r.awaitText(ctx, leader, "cluster finalize", addGroup...)
+	r.install(ctx, follower, clustertest.Bin())
+	mustRun(ctx, t, leader, addGroup...)
+	r.install(ctx, follower, former)
+	r.receiveAll(ctx, loads)
+}
+
 // formPlainRing joins nodes that have anonymous clients and no TLS. It is for the tests that cannot start from an installation: a
 // refused release need not understand today's files and commands, and a node under Wine needs files with the paths of Windows.
 func formPlainRing(t *testing.T, seed uint64, nodes int, programs string, settings ...string) *ring {

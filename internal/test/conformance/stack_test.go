@@ -124,7 +124,6 @@ func (noListeners) Resume() error { return nil }
 type noStandIns struct{ cluster.StandIns }
 
 func (noStandIns) FlushRemoved(context.Context, message.NodeID) error { return nil }
-func (noStandIns) FlushOutbox(context.Context, message.SessionID)     {}
 
 // start opens everything; after stop it may be called again, for a restart.
 func (s *stack) start() {

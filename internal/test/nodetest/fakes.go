@@ -158,7 +158,6 @@ func (fakeRouter) AnnounceAgain()                                   {}
 type noStandIns struct{ cluster.StandIns }
 
 func (noStandIns) FlushRemoved(context.Context, message.NodeID) error { return nil }
-func (noStandIns) FlushOutbox(context.Context, message.SessionID)     {}
 
 type fakeListeners struct{}
 
