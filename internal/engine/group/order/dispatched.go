@@ -30,69 +30,107 @@ type Dispatched struct {
 	Worker *dispatch.Worker
 }
 
-// Stage says which younger jobs have to wait for a dispatched one. Those for another receiver always do.
+// Stage says which younger jobs have to wait for a dispatched one. No job is dispatched or granted to another receiver while an older
+// one is in any stage, unless that one is stranded. For the same receiver, a younger job may:
+//
+//	stage of the older job   be dispatched here   be granted        enter the queue
+//	Underway                 without retries      never             without retries
+//	Queued                   without retries      without retries   without retries
+//	Inherited                never                never             never
+//	Left                     always               always            always
 type Stage byte
 
 // The stages.
 const (
-	// Underway is a job in an outbox whose offer has not been accepted. Without retries, the jobs of this node may follow it.
+	// Underway is a job in an outbox whose offer has not been accepted.
 	Underway Stage = iota
-	// Queued is a job in its member's queue. Without retries, any job may follow it.
+	// Queued is a job in its member's queue.
 	Queued
-	// Inherited is a job that has come with a session or from a previous process. Its queue may hold it back, so no job may follow it.
+	// Inherited is a job that has come with a session or from a previous process. Its queue may block it, and send later jobs first.
 	Inherited
-	// Left is a job that has left its outbox or queue, but that a crash could bring back. Any job may follow it.
+	// Left is a job that has left its outbox or queue, but that a crash could bring back.
 	Left
 )
 
-// purpose is the reason for a call of findLimit.
-type purpose byte
+// mayDispatch reports whether the jobs on this node let one of its own go to a receiver.
+func (f *flow[S]) mayDispatch(g *Group, since ticket.Time, to Receiver) bool {
+	for i := range f.dispatched {
+		switch d := &f.dispatched[i]; {
+		case d.isStranded(g):
+		case d.isUnderwayBehind(since):
+			return false
+		case d.Since < since && !d.mayBeFollowed(g, to):
+			return false
+		}
+	}
+	return since <= f.findFirst().Since
+}
 
-const (
-	dispatching purpose = iota
-	granting
-	receiving
-)
-
-// findLimit returns the time up to which the jobs in the index let others go to a receiver. since is the first of those others.
-func (f *flow[S]) findLimit(g *Group, since ticket.Time, to Receiver, why purpose) ticket.Time {
+// findGrantLimit returns the time up to which the jobs on this node let those of another node go to a receiver. since is the first of
+// the other node's jobs. If the result is older than that, the request has to wait.
+func (f *flow[S]) findGrantLimit(g *Group, since ticket.Time, to Receiver) ticket.Time {
 	limit := f.findFirst().Since
 	for i := range f.dispatched {
 		switch d := &f.dispatched[i]; {
-		case d.Stage == Underway && d.isStranded(g):
-		case d.Stage == Underway && d.Since > since && why != receiving:
-			// It was sent behind a job that has returned. That job has to stay where it is, so that WouldOvertake finds it.
+		case d.isStranded(g):
+		case d.isUnderwayBehind(since):
 			return 0
-		case !d.mayBeFollowed(g, to, why):
+		case d.Stage == Underway:
+			// An outbox keeps the order only of its own jobs. That of the other node takes another way, and could arrive first.
+			limit = min(limit, d.Since)
+		case !d.mayBeFollowed(g, to):
 			limit = min(limit, d.Since)
 		}
 	}
 	return limit
 }
 
-// isStranded reports whether a job in an outbox waits until its node returns. A takeover does not free the jobs for a partition.
-func (d *Dispatched) isStranded(g *Group) bool {
-	return slices.Contains(g.GivenUp, d.To.Node) || d.To.Member == 0 && !slices.Contains(g.Peers, d.To.Node)
-}
-
-func (d *Dispatched) mayBeFollowed(g *Group, to Receiver, why purpose) bool {
-	switch d.Stage {
-	case Underway:
-		return d.To == to && d.Worker.IsCurrent() && !g.HasRetries && why != granting
-	case Queued:
-		return d.To == to && !g.HasRetries
-	case Left:
-		return d.To == to || why == receiving
-	default:
-		return false
-	}
-}
-
 // WouldOvertake reports whether an arriving job has to go to the partition instead of its member. Its dispatcher has sent it behind an
 // older job, and could not know that the older one has left the member.
 func (x *Index[S]) WouldOvertake(g *Group, topic uint64, since ticket.Time, to Receiver) bool {
 	f := x.flows[topic]
-	return f != nil && since > f.findLimit(g, since, to, receiving)
+	if f == nil {
+		return false
+	}
+	for i := range f.dispatched {
+		switch d := &f.dispatched[i]; {
+		case d.isStranded(g):
+		case d.Stage == Left: // if it has returned to this node, it is among the waiting jobs too
+		case d.Since < since && !d.mayBeFollowed(g, to):
+			return true
+		}
+	}
+	return since > f.findFirst().Since
+}
+
+// isStranded reports whether a job is in an outbox that waits until its node returns. The topic continues without such a job. A
+// takeover does not free the jobs for a partition, so these are stranded as soon as their node is no longer asked.
+func (d *Dispatched) isStranded(g *Group) bool {
+	if d.Stage != Underway {
+		return false
+	}
+	return slices.Contains(g.GivenUp, d.To.Node) || d.To.Member == 0 && !slices.Contains(g.Peers, d.To.Node)
+}
+
+// isUnderwayBehind reports whether a job is on its way although an older one waits, which happens when the older one returns. That job
+// has to stay where it is until the younger one has arrived, because WouldOvertake finds only the jobs on the member's node.
+func (d *Dispatched) isUnderwayBehind(since ticket.Time) bool {
+	return d.Stage == Underway && d.Since > since
+}
+
+// mayBeFollowed reports whether a younger job of this node may go to a receiver before this job is finished. With retries it may not,
+// because this job could fail alone and have its next attempt after the younger one.
+func (d *Dispatched) mayBeFollowed(g *Group, to Receiver) bool {
+	switch d.Stage {
+	case Underway:
+		return d.To == to && d.Worker.IsCurrent() && !g.HasRetries
+	case Queued:
+		return d.To == to && !g.HasRetries
+	case Left:
+		return d.To == to
+	default:
+		return false
+	}
 }
 
 func (x *Index[S]) findDispatched(topic uint64, id ticket.ID) (f *flow[S], at int) {

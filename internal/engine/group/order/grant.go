@@ -8,16 +8,29 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
-// grant is the permission of the other nodes to dispatch the jobs of a topic to one member. The zero value permits nothing.
+// grant is the permission of the other nodes to dispatch the jobs of a topic to one member. It permits a job if awaited is empty, the
+// job is for worker, and it is not younger than limit. The zero value permits nothing.
 type grant struct {
+	// request is the number that the answers have to name. A request that is repeated to one node keeps its number.
 	request uint64
-	worker  *dispatch.Worker
-	// since is the job for which it was requested, and limit the last one that it covers.
-	since, limit ticket.Time
-	// awaited are the nodes that have not answered, and unasked those of them that have to get the request again. heard is Group.Heard
-	// at the time of the request. All slices may be shared.
+	// worker is the registration of the member. The answers depend on the receiver, so any other one needs a new request.
+	worker *dispatch.Worker
+
+	// since is the job for which the grant was requested. Add discards the grant if an older job appears.
+	since ticket.Time
+	// limit is the time up to which the grant covers jobs. It begins as Group.Latest, and is lowered by each answer, by a request of a
+	// node that has answered, and by a departure. It can fall below since, so that the grant covers no job at all.
+	//
+	// Invariant: limit never rises. Only a new request can cover a younger job.
+	limit ticket.Time
+
+	// awaited are the nodes that have not answered, or whose answer AskAgain has voided. unasked are those to which the request still
+	// has to be sent. Both may share their memory with Group.Peers, so they are replaced and never modified.
+	//
+	// Invariant: unasked is a subset of awaited, and awaited of Group.Peers. That is why ForgetGrants follows a change of the peers.
 	awaited, unasked []message.NodeID
-	heard            []ticket.Time
+	// heard is Group.Heard at the time of the first request, in the order of Group.Peers.
+	heard []ticket.Time
 }
 
 // Note is a request for a grant, or its answer. The notes between two nodes keep their order. After the loss of one, its sender has
@@ -43,20 +56,24 @@ func (x *Index[S]) obtainGrant(g *Group, f *flow[S], since ticket.Time, w *dispa
 	case len(g.Peers) == 0:
 		return true
 	case f.grant.worker != w:
-	case len(f.grant.unasked) > 0 && since > f.grant.limit: // all nodes have to be asked anyway
+		// There is no request yet, or it is for another receiver.
+	case len(f.grant.unasked) > 0 && since > f.grant.limit:
+		// No answer can raise the limit to this job, so it would be useless to repeat the request to some nodes.
 	case len(f.grant.awaited) > 0:
 		x.sendRequests(g, f, since)
 		return false
 	case since <= f.grant.limit:
 		return true
 	}
+	// The request names all jobs up to Latest, so that one round trip can cover a whole backlog.
 	x.lastRequest++
 	f.grant = grant{request: x.lastRequest, worker: w, since: since, limit: g.Latest, awaited: g.Peers, unasked: g.Peers, heard: g.Heard}
 	x.sendRequests(g, f, since)
 	return false
 }
 
-// sendRequests asks the nodes that lack the request. A repeated one keeps its Heard, because the other nodes have answered since then.
+// sendRequests asks the nodes that lack the request. A repeated one keeps its Heard, because the answers of the other nodes still
+// count: a job that has left the asked node since the first request may be on one of those.
 func (x *Index[S]) sendRequests(g *Group, f *flow[S], since ticket.Time) {
 	for _, peer := range f.grant.unasked {
 		x.notes.Push(Note{
@@ -72,6 +89,7 @@ func (x *Index[S]) ForgetGrants() {
 	for _, f := range x.flows {
 		f.grant = grant{}
 	}
+	// There may be more peers now, to which the departures that were not worth listing do matter.
 	x.departures.forgotten = max(x.departures.forgotten, x.departures.unlisted)
 	x.Reassign()
 }
@@ -137,21 +155,33 @@ func (x *Index[S]) TakeNotes(yield func(Note) bool) {
 func (x *Index[S]) Receive(n Note) {
 	f := x.openFlow(n.Topic)
 	x.markChanged(f)
-	isAwaited := slices.Contains(f.grant.awaited, n.Peer)
 	if n.IsAnswer {
-		if isAwaited && n.Request == f.grant.request {
-			f.grant.awaited, f.grant.unasked = withoutNode(f.grant.awaited, n.Peer), withoutNode(f.grant.unasked, n.Peer)
-			f.grant.limit = min(f.grant.limit, n.Limit)
-		}
-		return
+		f.grant.recordAnswer(n)
+	} else {
+		f.recordRequest(n)
 	}
-	if !isAwaited { // the job may have returned from its member since that node answered
+}
+
+// recordAnswer ignores the answer to a former request, which says nothing about the jobs that have moved since.
+func (g *grant) recordAnswer(n Note) {
+	if n.Request == g.request && slices.Contains(g.awaited, n.Peer) {
+		g.awaited, g.unasked = withoutNode(g.awaited, n.Peer), withoutNode(g.unasked, n.Peer)
+		g.limit = min(g.limit, n.Limit)
+	}
+}
+
+// recordRequest keeps a request for answerRequests, in place of that node's former one.
+func (f *flow[S]) recordRequest(n Note) {
+	// The request shows that a job waits on that node. It may have returned from its member since the node answered, so the grant of
+	// this node must end there. An answer that is still awaited follows the request, and so allows for the job.
+	if !slices.Contains(f.grant.awaited, n.Peer) {
 		f.grant.limit = min(f.grant.limit, n.Since)
 	}
 	f.requests = append(slices.DeleteFunc(f.requests, func(former Note) bool { return former.Peer == n.Peer }), n)
 }
 
-// answerRequests grants the jobs that no longer have to wait for one on this node.
+// answerRequests grants the jobs that no longer have to wait for one on this node. A request is never refused. It stays until a later
+// review can answer it, so the asking node need not poll.
 func (x *Index[S]) answerRequests(g *Group, f *flow[S]) {
 	if len(f.requests) == 0 {
 		return
@@ -160,15 +190,18 @@ func (x *Index[S]) answerRequests(g *Group, f *flow[S]) {
 	if f.findFirst().Since == NoLimit {
 		horizon, beyond, earliest = g.GrantHorizon, &x.beyondGrantHorizon, &f.grantHorizonAt
 	}
-	f.requests = slices.DeleteFunc(f.requests, func(n Note) bool {
+	f.requests = slices.DeleteFunc(f.requests, func(n Note) (isAnswered bool) {
 		if n.Since > horizon {
 			beyond.pushOnce(f, n.Since, earliest)
 			return false
 		}
-		limit := min(horizon, n.Limit, f.findLimit(g, n.Since, n.To, granting))
-		if n.Since > limit {
+		// The answer covers as many jobs as this node can vouch for. Beyond the horizon it does not know its jobs, and beyond the
+		// requested limit it may still accept some.
+		limit := min(horizon, n.Limit, f.findGrantLimit(g, n.Since, n.To))
+		if n.Since > limit { // the flow is reviewed again when the job in the way leaves or changes its stage
 			return false
 		}
+		// A job that has left since the request may be on a node that had already answered, so all nodes have to be asked again.
 		if x.departures.findLatest(f.topic) > n.Heard {
 			limit = 0
 		}
@@ -179,17 +212,26 @@ func (x *Index[S]) answerRequests(g *Group, f *flow[S]) {
 
 // departures has the times at which jobs have last gone to other nodes. Nodes answer at different moments, so a job could hide by
 // moving to one that has answered from one that has not. The second one therefore has the request repeated.
+//
+// These times and Note.Heard are from the clock of this node, so the comparison does not depend on the clocks of others.
+//
+// Invariant: with several peers, findLatest is never earlier than the last departure of a topic. It may be later, which only costs a
+// repeated request.
 type departures struct {
+	// recent takes the new departures. Trim turns it into former, and drops the list that was there.
 	recent, former departureList
 	// trims counts the calls of Trim since recent was begun.
 	trims int
-	// forgotten is the time of the last one that both lists lack. unlisted is that of the last one while a single node could ask.
-	forgotten, unlisted ticket.Time
+	// forgotten stands for the departures that both lists lack. It is the latest of their times, and applies to every topic.
+	forgotten ticket.Time
+	// unlisted is the time of the last departure while there was at most one peer. ForgetGrants adds it to forgotten.
+	unlisted ticket.Time
 }
 
 type departureList struct {
 	byTopic map[uint64]ticket.Time
-	latest  ticket.Time
+	// latest is the greatest time in byTopic.
+	latest ticket.Time
 }
 
 // A list is ended by this number of calls of Trim, or by the first one that finds this number of topics. A request that is older than
@@ -202,12 +244,15 @@ func (d *departures) findLatest(topic uint64) ticket.Time {
 
 // RecordDeparture records that a job has reached a receiver on another node. now is later than any Note.Heard so far.
 func (x *Index[S]) RecordDeparture(g *Group, topic uint64, since ticket.Time, to Receiver, now ticket.Time) {
+	// The job's new node may have answered before the job arrived, and this node no longer has the job to stop the younger ones. So the
+	// grant ends at this job, unless they would follow it into the same queue.
 	if f := x.flows[topic]; f != nil && f.grant.worker != nil {
 		if mayFollow := !g.HasRetries && ReceiverOf(f.grant.worker) == to; !mayFollow {
 			f.grant.limit = min(f.grant.limit, since)
 		}
 	}
-	if len(g.Peers) <= 1 { // the job has gone to the only node that asks
+	// With one peer, the job has gone to the only node that asks, which finds it in its own index.
+	if len(g.Peers) <= 1 {
 		x.departures.unlisted = now
 		return
 	}

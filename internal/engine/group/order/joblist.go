@@ -10,7 +10,10 @@ import (
 // jobList is a sorted list from which any job can be removed in amortized constant time. A removed job leaves a hole, which has no
 // segment but keeps the fields that a binary search compares. The first element is never a hole.
 type jobList[S Segment] struct {
-	refs  []Ref[S]
+	refs []Ref[S]
+	// holes is the number of holes in refs.
+	//
+	// Invariant: fewer than half of the elements are holes, so refs is empty exactly if the list has no job.
 	holes int
 }
 
