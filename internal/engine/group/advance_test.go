@@ -77,7 +77,7 @@ func TestJobHasTheOptionsOfItsMember(t *testing.T) {
 			w.subscribe(workKey)
 			a.publishWith(func(a *Arrival) { a.Message.Retain = true }, "job")
 			w.expect("job")
-			if out := w.held["job"]; out.QoS != 1 || out.Retain != isSet || (out.Attempt == 1) != isSet || len(out.SubscriptionIDs) != 1 {
+			if out := w.publishes["job"]; out.QoS != 1 || out.Retain != isSet || (out.Attempt == 1) != isSet || len(out.SubscriptionIDs) != 1 {
 				c.t.Errorf("with the options set to %t, the member gets %+v", isSet, out)
 			}
 		})
@@ -276,8 +276,8 @@ func TestBuiltInMemberChoosesItsWindow(t *testing.T) {
 		jobs := numbered("job", 10)
 		a.publish(jobs...)
 		w.expect(jobs[:5]...)
-		expectEqual(c.t, "the attempt", w.held["job0"].Attempt, 1)
-		w.EndJobs([]uint16{w.held["job0"].PacketID}, fate.Acknowledged, fate.WantsDeadLetter, "no such table", queue.Deferral{})
+		expectEqual(c.t, "the attempt", w.publishes["job0"].Attempt, 1)
+		w.EndJobs([]uint16{w.publishes["job0"].PacketID}, fate.Acknowledged, fate.WantsDeadLetter, "no such table", queue.Deferral{})
 		w.expect("job5")
 		expectEqual(c.t, "the error", a.listDead("")[0].Error, "no such table")
 	})

@@ -50,8 +50,8 @@ func (a *account) findBuiltInWindow() int {
 }
 
 // isOverloaded reports whether a further job has to return, because large jobs have used credit that was issued for small ones.
-func (b *builtIn) isOverloaded(heldBytes int64) bool {
-	return b.maxBytes > 0 && heldBytes >= 2*b.maxBytes
+func (b *builtIn) isOverloaded(unfinishedBytes int64) bool {
+	return b.maxBytes > 0 && unfinishedBytes >= 2*b.maxBytes
 }
 
 // topicDeferral is the time for which other topics may pass a job that has to stay the first of its own topic.

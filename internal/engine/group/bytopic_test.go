@@ -129,7 +129,7 @@ func TestLaterJobsWaitForOneThatTheirMemberCannotTake(t *testing.T) {
 		jobs := numbered("t:", 10)
 		a.publish(jobs...)
 		small.expect("t:0")
-		small.Discard(new(small.held["t:0"]))
+		small.Discard(new(small.publishes["t:0"]))
 		small.expect()
 		large.expect("t:0")
 		if waiting := a.report().Waiting; waiting < 7 {

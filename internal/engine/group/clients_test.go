@@ -82,10 +82,10 @@ type client struct {
 	*queue.Attachment
 	n      *node
 	member dispatch.Member
-	// held has the PUBLISH of each job by its payload, and unseen the payloads that expect has not compared yet.
-	held     map[string]queue.Out
-	unseen   []string
-	closedBy chan packet.Reason
+	// publishes has the PUBLISH of each job by its payload, and unseen the payloads that expect has not compared yet.
+	publishes map[string]queue.Out
+	unseen    []string
+	closedBy  chan packet.Reason
 }
 
 func (*client) Wake() {}
@@ -104,7 +104,7 @@ func (n *node) join(id string, p profile) *client {
 	options := queue.Options{MaxOnline: -1, MaxOffline: -1, MaxInflight: p.receiveMax}
 	q, err := n.cfg.Queues.Open(queue.OpenRequest{ID: message.SessionID{ClientID: id}, Durable: p.isDurable, Expiry: expiryOf(p.isDurable), Options: options})
 	n.must(err)
-	w := &client{n: n, held: map[string]queue.Out{}, closedBy: make(chan packet.Reason, 1)}
+	w := &client{n: n, publishes: map[string]queue.Out{}, closedBy: make(chan packet.Reason, 1)}
 	w.Attachment, err = q.Attach(w)
 	n.must(err)
 	n.c.stamp++
@@ -144,7 +144,7 @@ func (w *client) read() {
 		for _, out := range w.Pull(nil, 10_000) {
 			if !out.Pubrel {
 				payload := string(out.Message.Payload)
-				w.held[payload], w.unseen = out, append(w.unseen, payload)
+				w.publishes[payload], w.unseen = out, append(w.unseen, payload)
 			}
 		}
 		pause()
@@ -162,7 +162,7 @@ func (w *client) expect(want ...string) {
 func (w *client) acknowledge(payloads ...string) {
 	w.n.t.Helper()
 	for _, payload := range payloads {
-		if out := w.held[payload]; out.QoS == 2 {
+		if out := w.publishes[payload]; out.QoS == 2 {
 			w.n.must(cmp.Or(w.Pubrec(out.PacketID, packet.Success), w.Pubcomp(out.PacketID)))
 		} else {
 			w.n.must(w.Puback(out.PacketID))
@@ -174,7 +174,7 @@ func (w *client) acknowledge(payloads ...string) {
 func (w *client) reject(payloads ...string) {
 	w.n.t.Helper()
 	for _, payload := range payloads {
-		if out := w.held[payload]; out.QoS == 2 {
+		if out := w.publishes[payload]; out.QoS == 2 {
 			w.n.must(w.Pubrec(out.PacketID, packet.UnspecifiedError))
 		} else {
 			w.n.must(w.Reject(out.PacketID, packet.UnspecifiedError))

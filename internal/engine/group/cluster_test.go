@@ -248,7 +248,7 @@ func (c *testCluster) send(from, to message.NodeID, deliver func(receiver *node)
 	}()
 }
 
-// delayLink holds back the frames in one direction.
+// delayLink stops the frames in one direction.
 func (c *testCluster) delayLink(from, to *node) (resume func()) {
 	resumed := make(chan struct{})
 	c.send(from.id, to.id, func(*node) { <-resumed })

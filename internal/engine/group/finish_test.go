@@ -20,10 +20,10 @@ func TestJobLeavesItsMember(t *testing.T) {
 	var (
 		acknowledge = func(w *client) { w.acknowledge("job") }
 		reject      = func(w *client) { w.reject("job") }
-		pubrec      = func(w *client) { w.n.must(w.Pubrec(w.held["job"].PacketID, packet.Success)); w.read() }
+		pubrec      = func(w *client) { w.n.must(w.Pubrec(w.publishes["job"].PacketID, packet.Success)); w.read() }
 		resume      = func(w *client) {
 			next := w.n.join("w", durable2)
-			w.n.must(next.Pubcomp(w.held["job"].PacketID))
+			w.n.must(next.Pubcomp(w.publishes["job"].PacketID))
 			next.read()
 		}
 		release = func(w *client) {
@@ -32,12 +32,12 @@ func TestJobLeavesItsMember(t *testing.T) {
 		}
 		undeclare  = func(w *client) { w.n.join("other", durable1); w.n.c.undeclare() }
 		hang       = func(*client) { awaitTicks(5) }
-		tooLarge   = func(w *client) { w.Discard(new(w.held["job"])); w.read() }
+		tooLarge   = func(w *client) { w.Discard(new(w.publishes["job"])); w.read() }
 		disconnect = (*client).disconnect
 		endSession = (*client).endSession
 	)
 	request := func(r queue.JobRequest) step {
-		return func(w *client) { w.n.must(w.RecordRequest(w.held["job"].PacketID, r, "")) }
+		return func(w *client) { w.n.must(w.RecordRequest(w.publishes["job"].PacketID, r, "")) }
 	}
 	retry, bury, dead := request(queue.RequestRetry), request(queue.RequestDeadLetter), figures{dead: 1}
 	for name, tc := range map[string]struct {
@@ -115,7 +115,7 @@ func TestStopWaitsForAJobThatWouldBecomeADeadLetter(t *testing.T) {
 				a.publish("job")
 				w.expect("job")
 				if tc.hasSentPubrec {
-					b.must(w.Pubrec(w.held["job"].PacketID, packet.Success))
+					b.must(w.Pubrec(w.publishes["job"].PacketID, packet.Success))
 					w.read()
 				}
 				expectEqual(c.t, "IsFragile", w.CountExchanges().IsFragile, tc.isFragile)
@@ -185,14 +185,14 @@ func TestRequestBeforeTheJobIsSentAgain(t *testing.T) {
 		a.publish("job")
 		first.expect("job")
 		first.disconnect()
-		second, pid := a.join("w", durable2), first.held["job"].PacketID
+		second, pid := a.join("w", durable2), first.publishes["job"].PacketID
 		second.expect()
 		a.publish("never sent")
 		second.expect()
 		expectEqual(c.t, "a request for an unsent job", second.RecordRequest(pid+1, queue.RequestRetry, ""), queue.ErrNoSuchJob)
 		expectEqual(c.t, "a request on the old connection", first.RecordRequest(pid, queue.RequestRetry, ""), queue.ErrNoSuchJob)
 		a.must(second.RecordRequest(pid, queue.RequestRetry, ""))
-		second.held = first.held
+		second.publishes = first.publishes
 		second.acknowledge("job")
 		c.expect(figures{retrying: 1, inFlight: 1})
 	})
@@ -211,7 +211,7 @@ func TestAckTimeoutBeginsAfterTheJobOfAGroupWithoutOne(t *testing.T) {
 		awaitTicks(20)
 		w.acknowledge("long")
 		awaitTicks(4)
-		a.must(w.RecordRequest(w.held["short"].PacketID, queue.RequestMoreTime, ""))
+		a.must(w.RecordRequest(w.publishes["short"].PacketID, queue.RequestMoreTime, ""))
 		awaitTicks(4)
 		expectEqual(c.t, "closed within the time", w.isClosed(), false)
 		awaitTicks(3)
@@ -225,7 +225,7 @@ func TestCountOfAttemptsDoesNotOverflow(t *testing.T) {
 			a.restoreJobs(1, storedJob("job", msgstore.Job{Failures: failures}))
 			w := a.join("w", durable2)
 			w.expect("job")
-			a.must(w.RecordRequest(w.held["job"].PacketID, queue.RequestRetry, ""))
+			a.must(w.RecordRequest(w.publishes["job"].PacketID, queue.RequestRetry, ""))
 			w.acknowledge("job")
 			w.expect("job")
 			w.reject("job")

@@ -217,7 +217,7 @@ func TestCopySelectsMessagesAndKeepsTheirIDs(t *testing.T) {
 		w.subscribe(otherKey)
 		w.complete("t:1", "t:3")
 		for _, m := range a.listHistory(period, "")[:3] {
-			job := w.held[string(m.Message.Payload)]
+			job := w.publishes[string(m.Message.Payload)]
 			expectEqual(c.t, "the parts of the ID", []any{job.Message.ID, job.ReceivedAt}, []any{m.Message.ID, m.ReceivedAt})
 		}
 		a.expectHistory("", "t:early", "t:1", "u:2", "t:3", "t:expired", "t:late")

@@ -133,7 +133,7 @@ func (m *Manager) EnqueueJob(tx *txn.Tx, dispatcher message.NodeID, id message.S
 	dispatched.IsFromBacklog = d.Job.DispatchID.Time >= d.Job.Since+dispatch.BacklogAge
 	isNew := a.Open(d.Job.DispatchID, dispatched)
 	d.Job.ShowsAttempt = id.IsWorker() || a.declared != nil && a.declared.HasRetries()
-	// The queue holds back a job in the standby place, and the surplus of partitions that have used the same free place at once.
+	// The queue does not send a job in the standby place, or the surplus of partitions that have used the same free place at once.
 	isSurplus := a.Len() > a.Window(limits)
 	d.Job.Window = 0
 	if limits.Fixed > 0 || isSurplus {

@@ -111,7 +111,7 @@ func TestReplayStopsAtTheLimitOfTheGroup(t *testing.T) {
 		expectEqual(c.t, "the error", err, groupinfo.ErrFull)
 		w := a.join("w", durable2)
 		w.complete("t:1")
-		expectEqual(c.t, "the time of the first receipt", timeOf(w.held["t:1"].ReceivedAt), accepted)
+		expectEqual(c.t, "the time of the first receipt", timeOf(w.publishes["t:1"].ReceivedAt), accepted)
 	})
 }
 

@@ -111,7 +111,7 @@ func (n *node) makeUnconfirmed() {
 	w := n.join("returning", durable2)
 	n.publish("completed")
 	w.expect("completed")
-	pid := w.held["completed"].PacketID
+	pid := w.publishes["completed"].PacketID
 	n.must(w.Pubrec(pid, packet.Success))
 	w.read()
 	w.disconnect()

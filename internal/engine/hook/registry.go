@@ -184,12 +184,12 @@ func (r *Registry) Chains() []*Chain {
 // Edition grows when a chain is added, and when a plugin is attached, detached or refreshed.
 func (r *Registry) Edition() uint64 { return r.edition.Load() }
 
-// find returns the position of a plugin, or -1. r.mu is held.
+// find returns the position of a plugin, or -1. The caller has locked r.mu.
 func (r *Registry) find(name string) int {
 	return slices.IndexFunc(r.plugins, func(p *plugin) bool { return p.name == name })
 }
 
-// rebuild gives every chain a new table. r.mu is held.
+// rebuild gives every chain a new table. The caller has locked r.mu.
 func (r *Registry) rebuild() {
 	for _, c := range r.chains {
 		c.table.Store(r.build(c))
@@ -198,7 +198,7 @@ func (r *Registry) rebuild() {
 	latch.Signal(r.changed)
 }
 
-// chosen returns the attached plugins with the given names, or without names all. r.mu is held.
+// chosen returns the attached plugins with the given names, or without names all. The caller has locked r.mu.
 func (r *Registry) chosen(names []string) []*plugin {
 	if len(names) == 0 {
 		return r.plugins
@@ -212,7 +212,7 @@ func (r *Registry) chosen(names []string) []*plugin {
 	return out
 }
 
-// build returns the table of a chain. r.mu is held.
+// build returns the table of a chain. The caller has locked r.mu.
 func (r *Registry) build(c *Chain) *table {
 	t := &table{}
 	auth, authz := r.chosen(c.auth), r.chosen(c.authz)

@@ -65,14 +65,14 @@ func (a *Attachment) acknowledge(pid uint16, fits func(*entry) bool, event fate.
 	return err
 }
 
-// mayEndElsewhere reports whether a former owner that is still missing may have had the same PUBCOMP for a job. q.mu is held.
+// mayEndElsewhere reports whether a former owner that is still missing may have had the same PUBCOMP for a job. The caller has locked q.mu.
 func (q *Queue) mayEndElsewhere(e *entry) bool {
 	h := q.backlog.blocked
 	return h != nil && e.isJob() && e.state == entryReceived && h.move.isInDoubt(e)
 }
 
 // postponeEnd blocks such a job, so that only one node counts or retries it. Unless a merge deletes it, its PUBREL is sent once
-// more. q.mu is held.
+// more. The caller has locked q.mu.
 func (q *Queue) postponeEnd(e *entry) {
 	q.blockIfForbidden(e)
 	q.inflight.removeEntry(e)
@@ -104,7 +104,7 @@ func (e *entry) recordAnswer(code packet.Reason) {
 }
 
 // completeEntry removes e, which is completely acknowledged, from the window and the disk.
-// q.mu is held.
+// The caller has locked q.mu.
 func (q *Queue) completeEntry(e *entry) {
 	q.inflight.removeEntry(e)
 	if e.owned {

@@ -8,7 +8,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 )
 
-// arrival is one message at the entrance of a queue. It applies the limits, and finds the place of the entry. Queue.mu is held.
+// arrival is one message at the entrance of a queue. It applies the limits, and finds the place of the entry. Its caller has locked Queue.mu.
 type arrival struct {
 	q   *Queue
 	d   Delivery // a pointer would move the caller's value to the heap

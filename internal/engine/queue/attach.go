@@ -103,7 +103,7 @@ func (m *Manager) shareOptions(o Options) *Options {
 	return own
 }
 
-// setOptions applies the options of a registration. q.mu is held, and no message
+// setOptions applies the options of a registration. The caller has locked q.mu, and no message
 // that is on disk waits in memory.
 func (q *Queue) setOptions(o Options) {
 	if q.id.IsBridge() {

@@ -36,10 +36,10 @@ type order interface {
 	next(*entryList) *entry
 	popNext(*entryList) *entry
 	popLast(*entryList) *entry
-	// addNewest adds a new message of an online session, which is also on disk. q.mu is held.
+	// addNewest adds a new message of an online session, which is also on disk. The caller has locked q.mu.
 	addNewest(q *Queue, e *entry)
 	// dropOldest drops a message of a full queue for a new one. It returns false if the new one has to
-	// be dropped. q.mu is held.
+	// be dropped. The caller has locked q.mu.
 	dropOldest(q *Queue) bool
 }
 

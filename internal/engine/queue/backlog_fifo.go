@@ -28,7 +28,7 @@ func (oldestFirst) addNewest(q *Queue, e *entry) {
 		return
 	}
 	b.position = max(b.position, e.seq)
-	if b.memory.Len() == 0 && !q.holdIfEarly(e) && q.inflight.reserveSlot(e) {
+	if b.memory.Len() == 0 && !q.waitIfEarly(e) && q.inflight.reserveSlot(e) {
 		// The packet identifier is written together with the message, so an online QoS 2
 		// subscriber costs one write.
 		e.ready = e.qos < 2

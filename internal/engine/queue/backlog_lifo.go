@@ -59,7 +59,7 @@ func (o newestFirst) dropOldest(q *Queue) bool {
 }
 
 // findOldest returns the oldest waiting message on disk, or nil. It skips a message whose packet identifier the client may hold
-// until PUBREL. q.mu is held.
+// until PUBREL. The caller has locked q.mu.
 func (newestFirst) findOldest(q *Queue) *entry {
 	window := q.inflight.entriesBySeq()
 	for _, e := range q.backlog.memory.All() {

@@ -137,7 +137,7 @@ func (b *backlog) unblockMessages() {
 }
 
 // blockInFlight returns forbidden messages from the window to the disk, unless this connection has seen them. One that
-// a former connection may have seen keeps its packet identifier. q.mu is held.
+// a former connection may have seen keeps its packet identifier. The caller has locked q.mu.
 func (q *Queue) blockInFlight() {
 	for _, e := range q.inflight.entries() {
 		if e.seq == 0 || e.sentHere || e.state == entryReceived {
@@ -163,7 +163,7 @@ func (q *Queue) blockInFlight() {
 }
 
 // blockIfForbidden blocks a message that the permissions forbid, and reports whether it did. The caller then removes e
-// from its former place. QoS 0 is dropped, as for an offline client, and so is a denied message. q.mu is held.
+// from its former place. QoS 0 is dropped, as for an offline client, and so is a denied message. The caller has locked q.mu.
 func (q *Queue) blockIfForbidden(e *entry) bool {
 	h := q.backlog.blocked
 	switch {
@@ -186,7 +186,7 @@ func (q *Queue) blockIfForbidden(e *entry) bool {
 }
 
 // blockStored is blockIfForbidden for a message that was read from disk. It drops the message if it has expired.
-// q.mu is held.
+// The caller has locked q.mu.
 func (q *Queue) blockStored(e *entry) bool {
 	if e.state == entryReceived || !q.backlog.blocked.isEntryForbidden(e) { // PUBREL reveals nothing
 		return false

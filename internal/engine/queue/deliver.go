@@ -149,7 +149,7 @@ func (q *Queue) deliver(tx *txn.Tx, d *Delivery) error {
 	return err
 }
 
-// checkDelivery returns an error unless d is a new message that the queue can decide about. q.mu is held.
+// checkDelivery returns an error unless d is a new message that the queue can decide about. The caller has locked q.mu.
 func (q *Queue) checkDelivery(d *Delivery) error {
 	if q.closed || q.isBeingDrained() {
 		return q.m.refuseDelivery(q.sessionID(), d)

@@ -65,7 +65,7 @@ func (a *Attachment) Detach(o DetachOptions) bool {
 }
 
 // endConnection ends the session after its last connection, or starts its expiry and the delay of the
-// will. q.mu is held, and released.
+// will. The caller has locked q.mu, and this method unlocks it.
 func (q *Queue) endConnection(o DetachOptions) {
 	if q.closed {
 		q.mu.Unlock()
@@ -106,8 +106,8 @@ func (q *Queue) endConnection(o DetachOptions) {
 }
 
 // detachConsumer removes the connection from the queue and returns it, nil if there was
-// none. Waiting messages leave the memory and stay on disk; QoS 0 is discarded. q.mu is
-// held.
+// none. Waiting messages leave the memory and stay on disk; QoS 0 is discarded.
+// The caller has locked q.mu.
 func (q *Queue) detachConsumer() *Attachment {
 	a := q.att
 	if a == nil {
@@ -148,7 +148,7 @@ func (a *Attachment) SetWill(w *Will, done func(error)) { a.q.m.wills.store(a.q.
 // nil it deletes the will of a previous connection.
 func (a *Attachment) ClearWill(w *Will) { a.q.m.wills.delete(a.q.id, w) }
 
-// stopTimers stops the timers of expiry, will and retry. q.mu is held.
+// stopTimers stops the timers of expiry, will and retry. The caller has locked q.mu.
 func (q *Queue) stopTimers() {
 	for _, t := range []**time.Timer{&q.absence.expiryTimer, &q.absence.willTimer, &q.retryTimer} {
 		if *t != nil {
@@ -158,8 +158,8 @@ func (q *Queue) stopTimers() {
 	}
 }
 
-// startExpiryTimer starts the timer that ends the session after its expiry interval. q.mu is
-// held.
+// startExpiryTimer starts the timer that ends the session after its expiry interval.
+// The caller has locked q.mu.
 func (q *Queue) startExpiryTimer() {
 	if q.expiry >= message.MaxOwnExpiry {
 		return

@@ -6,12 +6,12 @@ import "github.com/mqadmin/mqadmin/internal/engine/diskshare"
 // messages. Below it, or without one, the queue refuses its publishers.
 
 // recordSize adds a stored message to the mean size. A mean needs no size when a message is deleted, which often is not read for
-// that. q.mu is held.
+// that. The caller has locked q.mu.
 func (q *Queue) recordSize(size int32) {
 	q.meanSize += (float32(size) - q.meanSize) / float32(max(q.countWaiting(), 1))
 }
 
-// estimateBacklog returns the class and the size of the waiting messages, without unpacking the queue. q.mu is held.
+// estimateBacklog returns the class and the size of the waiting messages, without unpacking the queue. The caller has locked q.mu.
 func (q *Queue) estimateBacklog() (diskshare.Class, int64) {
 	bytes := int64(float64(q.meanSize) * float64(q.readLengths().waiting))
 	if q.att == nil {
@@ -20,7 +20,7 @@ func (q *Queue) estimateBacklog() (diskshare.Class, int64) {
 	return diskshare.Active, bytes
 }
 
-// lacksDiskRoom reports whether the queue is among the backlogs that must not grow. q.mu is held.
+// lacksDiskRoom reports whether the queue is among the backlogs that must not grow. The caller has locked q.mu.
 func (q *Queue) lacksDiskRoom() bool {
 	return q.stored && q.m.IsShortOfDisk() && q.m.cfg.Disk.IsReached(q.estimateBacklog())
 }

@@ -21,7 +21,7 @@ type move struct {
 	isFetching bool
 	// hasSources is Candidate.HasSources.
 	hasSources bool
-	hold       holdState
+	early      earlyState
 }
 
 // isInDoubt reports whether a message must wait, because a former owner that is still missing may have delivered it. A job
@@ -42,7 +42,7 @@ func (v move) mayBeDelivered(e *entry) bool {
 func (v move) isIncomplete() bool { return v.missing != 0 || v.doubtsRestored }
 
 // doubtIfReoffered treats an entry like a restored one if an earlier registration may have had it. The holder of the second copy
-// offers such entries if the last write of the previous process has reached only the copy. q.mu is held.
+// offers such entries if the last write of the previous process has reached only the copy. The caller has locked q.mu.
 func (q *Queue) doubtIfReoffered(e *entry) {
 	if !q.move.doubtsRestored || e.stamp >= q.move.stamp {
 		return
@@ -53,7 +53,8 @@ func (q *Queue) doubtIfReoffered(e *entry) {
 	}
 }
 
-// hasLatestState reports whether the queue has the latest state of its entries, or knows which ones are in doubt. q.mu is held.
+// hasLatestState reports whether the queue has the latest state of its entries, or knows which ones are in doubt.
+// The caller has locked q.mu.
 func (q *Queue) hasLatestState() bool {
 	return q.m.failover.HasLatestState(q.sessionID(), q.move.isIncomplete())
 }
@@ -80,7 +81,7 @@ func (m *Manager) MayBeWithFormerOwner(at *Place, id message.SessionID, d *Deliv
 	return d.Stamp < q.move.missing
 }
 
-// blockInDoubt blocks the messages in doubt for a new connection. q.mu is held.
+// blockInDoubt blocks the messages in doubt for a new connection. The caller has locked q.mu.
 func (q *Queue) blockInDoubt() {
 	b := &q.backlog
 	if b.blocked == nil && q.move.isIncomplete() {
@@ -133,7 +134,7 @@ func (m *Manager) SetMerged(id message.SessionID, until ticket.Time, isCurrent f
 	}
 }
 
-// reviewDoubts has the blocked messages judged again after a change of q.move. q.mu is held.
+// reviewDoubts has the blocked messages judged again after a change of q.move. The caller has locked q.mu.
 func (q *Queue) reviewDoubts() {
 	if h := q.backlog.blocked; h != nil {
 		permissions := h.permissions

@@ -42,7 +42,7 @@ type ending struct {
 	cause  endCause
 }
 
-// deleteSession implements endSessionIf. q.mu is held, and released.
+// deleteSession implements endSessionIf. The caller has locked q.mu, and this method unlocks it.
 func (end ending) deleteSession() {
 	q := end.q
 	q.closed = true
@@ -71,7 +71,8 @@ func (q *Queue) awaitDeleted() error {
 	return nil
 }
 
-// deleteQueue deletes a closed queue. Its jobs belong to their groups, so it stays until they can be read. q.mu is held, and released.
+// deleteQueue deletes a closed queue. Its jobs belong to their groups, so it stays until they can be read.
+// The caller has locked q.mu, and this method unlocks it.
 func (end ending) deleteQueue() {
 	q, reason, cause := end.q, end.reason, end.cause
 	q.isEndPostponed = cause != endMoved && !end.finishJobs()
@@ -115,7 +116,7 @@ func (end ending) deleteQueue() {
 	q.m.teardown.Inc()
 }
 
-// reportLosses counts and reports the messages that are lost with the session. q.mu is held.
+// reportLosses counts and reports the messages that are lost with the session. The caller has locked q.mu.
 func (end ending) reportLosses() {
 	q := end.q
 	for _, e := range slices.Concat(q.inflight.entries(), q.backlog.blocked.listUnstored(), q.backlog.memory.All()) {
@@ -130,7 +131,7 @@ func (end ending) reportLosses() {
 }
 
 // reportStoredLosses counts and reports the messages that are only on disk. It reads the topics of one
-// page and counts the rest, so that a queue of any length is deleted at once. q.mu is held.
+// page and counts the rest, so that a queue of any length is deleted at once. The caller has locked q.mu.
 func (end ending) reportStoredLosses() {
 	q := end.q
 	remaining := q.backlog.onDisk

@@ -27,7 +27,7 @@ func (s *spareEntries) release() {
 	*s = spareEntries{}
 }
 
-// newEntry returns an empty entry. q.mu is held.
+// newEntry returns an empty entry. The caller has locked q.mu.
 func (q *Queue) newEntry() *entry {
 	if q.stored {
 		return new(entry)
@@ -41,7 +41,7 @@ func (q *Queue) newEntry() *entry {
 }
 
 // freeEntry is called when the client has the message of e. The collector frees the entries to which something may
-// still refer: callbacks of the store and inflight.toSend. q.mu is held.
+// still refer: callbacks of the store and inflight.toSend. The caller has locked q.mu.
 func (q *Queue) freeEntry(e *entry) {
 	if !q.stored && e.queued == 0 {
 		if e.isJob() {

@@ -18,7 +18,7 @@ type expiring struct {
 // searchPage is small, because the expired messages are usually the first ones.
 const searchPage = 32
 
-// noteExpiry records an entry that has entered the queue. q.mu is held.
+// noteExpiry records an entry that has entered the queue. The caller has locked q.mu.
 func (q *Queue) noteExpiry(e *entry) {
 	at := e.msg.Expires
 	if at == 0 || isRelease(e.msg) {
@@ -44,7 +44,8 @@ func (q *Queue) assumeExpiries(last uint64) {
 // HasExpiring reports whether any queue has had a message with an expiry.
 func (m *Manager) HasExpiring() bool { return m.hasExpiring.Load() }
 
-// dropExpiredWhile drops expired messages as long as isFull returns true. A queue that is too long for one call stays unfinished. q.mu is held.
+// dropExpiredWhile drops expired messages as long as isFull returns true. A queue that is too long for one call stays unfinished.
+// The caller has locked q.mu.
 func (q *Queue) dropExpiredWhile(isFull func() bool) (isUnfinished bool) {
 	x := q.expiring
 	if x == nil || !isFull() {

@@ -29,7 +29,7 @@ func (m *Manager) SetDefaultExpiry(seconds uint32) {
 	}
 }
 
-// applyDefaultExpiry shortens the expiry of an offline session, and reports whether it did. q.mu is held.
+// applyDefaultExpiry shortens the expiry of an offline session, and reports whether it did. The caller has locked q.mu.
 func (q *Queue) applyDefaultExpiry() bool {
 	limit := q.m.defaultExpiry.Load()
 	if limit == 0 || q.expiry != message.NeverExpires && !q.absence.hasDefaultExpiry {

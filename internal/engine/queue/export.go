@@ -61,7 +61,7 @@ func (m *Manager) Export(ctx context.Context, id message.SessionID, after ticket
 	return p, err
 }
 
-// isBeingDrained reports whether the messages are moving to another node. q.mu is held.
+// isBeingDrained reports whether the messages are moving to another node. The caller has locked q.mu.
 func (q *Queue) isBeingDrained() bool { return q.move.token != 0 }
 
 // export is one request of a session's new owner.

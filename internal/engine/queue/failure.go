@@ -74,7 +74,7 @@ func (j CurrentJob) TimeOut() { j.att.close(AckTimeout) }
 // the client has probably worked on.
 func (a *Attachment) interruptJobs(hasFailed bool) {
 	q := a.q
-	if !a.HoldsJobs() || q.m.groups == nil {
+	if !a.HasUnfinishedJobs() || q.m.groups == nil {
 		return
 	}
 	q.commit(func(tx *txn.Tx) {
@@ -89,7 +89,7 @@ func (a *Attachment) interruptJobs(hasFailed bool) {
 }
 
 // endInterrupted keeps the QoS 2 jobs of a group with unconfirmed=dead from being sent again. Some libraries work before PUBREC, and
-// their next process would do the job a second time. q.mu is held.
+// their next process would do the job a second time. The caller has locked q.mu.
 func (q *Queue) endInterrupted(tx *txn.Tx) {
 	for _, e := range q.inflight.entries() {
 		if e.qos == 2 && e.state == entrySent && q.stored && q.buriesIfInterrupted(e) {
@@ -98,7 +98,8 @@ func (q *Queue) endInterrupted(tx *txn.Tx) {
 	}
 }
 
-// buriesIfInterrupted reports whether an entry is a job that this connection has been given, of a group with unconfirmed=dead. q.mu is held.
+// buriesIfInterrupted reports whether an entry is a job that this connection has been given, of a group with unconfirmed=dead.
+// The caller has locked q.mu.
 func (q *Queue) buriesIfInterrupted(e *entry) bool {
 	if e.turn != turnBegun || q.m.groups == nil {
 		return false
@@ -107,7 +108,7 @@ func (q *Queue) buriesIfInterrupted(e *entry) bool {
 	return d != nil && d.BuriesUnconfirmed
 }
 
-// findCulprit prefers a job after its PUBREC, because many clients begin their work only at PUBREL. q.mu is held.
+// findCulprit prefers a job after its PUBREC, because many clients begin their work only at PUBREL. The caller has locked q.mu.
 func (q *Queue) findCulprit() (culprit *entry, rules *groupinfo.Declaration) {
 	for _, e := range q.inflight.entries() {
 		isBehindCulprit := culprit != nil && culprit.state >= e.state

@@ -23,12 +23,13 @@ func (f *fullQueues) add(q *Queue) {
 	}
 }
 
-// isRefusing reports whether the limits refuse publishers. A queue that is meant to keep nothing does not. q.mu is held.
+// isRefusing reports whether the limits refuse publishers. A queue that is meant to keep nothing does not. The caller has locked q.mu.
 func (q *Queue) isRefusing() bool {
 	return q.m.cfg.Settings.RefusesWhenFull() && !q.opts.IsObserver && q.messageLimit() != 0
 }
 
-// keepsEveryArrival reports whether the limits were applied to the publisher, and the node can afford the message. q.mu is held.
+// keepsEveryArrival reports whether the limits were applied to the publisher, and the node can afford the message.
+// The caller has locked q.mu.
 func (q *Queue) keepsEveryArrival() bool { return q.isRefusing() && (q.stored || !q.isOverBudget()) }
 
 // isAtLimit reports whether the queue would be full with some more messages.

@@ -26,7 +26,7 @@ const (
 
 func (e *entry) isRetired() bool { return e.state == entryReceived && e.msg.Expires == retiredExpiry }
 
-// retireID replaces a message that has left the queue. was is its entry as it was before. q.mu is held.
+// retireID replaces a message that has left the queue. was is its entry as it was before. The caller has locked q.mu.
 func (q *Queue) retireID(tx *txn.Tx, was *entry) {
 	isHere := was.sentHere && q.att != nil // the client counts it against its receive maximum
 	isOpenAtClient := was.state >= entrySent && (was.qos == 2 || isHere)
@@ -143,7 +143,7 @@ func (m *Manager) TimeOutJobs(id message.SessionID, group, filter string) {
 	}
 }
 
-// isLeaving reports whether the queue has ended, or another node is about to fetch it. q.mu is held.
+// isLeaving reports whether the queue has ended, or another node is about to fetch it. The caller has locked q.mu.
 func (q *Queue) isLeaving() bool {
 	if q.closed || q.isBeingDrained() {
 		return true
@@ -151,7 +151,7 @@ func (q *Queue) isLeaving() bool {
 	return q.stored && q.hasMoved()
 }
 
-// releaseJobs returns the jobs that another member may get, and ends the others with the event ifBound. q.mu is held.
+// releaseJobs returns the jobs that another member may get, and ends the others with the event ifBound. The caller has locked q.mu.
 func (q *Queue) releaseJobs(tx *txn.Tx, r Release, ifBound fate.Event, n *Released) error {
 	if q.isLeaving() || !q.hasLatestState() {
 		return ErrMoving

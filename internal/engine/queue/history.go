@@ -59,7 +59,7 @@ func (l *dropCounter) isWorthSaving() bool {
 	return l.total() > 2*l.saved
 }
 
-// history returns the facts that the next owner of the session gets. q.mu is held.
+// history returns the facts that the next owner of the session gets. The caller has locked q.mu.
 func (q *Queue) history() History {
 	return History{Dropped: q.drops.total(), HasDiverged: q.divergence.hasHappened.Load(), OfflineSince: q.absence.since, OfflineReason: q.absence.reason}
 }

@@ -27,10 +27,10 @@ type Import struct {
 	connectedAt uint64
 	// earlier has the identifiers that former imports have left open, by the hash of their content. It is read at the first
 	// renumbered packet.
-	earlier map[uint32][]heldID
+	earlier map[uint32][]earlierID
 }
 
-type heldID struct {
+type earlierID struct {
 	pid     uint16
 	message message.ID
 }
@@ -178,7 +178,7 @@ func (im *Import) storeID(tx *txn.Tx, p ImportedPacket) (isNew bool) {
 	isRepeated := false
 	if p.IsRenumbered {
 		isRepeated = im.takeEarlierID(tx, p, record.Sum)
-	} else if held := q.inbound.byID.find(p.PacketID); held != nil && p.Dup && held.sum == record.Sum {
+	} else if open := q.inbound.byID.find(p.PacketID); open != nil && p.Dup && open.sum == record.Sum {
 		return false
 	}
 	q.inbound.removeID(p.PacketID)
@@ -197,7 +197,7 @@ func (im *Import) takeEarlierID(tx *txn.Tx, p ImportedPacket, sum uint32) bool {
 	for p.Dup && len(im.earlier[sum]) > 0 {
 		first := im.earlier[sum][0]
 		im.earlier[sum] = im.earlier[sum][1:]
-		if held := q.inbound.byID.find(first.pid); held != nil && held.id == first.message {
+		if open := q.inbound.byID.find(first.pid); open != nil && open.id == first.message {
 			q.inbound.removeID(first.pid)
 			tx.Batch().DeleteInbound(q.id, first.pid)
 			return true
@@ -208,11 +208,11 @@ func (im *Import) takeEarlierID(tx *txn.Tx, p ImportedPacket, sum uint32) bool {
 
 // indexEarlierIDs sorts the identifiers, because the other broker resends in their order.
 func (im *Import) indexEarlierIDs() {
-	im.earlier = map[uint32][]heldID{}
+	im.earlier = map[uint32][]earlierID{}
 	all := im.q.inbound.byID.all()
 	slices.SortFunc(all, func(a, b *inboundMessage) int { return cmp.Compare(a.pid, b.pid) })
 	for _, m := range all {
-		im.earlier[m.sum] = append(im.earlier[m.sum], heldID{m.pid, m.id})
+		im.earlier[m.sum] = append(im.earlier[m.sum], earlierID{m.pid, m.id})
 	}
 }
 

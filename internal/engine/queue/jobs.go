@@ -134,8 +134,8 @@ func (a *Attachment) SetPublishing(on bool) {
 	}
 }
 
-// HoldsJobs reports whether the connection has been sent a job that it has not finished.
-func (a *Attachment) HoldsJobs() bool {
+// HasUnfinishedJobs reports whether the connection has been sent a job that it has not finished.
+func (a *Attachment) HasUnfinishedJobs() bool {
 	a.q.mu.Lock()
 	defer a.q.mu.Unlock()
 	return a.q.att == a && a.q.inflight.turns.begun > 0
@@ -177,7 +177,7 @@ func (in *arrival) acceptJob() bool {
 	return false
 }
 
-// findObstacle returns the event for a job that the client cannot receive at present, and otherwise fate.None. q.mu is held.
+// findObstacle returns the event for a job that the client cannot receive at present, and otherwise fate.None. The caller has locked q.mu.
 func (q *Queue) findObstacle(m *message.Message, group, filter string) fate.Event {
 	switch h := q.backlog.blocked; {
 	case !q.isReceiving() || q.att.isDrained || h.isGroupForbidden(group, filter):
@@ -221,7 +221,7 @@ func (j *jobs) reportFinished(tx *txn.Tx, groups Groups, member message.SessionI
 	j.finished = j.finished[:0]
 }
 
-// takeJobs removes the jobs of the wanted groups for which decide returns an event. q.mu is held.
+// takeJobs removes the jobs of the wanted groups for which decide returns an event. The caller has locked q.mu.
 func (q *Queue) takeJobs(isWanted func(groupKey) bool, decide func(*entry) fate.Event) error {
 	stored, err := q.readJobs(isWanted)
 	q.takeReadJobs(stored, isWanted, decide)
@@ -244,7 +244,7 @@ func (q *Queue) takeReadJobs(stored []Stored, isWanted func(groupKey) bool, deci
 	q.takeStored(stored, take)
 }
 
-// readJobs returns the stored jobs of the wanted groups. q.mu is held.
+// readJobs returns the stored jobs of the wanted groups. The caller has locked q.mu.
 func (q *Queue) readJobs(isWanted func(groupKey) bool) ([]Stored, error) {
 	if err := q.indexJobs(); err != nil {
 		return nil, err
@@ -293,7 +293,7 @@ func (q *Queue) mayHaveJobs() bool {
 	return !q.stored || q.jobs.isUnread || len(q.jobs.stored) > 0
 }
 
-// indexJobs finds the jobs that a previous process has stored. q.mu is held.
+// indexJobs finds the jobs that a previous process has stored. The caller has locked q.mu.
 func (q *Queue) indexJobs() error {
 	if !q.jobs.isUnread {
 		return nil
@@ -308,7 +308,7 @@ func (q *Queue) indexJobs() error {
 }
 
 // finishJobs finishes all jobs of a session that has ended. It returns false, and changes nothing, if they cannot be read at present.
-// The jobs in a damaged file never can, and are counted as lost. q.mu is held.
+// The jobs in a damaged file never can, and are counted as lost. The caller has locked q.mu.
 func (end ending) finishJobs() bool {
 	q, all := end.q, func(groupKey) bool { return true }
 	stored, err := q.readJobs(all)
@@ -408,12 +408,12 @@ func (q *Queue) returnJobs(isStalled bool) {
 // isBound reports whether the member may have received a job with QoS 2, so that no other member may get it.
 func (e *entry) isBound() bool { return e.job.IsBound || e.qos == 2 && e.state >= entrySent }
 
-// isWithClient reports whether the present connection has been sent a job. q.mu is held.
+// isWithClient reports whether the present connection has been sent a job. The caller has locked q.mu.
 func (q *Queue) isWithClient(e *entry) bool {
 	return e.state >= entrySent && q.att != nil && e.sentHere
 }
 
-// decideReturn keeps a job that was sent with QoS 2 [MQTT-4.8.2-4], or on the present connection. q.mu is held.
+// decideReturn keeps a job that was sent with QoS 2 [MQTT-4.8.2-4], or on the present connection. The caller has locked q.mu.
 func (q *Queue) decideReturn(e *entry, isStalled bool) fate.Event {
 	if e.isBound() || q.isWithClient(e) {
 		return fate.None

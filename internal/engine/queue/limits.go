@@ -9,7 +9,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 )
 
-// isMemoryFull reports whether the messages in memory have reached MaxOnlineBytes or the memory budget. q.mu is held.
+// isMemoryFull reports whether the messages in memory have reached MaxOnlineBytes or the memory budget. The caller has locked q.mu.
 func (q *Queue) isMemoryFull() bool {
 	return q.opts.MaxOnlineBytes > 0 && int64(q.backlog.memory.bytes+q.inflight.bytes) >= q.opts.MaxOnlineBytes || q.isOverBudget()
 }
@@ -68,7 +68,7 @@ func (q *Queue) isOnlineWithRoom(d *Delivery) bool {
 }
 
 // applyMaxOnline applies max_online_messages to the messages that arrived while the session
-// was offline: a fifo queue keeps the oldest, a lifo queue the newest. q.mu is held.
+// was offline: a fifo queue keeps the oldest, a lifo queue the newest. The caller has locked q.mu.
 func (q *Queue) applyMaxOnline() {
 	b := &q.backlog
 	countOver := func() int { return b.len() - b.blocked.len() - q.opts.MaxOnline }
@@ -91,7 +91,7 @@ func (q *Queue) applyMaxOnline() {
 	b.surplus = surplus{count: b.surplus.count + over, keep: b.onDisk - b.blocked.len(), end: q.ledger.endSeq()}
 }
 
-// dropEntry drops a waiting message that exceeds a limit. q.mu is held.
+// dropEntry drops a waiting message that exceeds a limit. The caller has locked q.mu.
 func (q *Queue) dropEntry(e *entry) {
 	if e.isJob() { // only the limits of its group may drop it
 		q.finishJob(e, fate.Unavailable)
@@ -101,7 +101,7 @@ func (q *Queue) dropEntry(e *entry) {
 	q.discardEntry(e, loss.QueueFull)
 }
 
-// discardEntry deletes a message that is not in the backlog any more, and reports it. q.mu is held.
+// discardEntry deletes a message that is not in the backlog any more, and reports it. The caller has locked q.mu.
 func (q *Queue) discardEntry(e *entry, why loss.Reason) {
 	e.state = entryRemoved
 	q.finishJob(e, fate.Deleted)

@@ -13,7 +13,7 @@ func (o *Options) FixLimits(online, offline *int) {
 	}
 }
 
-// messageLimit returns the limit for the waiting messages, or -1. q.mu is held.
+// messageLimit returns the limit for the waiting messages, or -1. The caller has locked q.mu.
 func (q *Queue) messageLimit() int {
 	if q.att != nil {
 		return q.onlineLimit()
@@ -39,7 +39,7 @@ func (q *Queue) adjustLimit(configured int, followsDisk bool) int {
 	return configured
 }
 
-// updateOfflineLimits applies changed settings, because an offline client cannot fetch them by connecting. q.mu is held.
+// updateOfflineLimits applies changed settings, because an offline client cannot fetch them by connecting. The caller has locked q.mu.
 func (q *Queue) updateOfflineLimits() {
 	isLive := q.opts.HasLiveOfflineCount || q.opts.HasLiveOfflineBytes
 	if q.att != nil || !isLive {
@@ -60,7 +60,7 @@ func (q *Queue) updateOfflineLimits() {
 }
 
 // hasUnstoredRoom reports whether the count admits another QoS 0 message. If the stored messages follow the disk, only those in
-// memory count. q.mu is held.
+// memory count. The caller has locked q.mu.
 func (q *Queue) hasUnstoredRoom() bool {
 	count := q.countUnblocked()
 	if q.stored && q.opts.OnlineFollowsDisk {

@@ -36,8 +36,8 @@ func (r *rig) drainLarge(a *Attachment, c *consumer, want int) []string {
 	return got
 }
 
-// heldBytes returns the size of the messages in memory.
-func (q *Queue) heldBytes() int {
+// bytesInMemory returns the size of the messages in memory.
+func (q *Queue) bytesInMemory() int {
 	q.lock()
 	defer q.mu.Unlock()
 	return q.backlog.memory.bytes + q.inflight.bytes
@@ -67,7 +67,7 @@ func TestBytesInMemory(t *testing.T) {
 			a, k := r.attach(Options{MaxOnline: -1, MaxOffline: -1, MaxInflight: 20, MaxOnlineBytes: limit, LIFO: c.lifo})
 			for range count {
 				_ = r.large(c.qos) // the publisher gets no error for a limit
-				if n := a.q.heldBytes(); n > limit+msgstore.PageBytes+2*(largeSize+200) {
+				if n := a.q.bytesInMemory(); n > limit+msgstore.PageBytes+2*(largeSize+200) {
 					t.Fatalf("%d bytes are in memory", n)
 				}
 			}
@@ -77,7 +77,7 @@ func TestBytesInMemory(t *testing.T) {
 			if out := a.Pull(nil, 10); len(out) != 0 {
 				t.Errorf("%d more", len(out))
 			}
-			if n := a.q.heldBytes(); n != 0 {
+			if n := a.q.bytesInMemory(); n != 0 {
 				t.Errorf("an empty queue has %d bytes", n)
 			}
 			for _, name := range []string{"queue_message_drop", "queue_message_drop_bytes"} {
@@ -109,7 +109,7 @@ func TestLongQueueOfLargeMessages(t *testing.T) {
 			var got []string
 			for len(got) < count {
 				got = append(got, r.drainLarge(a, k, 1)...)
-				if n := a.q.heldBytes(); n > msgstore.PageBytes+7*(largeSize+200) {
+				if n := a.q.bytesInMemory(); n > msgstore.PageBytes+7*(largeSize+200) {
 					t.Fatalf("%d bytes are in memory", n)
 				}
 			}

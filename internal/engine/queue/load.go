@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// loadExtent reads once how many messages the queue has on disk, and which tickets it has seen. q.mu is held.
+// loadExtent reads once how many messages the queue has on disk, and which tickets it has seen. The caller has locked q.mu.
 func (q *Queue) loadExtent() error {
 	if q.extentLoaded || !q.stored {
 		return nil
@@ -26,7 +26,7 @@ func (q *Queue) loadExtent() error {
 	return nil
 }
 
-// loadInbound reads once the packet identifiers of the QoS 2 messages that the client was publishing. q.mu is held.
+// loadInbound reads once the packet identifiers of the QoS 2 messages that the client was publishing. The caller has locked q.mu.
 func (q *Queue) loadInbound() error {
 	if q.inboundLoaded || !q.stored {
 		return nil
@@ -42,7 +42,7 @@ func (q *Queue) loadInbound() error {
 	return nil
 }
 
-// prepareChange returns an error unless the stored messages can be changed. q.mu is held.
+// prepareChange returns an error unless the stored messages can be changed. The caller has locked q.mu.
 func (q *Queue) prepareChange() error {
 	switch {
 	case q.closed:
@@ -54,7 +54,7 @@ func (q *Queue) prepareChange() error {
 }
 
 // loadHead reads the state that a connection needs first: the messages in flight in both
-// directions when the process ended. q.mu is held.
+// directions when the process ended. The caller has locked q.mu.
 func (q *Queue) loadHead() error {
 	err := errors.Join(q.loadExtent(), q.loadInbound())
 	if err != nil || q.windowLoaded || !q.stored {
@@ -67,8 +67,8 @@ func (q *Queue) loadHead() error {
 	return err
 }
 
-// loadInFlight reads the messages that have packet identifiers, wherever they are in the queue. q.mu
-// is held.
+// loadInFlight reads the messages that have packet identifiers, wherever they are in the queue.
+// The caller has locked q.mu.
 func (q *Queue) loadInFlight() error {
 	var seqs []uint64
 	uses := map[uint16]int{}

@@ -36,14 +36,14 @@ func (w *inflight) isOverBudget() bool {
 	return w.bytes >= windowUnit && w.pool != nil && w.pool.IsFull()
 }
 
-// isOverBudget reports whether the waiting messages have reached the size that ShedMemory allows. q.mu is held.
+// isOverBudget reports whether the waiting messages have reached the size that ShedMemory allows. The caller has locked q.mu.
 func (q *Queue) isOverBudget() bool {
 	limit := q.m.maxBacklogBytes.Load()
 	return limit > 0 && int64(q.backlog.memory.bytes) >= limit
 }
 
 // isTooLarge reports whether one message alone exceeds the size that ShedMemory allows. A client that has taken all earlier
-// messages still gets it, until the budget is used up: other nodes go on sending then. q.mu is held.
+// messages still gets it, until the budget is used up: other nodes go on sending then. The caller has locked q.mu.
 func (q *Queue) isTooLarge(size int) bool {
 	limit := q.m.maxBacklogBytes.Load()
 	if limit == 0 || size <= windowUnit {
@@ -141,7 +141,7 @@ func (s shedding) cutBacklog() bool {
 	return hasDropped
 }
 
-// cutList is cutBacklog for one list. q.mu is held.
+// cutList is cutBacklog for one list. The caller has locked q.mu.
 func (s shedding) cutList(memory *entryList, limit int64) bool {
 	count, total, older := memory.Len(), int64(memory.bytes), int64(0)
 	memory.Filter(func(e *entry) bool {

@@ -40,7 +40,7 @@ func (m *Manager) Merge(ctx context.Context, id message.SessionID, p Page) error
 	return nil
 }
 
-// merger applies ticket.Merge to a queue in one transaction. Queue.mu is held.
+// merger applies ticket.Merge to a queue in one transaction. Its caller has locked Queue.mu.
 type merger struct {
 	q         *Queue
 	tx        *txn.Tx

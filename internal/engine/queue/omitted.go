@@ -30,7 +30,7 @@ func (m *Manager) ListNeeded(id message.SessionID, p *Page) (needed []message.Re
 }
 
 // needsMessage reports whether an entry of another store lacks a message that its merge depends on. If the queue has seen the
-// ticket, it either has the message or is done with it. q.mu is held.
+// ticket, it either has the message or is done with it. The caller has locked q.mu.
 func (q *Queue) needsMessage(s *Stored) bool {
 	mayNeedRelease := s.Entry.QoS == 2 && s.Entry.PacketID != 0
 	return s.Message == nil && (mayNeedRelease || !q.ledger.seen.Has(s.Entry.Ticket.ID))

@@ -18,7 +18,7 @@ func (m *Manager) newQueue(r OpenRequest) *Queue {
 	return q
 }
 
-// applyRequest assigns the queue to a registration. q.mu is held.
+// applyRequest assigns the queue to a registration. The caller has locked q.mu.
 func (q *Queue) applyRequest(r OpenRequest) {
 	q.setOptions(r.Options)
 	q.epoch, q.expiry = r.Epoch, r.Expiry

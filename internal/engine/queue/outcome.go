@@ -53,7 +53,7 @@ type attempt struct {
 func (e *entry) request() fate.Request { return fate.Request(e.job.Request) }
 
 // isRequestInDoubt reports whether another owner of the session may have acted on the request for a job. A second retry would
-// repeat the job. q.mu is held.
+// repeat the job. The caller has locked q.mu.
 func (q *Queue) isRequestInDoubt(e *entry) bool {
 	if e.isRequestedHere {
 		return e.qos == 2 && q.att == nil && q.isBeingDrained()
@@ -126,7 +126,7 @@ func (a *Attachment) RecordRequest(pid uint16, r JobRequest, errorText string) e
 }
 
 // setRequest stores the request for a QoS 2 job. Its exchange may end on another node or after a restart, and the application does not
-// see the job again then. q.mu is held.
+// see the job again then. The caller has locked q.mu.
 func (c *contents) setRequest(e *entry, r fate.Request) {
 	isNew := e.request() != r
 	e.job.Request, e.isRequestedHere = msgstore.Request(r), true

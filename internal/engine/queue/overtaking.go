@@ -15,7 +15,7 @@ func (j *jobs) markOvertaking(dispatchID ticket.ID) {
 	j.overtaking[dispatchID] = true
 }
 
-// returnOvertaking reports whether a transaction has to follow. q.mu is held.
+// returnOvertaking reports whether a transaction has to follow. The caller has locked q.mu.
 func (q *Queue) returnOvertaking() (hasReturned bool) {
 	marked := q.jobs.overtaking
 	if !q.move.isIncomplete() {

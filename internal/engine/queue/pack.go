@@ -19,7 +19,7 @@ func (q *Queue) lock() {
 	}
 }
 
-// unpack restores the contents. q.mu is held.
+// unpack restores the contents. The caller has locked q.mu.
 func (q *Queue) unpack() {
 	p := &q.packed
 	q.contents = &contents{
@@ -30,7 +30,7 @@ func (q *Queue) unpack() {
 	q.inflight.setLimits(*q.opts, q.stored)
 }
 
-// packIfIdle frees the contents of an offline queue, if unpack can restore them. q.mu is held.
+// packIfIdle frees the contents of an offline queue, if unpack can restore them. The caller has locked q.mu.
 func (q *Queue) packIfIdle() {
 	if q.contents == nil || q.att != nil || !q.isOnDiskOnly() {
 		return
@@ -58,14 +58,14 @@ type lengths struct {
 	backlogBytes, windowBytes int
 }
 
-// measure is readLengths for a caller that does not hold q.mu.
+// measure is readLengths for a caller that has not locked q.mu.
 func (q *Queue) measure() lengths {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.readLengths()
 }
 
-// readLengths counts the messages without unpacking the queue. q.mu is held.
+// readLengths counts the messages without unpacking the queue. The caller has locked q.mu.
 func (q *Queue) readLengths() lengths {
 	if q.contents == nil {
 		return lengths{waiting: q.packed.onDisk}

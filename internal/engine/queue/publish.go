@@ -31,7 +31,7 @@ func hashContent(topic string, payload []byte) uint32 {
 }
 
 // takeInbound makes the inbound identifiers of this connection replace those of all earlier ones. That waits for the first QoS 2
-// packet, because a client that has given up before CONNACK has released nothing. q.mu is held.
+// packet, because a client that has given up before CONNACK has released nothing. The caller has locked q.mu.
 func (a *Attachment) takeInbound() {
 	if !a.ownsInbound {
 		a.ownsInbound = true

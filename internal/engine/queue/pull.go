@@ -81,7 +81,7 @@ func (a *Attachment) pull(dst []Out, limit int, mayRead bool) (packets []Out, is
 
 // sendWaiting moves waiting messages into the window while there is room, and adds their packets to p. A PUBLISH of QoS 2
 // waits until its packet identifier is stored, because the client must never see the message under two identifiers.
-// q.mu is held.
+// The caller has locked q.mu.
 func (a *Attachment) sendWaiting(p *pull) {
 	q, b := a.q, &a.q.backlog
 	for !p.isFull() && b.memory.Len() > 0 {
@@ -91,7 +91,7 @@ func (a *Attachment) sendWaiting(p *pull) {
 		e := b.order.next(&b.memory)
 		expired := e.msg.Expired(p.now)
 		if needsSlot := e.qos > 0 && !expired; needsSlot {
-			if q.inflight.toSend.Len() > p.limit || q.holdIfEarly(e) || !q.inflight.reserveSlot(e) {
+			if q.inflight.toSend.Len() > p.limit || q.waitIfEarly(e) || !q.inflight.reserveSlot(e) {
 				break
 			}
 		}
@@ -113,7 +113,7 @@ func (a *Attachment) sendWaiting(p *pull) {
 }
 
 // startRetryTimer starts the timer for packets that are not acknowledged on the open
-// connection. q.mu is held.
+// connection. The caller has locked q.mu.
 func (a *Attachment) startRetryTimer() {
 	q := a.q
 	if q.opts.RetryInterval <= 0 || q.inflight.len() == 0 || q.retryTimer != nil {
@@ -160,7 +160,7 @@ func (a *Attachment) readPage() bool {
 	return len(page) > 0
 }
 
-// retryReadLater wakes the connection after a pause, because nothing else may do so. q.mu is held.
+// retryReadLater wakes the connection after a pause, because nothing else may do so. The caller has locked q.mu.
 func (a *Attachment) retryReadLater() {
 	if a.willRetryRead {
 		return
@@ -177,7 +177,7 @@ func (a *Attachment) retryReadLater() {
 // readRetryPause is the pause after which a failed read is repeated.
 const readRetryPause = time.Second
 
-// placePage moves messages that were read from disk into memory, except for those in flight. q.mu is held.
+// placePage moves messages that were read from disk into memory, except for those in flight. The caller has locked q.mu.
 func (a *Attachment) placePage(page []Stored) {
 	q, b, window := a.q, &a.q.backlog, a.q.inflight.entriesBySeq()
 	for _, s := range page {
@@ -198,7 +198,7 @@ func (a *Attachment) placePage(page []Stored) {
 }
 
 // placeStored puts a message that was read from disk into the window or the backlog in memory.
-// q.mu is held.
+// The caller has locked q.mu.
 func (a *Attachment) placeStored(s Stored) {
 	q, e := a.q, entryOf(s)
 	q.backlog.uncountStored()

@@ -95,7 +95,7 @@ type WaitingMessage struct {
 }
 
 // Messages calls fn with the messages of a session in the order of sending, starting at a
-// position, until fn returns false. No lock is held meanwhile.
+// position, until fn returns false. Nothing is locked meanwhile.
 func (m *Manager) Messages(id message.SessionID, from uint64, how msgstore.Inspection, fn func(WaitingMessage) bool) error {
 	q := m.Get(id)
 	if q == nil {

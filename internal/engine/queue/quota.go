@@ -43,7 +43,7 @@ func (m *Manager) ApplyStoredQuota(quota int64, findUser func(message.SessionID)
 	return exceeding
 }
 
-// isOverQuota reports whether ApplyStoredQuota keeps the queue from growing. q.mu is held.
+// isOverQuota reports whether ApplyStoredQuota keeps the queue from growing. The caller has locked q.mu.
 func (q *Queue) isOverQuota() bool {
 	limits := q.m.quotaLimits.Load()
 	if limits == nil {

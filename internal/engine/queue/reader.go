@@ -10,7 +10,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// entryReader reads the stored entries of a queue, with the changes that are not durable yet. It is valid while Queue.mu is held.
+// entryReader reads the stored entries of a queue, with the changes that are not durable yet. It is valid while Queue.mu is locked.
 type entryReader struct {
 	store    Store
 	id       message.SessionID
@@ -89,7 +89,7 @@ func (r entryReader) readSpan(span ticket.Span, limit int) (list []Stored, read 
 }
 
 // readMessages returns the messages at some places, which are in ascending order. Messages that are gone are missing from the
-// result. It reads a large message only if that is not in flight. q.mu is held.
+// result. It reads a large message only if that is not in flight. The caller has locked q.mu.
 func (q *Queue) readMessages(seqs []uint64) (list []Stored, err error) {
 	r, window := q.newLister(), q.inflight.entriesBySeq()
 	for len(seqs) > 0 {
@@ -115,7 +115,7 @@ func (q *Queue) readMessages(seqs []uint64) (list []Stored, err error) {
 	return list, nil
 }
 
-// loadMessage completes an entry whose message was omitted. inFlight is the same entry in the window, or nil. q.mu is held.
+// loadMessage completes an entry whose message was omitted. inFlight is the same entry in the window, or nil. The caller has locked q.mu.
 func (q *Queue) loadMessage(s *Stored, inFlight *entry) (err error) {
 	switch {
 	case s.Message != nil:

@@ -29,7 +29,7 @@ func (q *Queue) onRecordSaved(*txn.Tx) {
 	q.packIfIdle()
 }
 
-// putRecord adds the record of the session to b. q.mu is held.
+// putRecord adds the record of the session to b. The caller has locked q.mu.
 func (q *Queue) putRecord(b *msgstore.Batch) {
 	r := &message.SessionRecord{
 		ID: q.id, Epoch: q.epoch, Expiry: q.expiry, UpperHalf: q.inflight.upperHalf, InGroups: q.subs.inGroups,
@@ -69,7 +69,7 @@ func (m *Manager) newStoredQueue(r *message.SessionRecord) *Queue {
 }
 
 // dateCrash begins the absence of a client that was connected to the previous process. The clock may have been set forward since the
-// record was read. q.mu is held.
+// record was read. The caller has locked q.mu.
 func (q *Queue) dateCrash() {
 	if q.absence.isUndated && !q.absence.since.IsZero() {
 		q.absence.since = q.m.clock().Now()

@@ -28,7 +28,7 @@ func (m *Manager) ExpectOfferAgain(id message.SessionID, entry ticket.ID) {
 	}
 }
 
-// findReoffered returns nil for nearly all queues. q.mu is held.
+// findReoffered returns nil for nearly all queues. The caller has locked q.mu.
 func (q *Queue) findReoffered() reoffered {
 	found, _ := q.m.reoffered.Load(q)
 	entries, _ := found.(reoffered)
@@ -66,7 +66,7 @@ func (g *merger) mergeReoffered(pair ticket.Pair, theirs *msgstore.Entry) {
 	}
 }
 
-// dropReoffered removes these entries from a queue that has ended, before its losses are counted. q.mu is held.
+// dropReoffered removes these entries from a queue that has ended, before its losses are counted. The caller has locked q.mu.
 func (end ending) dropReoffered() {
 	q := end.q
 	var seqs []uint64

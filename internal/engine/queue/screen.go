@@ -73,12 +73,12 @@ func (a *Attachment) CheckDeliveries(check DeliveryCheck) {
 }
 
 // isWithheld reports whether the connection is known to refuse a message. Such a message does not enter the queue, where it
-// would take the place of others. q.mu is held.
+// would take the place of others. The caller has locked q.mu.
 func (q *Queue) isWithheld(s Subject) bool {
 	return q.att != nil && q.att.screen != nil && q.att.screen.check.TryDecide(s) == Withheld
 }
 
-// isArrivalWithheld is isWithheld for the session's own subscriptions, also while it is offline. q.mu is held.
+// isArrivalWithheld is isWithheld for the session's own subscriptions, also while it is offline. The caller has locked q.mu.
 func (q *Queue) isArrivalWithheld(d *Delivery) bool {
 	if d.Group != "" {
 		return false
@@ -151,7 +151,7 @@ func (w *inflight) countFreePlaces(limit int) int {
 }
 
 // admitWaiting removes the withheld messages from the front of the backlog, and reports whether the next one may leave it.
-// q.mu is held.
+// The caller has locked q.mu.
 func (s *screen) admitWaiting(q *Queue, limit int) bool {
 	b := &q.backlog
 	for b.memory.Len() > 0 && !s.isStopped() {
@@ -173,7 +173,7 @@ func (s *screen) admitWaiting(q *Queue, limit int) bool {
 	return false
 }
 
-// addWaitingQuestions asks about the next n messages of the backlog, so that they can be written together. q.mu is held.
+// addWaitingQuestions asks about the next n messages of the backlog, so that they can be written together. The caller has locked q.mu.
 func (s *screen) addWaitingQuestions(q *Queue, n int) {
 	list := q.backlog.memory.All()
 	for i := range min(n, len(list)) {
@@ -185,7 +185,7 @@ func (s *screen) addWaitingQuestions(q *Queue, n int) {
 	}
 }
 
-// withholdEntry ends a message that has left the backlog or the window. A job returns to its group. q.mu is held.
+// withholdEntry ends a message that has left the backlog or the window. A job returns to its group. The caller has locked q.mu.
 func (q *Queue) withholdEntry(e *entry, v Verdict) {
 	e.state = entryRemoved
 	q.m.withheld.Inc()
@@ -201,7 +201,7 @@ func (q *Queue) withholdEntry(e *entry, v Verdict) {
 }
 
 // withholdInWindow removes the withheld messages that have a packet identifier. A former connection may have received
-// some of them, so their identifiers are retired. q.mu is held.
+// some of them, so their identifiers are retired. The caller has locked q.mu.
 func (s *screen) withholdInWindow(tx *txn.Tx, q *Queue) {
 	for _, e := range q.inflight.entries() {
 		if !e.revealsMessage() {
@@ -221,7 +221,7 @@ func (s *screen) withholdInWindow(tx *txn.Tx, q *Queue) {
 	}
 }
 
-// resolveScreen does the work that has stopped a pull, and reports whether that may continue. The lock is not held.
+// resolveScreen does the work that has stopped a pull, and reports whether that may continue. The caller has not locked q.mu.
 func (a *Attachment) resolveScreen(p *pull) (mayContinue bool) {
 	s := p.screen
 	if s.hasWithheldInWindow {

@@ -165,7 +165,7 @@ func (ss *sharedSession) addQueue(b *Queue) error {
 }
 
 // deliverMessage delivers d to all queues, or to one in balance mode. It succeeds if any of them accepts d. tx is nil for a
-// message that is not stored. The lock is held meanwhile, so that all queues have the same order.
+// message that is not stored. The lock stays taken meanwhile, so that all queues have the same order.
 func (ss *sharedSession) deliverMessage(tx *txn.Tx, d Delivery) (err error) {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
@@ -191,8 +191,8 @@ func (ss *sharedSession) deliverMessage(tx *txn.Tx, d Delivery) (err error) {
 	return err
 }
 
-// chooseQueue returns the next queue in rotation that has a connection and room for d. ss.mu is
-// held.
+// chooseQueue returns the next queue in rotation that has a connection and room for d.
+// The caller has locked ss.mu.
 func (ss *sharedSession) chooseQueue(d *Delivery) *Queue {
 	n := len(ss.queues)
 	at := ss.nextTurn % n

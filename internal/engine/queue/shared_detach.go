@@ -45,8 +45,8 @@ func (ss *sharedSession) detachConnection(a *Attachment, o DetachOptions) bool {
 }
 
 // endQueue removes q from the session, and gives the messages that only q has to the other queues. The
-// last one is merged into the session's own. It reports whether q was the last one. ss.mu is held, and
-// released.
+// last one is merged into the session's own. It reports whether q was the last one.
+// The caller has locked ss.mu, and this method unlocks it.
 func (ss *sharedSession) endQueue(q *Queue) (isLast bool) {
 	end, main := ss.findExclusive(q), ss.sessionQueue
 	ss.queues = slices.DeleteFunc(ss.queues, func(other *Queue) bool { return other == q })
@@ -69,7 +69,7 @@ func (ss *sharedSession) endQueue(q *Queue) (isLast bool) {
 }
 
 // findExclusive returns the end of the messages that only q has: those below that sequence number.
-// ss.mu is held.
+// The caller has locked ss.mu.
 func (ss *sharedSession) findExclusive(q *Queue) (end uint64) {
 	end = math.MaxUint64
 	if ss.mode == Balance {

@@ -18,7 +18,7 @@ func (a *Attachment) StopSending() {
 	}
 }
 
-// isSending reports whether the connection gets new messages. q.mu is held.
+// isSending reports whether the connection gets new messages. The caller has locked q.mu.
 func (a *Attachment) isSending() bool { return !a.isFinishing && !a.q.m.isStopping.Load() }
 
 // Exchanges counts the unfinished exchanges of a connection.

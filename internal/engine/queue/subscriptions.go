@@ -94,7 +94,7 @@ func (q *Queue) updateSubscriptions(list func() []message.Subscription) {
 	q.mu.Unlock()
 }
 
-// storeSubscriptions commits changes of the stored subscriptions. The caller holds subscriptionsMu.
+// storeSubscriptions commits changes of the stored subscriptions. The caller has locked subscriptionsMu.
 func (q *Queue) storeSubscriptions(changed []message.Subscription, removed []string) {
 	q.commit(func(tx *txn.Tx) {
 		if q.closed || len(changed)+len(removed) == 0 {

@@ -156,7 +156,8 @@ func (w sweep) dropDueSpans(ctx context.Context) error {
 	return nil
 }
 
-// dropIfExpired reports whether it has counted a waiting message as expired. A stored one otherwise returns to the index. q.mu is held.
+// dropIfExpired reports whether it has counted a waiting message as expired. A stored one otherwise returns to the index.
+// The caller has locked q.mu.
 func (w sweep) dropIfExpired(e *entry) bool {
 	switch q := w.q; {
 	case e.pid != 0 || isRelease(e.msg):

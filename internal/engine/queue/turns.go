@@ -80,7 +80,7 @@ func (t *turns) park(o packetOut) {
 	o.e.beginWait()
 }
 
-// startDueTimer has the parked packets looked at again when their pause has ended. q.mu is held.
+// startDueTimer has the parked packets looked at again when their pause has ended. The caller has locked q.mu.
 func (a *Attachment) startDueTimer() {
 	q := a.q
 	t := &q.inflight.turns
@@ -112,7 +112,7 @@ func (t *turns) stopDueTimer() {
 	}
 }
 
-// correctDueTimes keeps the parked jobs from waiting for the time by which the clock has been set back. q.mu is held.
+// correctDueTimes keeps the parked jobs from waiting for the time by which the clock has been set back. The caller has locked q.mu.
 func (q *Queue) correctDueTimes() {
 	t := &q.inflight.turns
 	for _, o := range t.parked {
@@ -179,7 +179,7 @@ func (w *inflight) unpark() {
 	}
 }
 
-// listAsWorker includes the queue in CountJobs. q.mu is held.
+// listAsWorker includes the queue in CountJobs. The caller has locked q.mu.
 func (q *Queue) listAsWorker() {
 	if !q.jobs.isListed {
 		q.jobs.isListed = true

@@ -95,12 +95,12 @@ func (d *dueEvictions) add(q *Queue) {
 	latch.Signal(d.added)
 }
 
-// hasOfflineRules reports whether Config.OfflineRules decide what the queue's client may read. q.mu is held.
+// hasOfflineRules reports whether Config.OfflineRules decide what the queue's client may read. The caller has locked q.mu.
 func (q *Queue) hasOfflineRules() bool {
 	return q.att == nil && q.stored && q.m.cfg.OfflineRules != nil
 }
 
-// isExcluded reports whether a deny rule excludes a message from the subscriptions of the session. q.mu is held.
+// isExcluded reports whether a deny rule excludes a message from the subscriptions of the session. The caller has locked q.mu.
 func (q *Queue) isExcluded(d *Delivery) bool {
 	if q.hasOfflineRules() {
 		return d.Group == "" && q.m.cfg.OfflineRules.IsDenied(q.sessionID(), d.Message.Topic)
@@ -108,7 +108,7 @@ func (q *Queue) isExcluded(d *Delivery) bool {
 	return q.backlog.blocked.isDiscarded(d.Group, d.Message.Topic)
 }
 
-// updateEviction returns the search for the current permissions. q.mu is held.
+// updateEviction returns the search for the current permissions. The caller has locked q.mu.
 func (q *Queue) updateEviction() *eviction {
 	rules, v := q.m.cfg.OfflineRules, q.eviction
 	edition, isRefusing := rules.Edition(), q.isRefusing()
@@ -160,7 +160,7 @@ func (in *arrival) admitByPermissions(isAtCountLimit bool) (hasRoom, isDecided b
 	return true, true
 }
 
-// requestEviction has the denied messages deleted from an offline queue that refuses publishers. q.mu is held.
+// requestEviction has the denied messages deleted from an offline queue that refuses publishers. The caller has locked q.mu.
 func (q *Queue) requestEviction() {
 	if !q.hasOfflineRules() {
 		return
@@ -263,7 +263,7 @@ func (q *Queue) isCountedApart(seq uint64) bool {
 	return q.contents != nil && q.backlog.blocked.isSkipped(seq)
 }
 
-// dropIfChosen reports whether it has counted a message as lost. q.mu is held.
+// dropIfChosen reports whether it has counted a message as lost. The caller has locked q.mu.
 func (r *evictionRound) dropIfChosen(e *entry) bool {
 	q, v := r.q, r.shared
 	if q.eviction != v || q.att != nil || !r.chosen[e.seq] { // the client may have returned

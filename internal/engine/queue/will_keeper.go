@@ -47,7 +47,7 @@ func (k *willKeeper) resumeAll() {
 	}
 }
 
-// startWillTimer publishes q.absence.will after a delay. q.mu is held.
+// startWillTimer publishes q.absence.will after a delay. The caller has locked q.mu.
 func (q *Queue) startWillTimer(after time.Duration) {
 	w := q.absence.will
 	q.absence.willTimer = q.m.cfg.Txns.AfterFunc(after, func() {

@@ -40,7 +40,7 @@ func writeOf(e *entry, isNew bool) write {
 	return w
 }
 
-// addStored stores a new entry. q.mu is held.
+// addStored stores a new entry. The caller has locked q.mu.
 func (q *Queue) addStored(e *entry) {
 	w := writeOf(e, true)
 	q.writes.add(w)
@@ -53,7 +53,7 @@ func (q *Queue) addStored(e *entry) {
 	}
 }
 
-// insertEntry stores an entry at the place of its ticket, regardless of the limits. q.mu is held.
+// insertEntry stores an entry at the place of its ticket, regardless of the limits. The caller has locked q.mu.
 func (q *Queue) insertEntry(s Stored) {
 	s.Seq = q.ledger.add(s.Entry.Ticket)
 	q.reportMerge(s.Message, false)
@@ -70,12 +70,13 @@ func (q *Queue) insertEntry(s Stored) {
 	}
 }
 
-// hasPendingChanges reports whether save has work to do. A packed queue has none. q.mu is held.
+// hasPendingChanges reports whether save has work to do. A packed queue has none. The caller has locked q.mu.
 func (q *Queue) hasPendingChanges() bool {
 	return q.contents != nil && q.writes.pending+len(q.jobs.finished) > 0
 }
 
-// save adds the pending changes to tx. A closed queue writes nothing, because that would affect the next session. q.mu is held.
+// save adds the pending changes to tx. A closed queue writes nothing, because that would affect the next session.
+// The caller has locked q.mu.
 func (q *Queue) save(tx *txn.Tx) {
 	q.jobs.reportFinished(tx, q.m.groups, q.sessionID())
 	if q.closed || !q.stored {

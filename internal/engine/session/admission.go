@@ -84,7 +84,7 @@ func (a *admission) acquire(isGone func() bool) error {
 	return err
 }
 
-// hasRoom reports whether one more registration may begin. a.mu is held.
+// hasRoom reports whether one more registration may begin. The caller has locked a.mu.
 func (a *admission) hasRoom() bool {
 	limit := a.settings().MaxConcurrentConnects
 	return limit <= 0 || a.running < limit-min(int(a.cut), limit-1)
@@ -172,7 +172,7 @@ func (a *admission) sweep() {
 }
 
 // estimateWait returns how long the admission of n CONNECTs takes at the best rate so far. The first interval says little,
-// because it may have been spent on an election. a.mu is held.
+// because it may have been spent on an election. The caller has locked a.mu.
 func (a *admission) estimateWait(n int) time.Duration {
 	if a.sweeps < 2 {
 		return 0

@@ -181,10 +181,10 @@ func TestAnswersNotReadAreBounded(t *testing.T) {
 			n := newNode(t, with(func(s *Settings) { s.ReceiveMaxBroker = 100 }))
 			c := n.dial(packet.V5)
 			c.connect(&packet.Connect{ClientID: "a", CleanStart: true})
-			var held func(PublishResult)
+			var unanswered func(PublishResult)
 			n.router.publish = func(_ *message.Message, _ PublishOptions, done func(PublishResult)) {
-				if held == nil { // the first is not answered: all acknowledgements wait
-					held = done
+				if unanswered == nil { // the first is not answered: all acknowledgements wait
+					unanswered = done
 					return
 				}
 				done(PublishResult{})
@@ -203,7 +203,7 @@ func TestAnswersNotReadAreBounded(t *testing.T) {
 					break
 				}
 			}
-			held(PublishResult{})
+			unanswered(PublishResult{})
 		})
 	}
 }

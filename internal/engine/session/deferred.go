@@ -38,7 +38,7 @@ type deferredPackets struct {
 	// lacksTrust: all packets wait for verifyOwner. Only the goroutine uses it.
 	lacksTrust bool
 
-	packetsLock chan struct{}  // held by the goroutine that handles packets; guards the fields below
+	packetsLock chan struct{}  // taken by the goroutine that handles packets; guards the fields below
 	closed      bool           // done is closed or will be at once
 	data        []byte         // the encoded packets
 	charged     int            // bytes of data in Budget.Incoming; see chargeDeferred

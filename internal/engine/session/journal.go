@@ -195,7 +195,7 @@ func (j *journal) countRepeat(i *incident) bool {
 	return true
 }
 
-// omit counts a repetition that is not logged. j.mu must be held.
+// omit counts a repetition that is not logged. The caller has locked j.mu.
 func (j *journal) omit(w *loggedLines, i *incident) {
 	w.omitted++
 	j.omitted.Inc()

@@ -51,7 +51,7 @@ func (m *Manager) checkMemory(msg *message.Message, sender message.Sender) error
 
 // chargeAck counts the message of an acknowledgement that waits for its result. While such messages take too much memory, it
 // pauses the reader until this client's own are answered. Only the answer of a delayed PUBLISH can depend on further packets of a client.
-// c.out.mu is held.
+// The caller has locked c.out.mu.
 func (c *conn) chargeAck(s *ackSlot) {
 	pool := &c.m.cfg.Budget.Incoming
 	pool.Add(s.size)
@@ -67,7 +67,7 @@ func (c *conn) chargeAck(s *ackSlot) {
 
 // chargeDeferred counts a deferred packet that exceeds maxDeferred by itself. If the pool is full then, it pauses the reader until
 // the packet is handled. The reader keeps Manager.readTurn meanwhile, so no other connection completes a large packet to defer it too.
-// The caller holds packetsLock.
+// The caller has taken packetsLock.
 func (c *conn) chargeDeferred(size int) {
 	d, pool := c.deferred, &c.m.cfg.Budget.Incoming
 	d.charged += size
@@ -81,7 +81,7 @@ func (c *conn) chargeDeferred(size int) {
 	c.awaitDeferred()
 }
 
-// releaseDeferred stops counting the packets that have left d.data. The caller holds packetsLock.
+// releaseDeferred stops counting the packets that have left d.data. The caller has taken packetsLock.
 func (c *conn) releaseDeferred(d *deferredPackets) {
 	if handled := d.charged - len(d.data); handled > 0 {
 		d.charged -= handled

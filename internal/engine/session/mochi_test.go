@@ -30,7 +30,7 @@ func TestMochi(t *testing.T) {
 		{"02 QoS 1 and 2 both ways at once do not stall", mochiBothWays},
 		{"03 packet ids of the two directions are apart", mochiPacketIDs},
 		{"04 queued messages keep their order, without DUP", mochiQueuedOrder},
-		{"05 what the receive maximum held back stays in flight", mochiHeldBack},
+		{"05 what the receive maximum kept back stays in flight", mochiKeptBack},
 		{"06 packet ids survive a restart", TestDurableSessionSurvivesRestart},
 		{"07 a length takes no memory", mochiLength},
 		{"08 65,535 levels cost little", mochiLevels},
@@ -203,7 +203,7 @@ func mochiQueuedOrder(t *testing.T) {
 	}
 }
 
-func mochiHeldBack(t *testing.T) {
+func mochiKeptBack(t *testing.T) {
 	for qos := byte(1); qos <= 2; qos++ {
 		n := newNode(t)
 		connect := &packet.Connect{ClientID: "sub", ReceiveMaximum: 1, SessionExpiry: 100, HasSessionExpiry: true}

@@ -22,7 +22,7 @@ type subscriber struct {
 	got    []string
 	seen   map[string]bool
 	open   map[uint16]string // QoS 2 between PUBLISH and PUBREL
-	held   []packet.Packet   // acknowledgements that are not sent yet
+	unsent []packet.Packet   // acknowledgements that are not sent yet
 }
 
 func (s *subscriber) join(present bool) {
@@ -36,22 +36,22 @@ func (s *subscriber) join(present bool) {
 // lose drops the connection before the delayed acknowledgements are sent.
 func (s *subscriber) lose() {
 	s.nc.Close()
-	s.held = nil
+	s.unsent = nil
 	s.join(true)
 }
 
 func (s *subscriber) flush() {
-	for _, p := range s.held {
+	for _, p := range s.unsent {
 		s.send(p)
 	}
-	s.held = nil
+	s.unsent = nil
 }
 
 // next handles one packet. It sends the acknowledgements when the window is full or no packet
 // comes.
 func (s *subscriber) next() {
 	s.t.Helper()
-	if len(s.held) >= s.window || len(s.in) == 0 {
+	if len(s.unsent) >= s.window || len(s.in) == 0 {
 		s.flush()
 	}
 	switch p := s.recv().(type) {
@@ -59,7 +59,7 @@ func (s *subscriber) next() {
 		s.publish(p, string(p.Payload))
 	case *packet.Ack:
 		delete(s.open, p.PacketID)
-		s.held = append(s.held, ackOf(packet.TypePubcomp, p.PacketID))
+		s.unsent = append(s.unsent, ackOf(packet.TypePubcomp, p.PacketID))
 	default:
 		s.t.Fatalf("got %#v", p)
 	}
@@ -71,14 +71,14 @@ func (s *subscriber) publish(p *packet.Publish, name string) {
 		s.t.Fatalf("%s again without DUP", name)
 	}
 	if p.QoS == 1 {
-		s.held = append(s.held, ackOf(packet.TypePuback, p.PacketID))
+		s.unsent = append(s.unsent, ackOf(packet.TypePuback, p.PacketID))
 	} else {
 		former, known := s.open[p.PacketID]
 		if known && former != name || !known && s.seen[name] {
 			s.t.Fatalf("%s under identifier %d, where %q is open: twice", name, p.PacketID, former)
 		}
 		s.open[p.PacketID] = name
-		s.held = append(s.held, ackOf(packet.TypePubrec, p.PacketID))
+		s.unsent = append(s.unsent, ackOf(packet.TypePubrec, p.PacketID))
 	}
 	if !s.seen[name] {
 		s.got = append(s.got, name)

@@ -119,7 +119,7 @@ func (c *conn) publishDelayed(d *deferredPackets) {
 
 // isWorking reports whether a delayed PUBLISH may be the result of a job that the client still holds. A refusal would fail that job.
 func (c *conn) isWorking(delayed *delayedPublish) bool {
-	return c.ctx.Err() == nil && !c.m.shuttingDown.Load() && c.attachment.HoldsJobs() && !c.isMemberOf(delayed.full)
+	return c.ctx.Err() == nil && !c.m.shuttingDown.Load() && c.attachment.HasUnfinishedJobs() && !c.isMemberOf(delayed.full)
 }
 
 // awaitRoom reports whether the router has taken the message before the deadline.

@@ -224,8 +224,8 @@ func TestExhaustedMemory(t *testing.T) {
 				t.Errorf("packet %d got %v", i, ack.Reason)
 			}
 		}
-		if refusals, held := n.metric("memory_refusals"), n.m.cfg.Budget.Incoming.Used(); refusals != 3 || held != 0 {
-			t.Errorf("%d refusals and %d incoming bytes are counted", refusals, held)
+		if refusals, incoming := n.metric("memory_refusals"), n.m.cfg.Budget.Incoming.Used(); refusals != 3 || incoming != 0 {
+			t.Errorf("%d refusals and %d incoming bytes are counted", refusals, incoming)
 		}
 	})
 }

@@ -43,7 +43,8 @@ func (s *idSet) remove(pid uint16) {
 }
 
 // trackRefusal records whether an acknowledgement refuses a QoS 2 message, and gives the PUBCOMP of such a message its error code.
-// It is called when the acknowledgement is encoded, so it sees every kind of refusal, in the order of the client's packets. o.mu is held.
+// It is called when the acknowledgement is encoded, so it sees every kind of refusal, in the order of the client's packets.
+// The caller has locked o.mu.
 func (o *output) trackRefusal(a *ackSlot) {
 	switch {
 	case a.kind == packet.TypePubrec && a.reason.Failed():

@@ -27,10 +27,10 @@ type slot struct {
 	lock  *slotLock // nil while no caller holds or awaits the lock
 }
 
-// slotLock serializes the CONNECTs of a client id and the administrative changes of its session. It is held for
+// slotLock serializes the CONNECTs of a client id and the administrative changes of its session. It stays locked for
 // as long as the cluster takes to answer.
 type slotLock struct {
-	held    chan struct{} // full while the lock is held; callers that wait get it in their order
+	taken   chan struct{} // full while it is locked; callers that wait get it in their order
 	callers int           // the holder and those that wait
 	latest  *conn         // connection of the latest CONNECT, which supersedes those that wait
 	// isOutdated is set when another node registers the session. It reports whether that was after the
@@ -54,7 +54,7 @@ func (m *Manager) lockSession(ctx context.Context, id message.SessionID, c *conn
 		m.slots[id] = s
 	}
 	if s.lock == nil {
-		s.lock = &slotLock{held: make(chan struct{}, 1)}
+		s.lock = &slotLock{taken: make(chan struct{}, 1)}
 	}
 	l := s.lock
 	l.callers++
@@ -63,7 +63,7 @@ func (m *Manager) lockSession(ctx context.Context, id message.SessionID, c *conn
 	}
 	m.mu.Unlock()
 	select {
-	case l.held <- struct{}{}:
+	case l.taken <- struct{}{}:
 	case <-ctx.Done():
 		err = fmt.Errorf("an earlier CONNECT of client %s has not finished: %w", id, ctx.Err())
 	}
@@ -76,19 +76,19 @@ func (m *Manager) lockSession(ctx context.Context, id message.SessionID, c *conn
 		m.removeLockCaller(id, s)
 		return nil, err
 	case c != nil && l.latest != nil && l.latest != c:
-		<-l.held
+		<-l.taken
 		m.removeLockCaller(id, s)
 		return nil, errSuperseded
 	}
 	return func() {
-		<-l.held
+		<-l.taken
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		m.removeLockCaller(id, s)
 	}, nil
 }
 
-// removeLockCaller is called when a caller has released the lock, or has given up. m.mu is held.
+// removeLockCaller is called when a caller has released the lock, or has given up. The caller has locked m.mu.
 func (m *Manager) removeLockCaller(id message.SessionID, s *slot) {
 	s.lock.callers--
 	if s.lock.callers == 0 {

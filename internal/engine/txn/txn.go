@@ -35,7 +35,7 @@ type Manager struct {
 	store Store
 	clock *steady.Clock
 
-	mu        sync.Mutex // held from Begin to Commit
+	mu        sync.Mutex // locked from Begin to Commit
 	issuer    *ticket.Issuer[message.SessionID]
 	submitted submitted
 	// overdue are the OnDurable functions of answered batches. If those have failed, the next batch that succeeds makes them durable too.

@@ -31,7 +31,7 @@ func withRecorder(t *testing.T, test func(*recorder)) {
 
 func (r *recorder) answerAs(name string) Done {
 	return func(err error, _ wake.Waker) {
-		r.Do(func(*Tx) { r.events <- fmt.Sprintf("%s ok=%v", name, err == nil) }) // this hangs if the lock is still held
+		r.Do(func(*Tx) { r.events <- fmt.Sprintf("%s ok=%v", name, err == nil) }) // this hangs if the transaction is still locked
 	}
 }
 

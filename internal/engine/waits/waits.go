@@ -21,7 +21,7 @@ type Kind string
 const (
 	// HeldWork is the stored work that the holder of this node's replica may have delivered. Only its jobs are counted.
 	HeldWork Kind = "held_work"
-	// Takeover is the work of an unreachable node whose replica this node holds. It is not counted.
+	// Takeover is the work of an unreachable node whose replica is on this node. It is not counted.
 	Takeover Kind = "takeover"
 	// DispatchedJobs are the jobs that this node has given to clean members on an unreachable node.
 	DispatchedJobs Kind = "dispatched_jobs"
@@ -29,7 +29,7 @@ const (
 	TopicOrder Kind = "topic_order"
 	// TopicGrant are the topics for which a running node has not granted the next job.
 	TopicGrant Kind = "topic_grant"
-	// MessageOrder are the sessions that hold a message until the older ones have arrived from a node.
+	// MessageOrder are the sessions in which a message waits until the older ones have arrived from a node.
 	MessageOrder Kind = "message_order"
 	// MovedQueue are the sessions whose former owner has not handed over their queues.
 	MovedQueue Kind = "moved_queue"

@@ -43,7 +43,7 @@ type listedRecord struct {
 }
 
 // InspectQueue calls fn with the messages of the session's queue from sequence from on, oldest first, until fn
-// returns false. No lock is held during fn. It is meant for the admin API: unlike ReadQueue, it copies only
+// returns false. Nothing is locked during fn. It is meant for the admin API: unlike ReadQueue, it copies only
 // the parts that the caller asks for, and does not let the block cache grow.
 func (s *Store) InspectQueue(sid message.SessionID, from uint64, how Inspection, fn func(Inspected) bool) error {
 	var records []listedRecord

@@ -26,7 +26,7 @@ const (
 )
 
 // shrinkCache makes the cache as small as it was before huge messages or a backlog were read. A queue is read once,
-// and the cache, which may have a twelfth of the machine's memory, would keep all of it. s.mu is held for reading.
+// and the cache, which may have a twelfth of the machine's memory, would keep all of it. The caller has locked s.mu for reading.
 func (s *Store) shrinkCache(before int64) {
 	room := s.cache.MaxSize() - int64(s.in.db.Metrics().MemTable.Size) // Pebble takes its memory tables off the cache
 	if surplus := room - s.cacheLimit.withheld.Load() - max(before, smallCache); surplus > 0 {

@@ -71,7 +71,7 @@ func (p *pending) put(b *Batch) (blocked, ok bool) {
 	return blocked, true
 }
 
-// awaitSpace waits until there may be more space. p.mu is held.
+// awaitSpace waits until there may be more space. The caller has locked p.mu.
 func (p *pending) awaitSpace() {
 	latch.Signal(p.wake) // lazy batches may hold the space
 	p.blocked++
@@ -79,7 +79,7 @@ func (p *pending) awaitSpace() {
 	p.blocked--
 }
 
-// addBytes changes p.bytes. p.mu is held.
+// addBytes changes p.bytes. The caller has locked p.mu.
 func (p *pending) addBytes(n int64) {
 	p.bytes += n
 	if now := p.limit >= 0 && p.bytes > p.limit/2; now != p.isCongested.Load() {
@@ -91,7 +91,7 @@ func (p *pending) addBytes(n int64) {
 // batch of the next message.
 const lazyDelay = 40 * time.Millisecond
 
-// checkGathered ends gather when all expected batches are there, or none will come. p.mu is held.
+// checkGathered ends gather when all expected batches are there, or none will come. The caller has locked p.mu.
 func (p *pending) checkGathered() {
 	if p.expected > 0 && (p.urgent >= p.expected || p.closed) {
 		p.expected = 0
@@ -191,7 +191,7 @@ func (p *pending) size() int64 {
 	return p.bytes
 }
 
-// isFull reports whether n more bytes have to wait. p.mu is held.
+// isFull reports whether n more bytes have to wait. The caller has locked p.mu.
 func (p *pending) isFull(n int64) bool {
 	return !p.closed && !p.isStalled && p.limit >= 0 && p.bytes > 0 && n > 0 && p.bytes+n > p.limit
 }

@@ -136,11 +136,11 @@ func (sn *Snapshot) Notes(sid message.SessionID, fn func(key uint64, value *fiel
 	return sn.read(func() error { return readNotes(sn.db, sid, fn) })
 }
 
-// pager reads the records with a prefix, one page at a time. No lock is held between its calls.
+// pager reads the records with a prefix, one page at a time. Nothing is locked between its calls.
 type pager[T any] struct {
 	sn            *Snapshot
 	lower, prefix []byte // lower is nil after the last page
-	// decode runs while the database is held open, and returns the memory that its result takes.
+	// decode runs while the database is kept open, and returns the memory that its result takes.
 	decode func(key, value []byte) (T, int, error)
 	page   []T
 }

@@ -31,7 +31,7 @@ type Store struct {
 
 	cacheLimit cacheLimit // see Resize
 
-	// mu guards in. It is held for reading during each read, so an instance is closed only without
+	// mu guards in. It is locked for reading during each read, so an instance is closed only without
 	// readers.
 	mu sync.RWMutex
 	in *instance // nil while unavailable

@@ -32,7 +32,7 @@ type File struct {
 	log   *slog.Logger
 	space space
 
-	mu        sync.RWMutex // guards the fields below; held for reading during a read
+	mu        sync.RWMutex // guards the fields below; locked for reading during a read
 	file      vfs.File     // nil before the first Put and after Close
 	isClosed  bool
 	isFailing bool
@@ -72,7 +72,7 @@ func (f *File) write(payload []byte, offset int64) bool {
 	return err == nil
 }
 
-// create creates the file unless it is open. f.mu is held.
+// create creates the file unless it is open. The caller has locked f.mu.
 func (f *File) create() error {
 	if f.file != nil {
 		return nil

@@ -47,7 +47,7 @@ type barrier struct {
 	synced    syncRecorder
 	scratch   scratch
 
-	mu    sync.RWMutex // held for reading during each write; trip excludes none
+	mu    sync.RWMutex // locked for reading during each write; trip excludes none
 	once  sync.Once
 	cause error                 // written once, before tripped is closed
 	logMu sync.Mutex            // guards dirty

@@ -13,7 +13,7 @@ import (
 type scheduler struct {
 	db pebble.DBForCompaction // since Register
 
-	mu          sync.Mutex // guards the fields below; not held during calls of db that start compactions
+	mu          sync.Mutex // guards the fields below; not locked during calls of db that start compactions
 	running     int
 	waits       bool // a compaction was refused, and perhaps still waits
 	granting    bool
@@ -70,7 +70,7 @@ func (s *scheduler) TrySchedule() (bool, pebble.CompactionGrantHandle) {
 	return false, nil
 }
 
-// mayStart reports whether another compaction may begin. s.mu is held.
+// mayStart reports whether another compaction may begin. The caller has locked s.mu.
 func (s *scheduler) mayStart() bool {
 	return s.running < s.db.GetAllowedWithoutPermission() && !time.Now().Before(s.pausedUntil)
 }
@@ -88,7 +88,7 @@ func (s *scheduler) pauseFor(d time.Duration) {
 	s.pausedUntil = time.Now().Add(d)
 }
 
-// lookLater starts the timer, unless it runs. s.mu is held.
+// lookLater starts the timer, unless it runs. The caller has locked s.mu.
 func (s *scheduler) lookLater() {
 	if s.look == nil && !s.closed {
 		s.look = time.AfterFunc(lookInterval, func() {

@@ -96,7 +96,7 @@ type Log struct {
 	// pebbledb.SlowFS.
 	writing chan struct{}
 
-	// mu guards the fields below. It is held for reading during each read, so a database is
+	// mu guards the fields below. It is locked for reading during each read, so a database is
 	// replaced only without readers.
 	mu sync.RWMutex
 	db *pebbledb.DB // nil once the log is closed

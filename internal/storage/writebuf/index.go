@@ -109,7 +109,7 @@ func (x *index) add(key string, isNew bool) *record {
 	return r
 }
 
-// remove forgets a record. x.mu is held.
+// remove forgets a record. The caller has locked x.mu.
 func (x *index) remove(r *record) {
 	delete(x.byKey, r.key)
 	if r.slot == isSorted {
@@ -152,7 +152,7 @@ func (x *index) undo(changed []*record) {
 	}
 }
 
-// sort adds the remaining records to the tree. x.mu is held.
+// sort adds the remaining records to the tree. The caller has locked x.mu.
 func (x *index) sort() {
 	for _, r := range x.unsorted {
 		r.slot = isSorted
@@ -194,7 +194,7 @@ func (x *index) listLatest(lower, upper []byte, backwards bool) (list []entry) {
 }
 
 // viewCommitted returns the committed versions in a range, including the deletions. The result needs no lock, and does not
-// show later commits. x.mu is held.
+// show later commits. The caller has locked x.mu.
 func (x *index) viewCommitted(lower, upper []byte, backwards bool) iter.Seq[entry] {
 	x.sort()
 	tree := x.sorted.Copy() // takes constant time: both trees share their nodes until they change them

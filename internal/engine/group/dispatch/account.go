@@ -32,7 +32,7 @@ type Job struct {
 // Completion describes the time that a job has spent on its member's node.
 type Completion struct {
 	At ticket.Time
-	// DiskWait and TurnWait are the times for which the node has held back its packets: for disks, and for a place in the window.
+	// DiskWait and TurnWait are the times for which the node has delayed its packets: for disks, and for a place in the window.
 	DiskWait, TurnWait ticket.Time
 	// IsBound: the job was sent with QoS 2. Only such a job shows the RoundTrip to the client.
 	IsBound   bool

@@ -34,17 +34,17 @@ type batching struct {
 type batch struct {
 	// maxGap is the longest time between two of its PUBRECs, and until the latest time for the next one.
 	maxGap, until ticket.Time
-	// window and held are the member's places and jobs when the batch began.
-	window, held int
-	completed    int
+	// window and unfinished are the member's places and jobs when the batch began.
+	window, unfinished int
+	completed          int
 }
 
 // isFull allows for the jobs that arrive while the member is writing its batch.
-func (b batch) isFull() bool { return float64(b.completed) >= fullUse*float64(b.held) }
+func (b batch) isFull() bool { return float64(b.completed) >= fullUse*float64(b.unfinished) }
 
 // add does not extend a complete batch, which would never end if the member has become fast.
 func (b *batch) add(receivedAt ticket.Time) {
-	if b.completed < b.held {
+	if b.completed < b.unfinished {
 		b.completed++
 		b.until = max(b.until, receivedAt+b.maxGap)
 	}
@@ -75,16 +75,16 @@ func (b *batching) countTrial() int {
 }
 
 // recordCompletion reports whether the job continues a batch, in which case its time says nothing about the member's speed.
-// held includes the job, and busySince is window.progressAt.
-func (b *batching) recordCompletion(job Job, c Completion, held int, busySince ticket.Time) (continuesBatch bool) {
+// unfinished includes the job, and busySince is window.progressAt.
+func (b *batching) recordCompletion(job Job, c Completion, unfinished int, busySince ticket.Time) (continuesBatch bool) {
 	if !c.IsBound || !c.AllowsBatches {
 		b.earned, b.batch = 0, batch{}
 		return false
 	}
-	// The member may answer its newest job first, so the time for which it has held the others counts too.
+	// The member may answer its newest job first, so the time for which it has had the others counts too.
 	silence := min(elapsed(busySince, job.Since)+c.ReceiptWait, elapsed(b.lastReceipt, c.ReceivedAt))
 	b.lastReceipt = max(b.lastReceipt, c.ReceivedAt)
-	if b.batch.held > 0 && c.ReceivedAt <= b.batch.until {
+	if b.batch.unfinished > 0 && c.ReceivedAt <= b.batch.until {
 		b.batch.add(c.ReceivedAt)
 		if b.batch.isFull() {
 			b.earned = b.batch.countEarned()
@@ -94,14 +94,14 @@ func (b *batching) recordCompletion(job Job, c Completion, held int, busySince t
 	b.closeBatch()
 	window := b.earned
 	b.earned, b.isOverdue = 0, false
-	held = min(held, window) // the others have not been sent
+	unfinished = min(unfinished, window) // the others have not been sent
 	switch hasWorkedBeforeReceipt := silence > c.RoundTrip+reserve; {
-	case held > 1 && hasWorkedBeforeReceipt:
-		b.batch = batch{maxGap: silence / batchSpread, window: window, held: held}
+	case unfinished > 1 && hasWorkedBeforeReceipt:
+		b.batch = batch{maxGap: silence / batchSpread, window: window, unfinished: unfinished}
 		b.batch.add(c.ReceivedAt)
-	case held > 1:
+	case unfinished > 1:
 		b.postponeTrial()
-	case hasWorkedBeforeReceipt && (job.IsAlone || held == 1): // otherwise the member may have worked on another job
+	case hasWorkedBeforeReceipt && (job.IsAlone || unfinished == 1): // otherwise the member may have worked on another job
 		b.considerTrial(job)
 	}
 	return false
@@ -110,7 +110,7 @@ func (b *batching) recordCompletion(job Job, c Completion, held int, busySince t
 // closeBatch lets a failure outweigh a success, because jobs of very different lengths can look like a small batch.
 func (b *batching) closeBatch() {
 	switch {
-	case b.batch.held == 0:
+	case b.batch.unfinished == 0:
 	case b.batch.isFull():
 		b.lastRest /= 2
 	default:

@@ -22,8 +22,8 @@ type lateWorker struct {
 	now, dispatched ticket.Time
 	room            int
 	ends            []ticket.Time // of the jobs that it holds, the oldest first
-	// mostHeld is the largest number of jobs that it has held, and crowdedTime the time for which it has held several.
-	mostHeld    int
+	// mostJobs is the largest number of jobs that it has had, and crowdedTime the time for which it has had several.
+	mostJobs    int
 	crowdedTime ticket.Time
 }
 
@@ -59,7 +59,7 @@ func (w *lateWorker) runFor(length ticket.Time) {
 			w.Open(ticket.ID{Run: 1, Time: w.dispatched}, job)
 			w.ends = append(w.ends, w.finish(w.now))
 		}
-		w.mostHeld = max(w.mostHeld, len(w.ends))
+		w.mostJobs = max(w.mostJobs, len(w.ends))
 		if len(w.ends) > 1 {
 			w.crowdedTime += modelStep
 		}
@@ -112,8 +112,8 @@ func TestSlowWorkerGetsNoTrialWithBoundJobs(t *testing.T) {
 		"it works after PUBREC":           {finish: workInTurn(func() ticket.Time { return second }), allowsBatches: true, worksAfterReceipt: true},
 	} {
 		w.jobsPerSecond = 10
-		if w.runFor(100 * second); w.mostHeld != 1 {
-			t.Errorf("%s: it has held %d jobs", name, w.mostHeld)
+		if w.runFor(100 * second); w.mostJobs != 1 {
+			t.Errorf("%s: it has had %d jobs", name, w.mostJobs)
 		}
 	}
 	w := lateWorker{finish: workInTurn(func() ticket.Time { return 500 * ms }), allowsBatches: true, jobsPerSecond: 1}
@@ -126,7 +126,7 @@ func TestWorkerThatWorksInTurnRarelyHoldsASecondJob(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	for name, c := range map[string]struct {
 		drawTime func() ticket.Time
-		mostHeld int
+		mostJobs int
 	}{
 		"equal jobs":     {func() ticket.Time { return second }, 2},
 		"different jobs": {func() ticket.Time { return 500*ms + ticket.Time(random.Int64N(int64(2*second))) }, 2},
@@ -134,8 +134,8 @@ func TestWorkerThatWorksInTurnRarelyHoldsASecondJob(t *testing.T) {
 	} {
 		const length = 2000 * second
 		w := lateWorker{finish: workInTurn(c.drawTime), allowsBatches: true, jobsPerSecond: 10}
-		if w.runFor(length); w.mostHeld > c.mostHeld || w.crowdedTime > length/50 {
-			t.Errorf("%s: it has held up to %d jobs, and several for %d ms", name, w.mostHeld, w.crowdedTime/ms)
+		if w.runFor(length); w.mostJobs > c.mostJobs || w.crowdedTime > length/50 {
+			t.Errorf("%s: it has had up to %d jobs, and several for %d ms", name, w.mostJobs, w.crowdedTime/ms)
 		}
 	}
 }
@@ -147,8 +147,8 @@ func TestOneLateReceiptEndsWithOneTrial(t *testing.T) {
 		w.runFor(modelStep)
 	}
 	w.worksAfterReceipt = true
-	if w.runFor(100 * second); w.mostHeld != 2 || w.crowdedTime > second {
-		t.Errorf("it has held up to %d jobs, and several for %d ms", w.mostHeld, w.crowdedTime/ms)
+	if w.runFor(100 * second); w.mostJobs != 2 || w.crowdedTime > second {
+		t.Errorf("it has had up to %d jobs, and several for %d ms", w.mostJobs, w.crowdedTime/ms)
 	}
 }
 

@@ -9,12 +9,12 @@ import (
 func TestDrainLimitsOnlyJobsFromABacklog(t *testing.T) {
 	const places = 64
 	w := worker{work: 200, refill: ms, backlogBytes: drainBytes/places - entryBytes}
-	if w.run(5000); w.mostHeld > places {
-		t.Errorf("it has held %d jobs from a backlog, want at most %d", w.mostHeld, places)
+	if w.run(5000); w.mostJobs > places {
+		t.Errorf("it has had %d jobs from a backlog, want at most %d", w.mostJobs, places)
 	}
 	w.backlogBytes = 0
-	if w.run(20_000); w.mostHeld < 4*places {
-		t.Errorf("after the backlog, it has held only %d jobs", w.mostHeld)
+	if w.run(20_000); w.mostJobs < 4*places {
+		t.Errorf("after the backlog, it has had only %d jobs", w.mostJobs)
 	}
 }
 

@@ -238,7 +238,7 @@ func (m *model) chance(name string, of int, w world) {
 	m.visit(search.Step{Name: name, Of: of, IsChance: true}, w)
 }
 
-func (w *world) countHeld(member int) (n int) {
+func (w *world) countUnfinished(member int) (n int) {
 	for _, l := range w.attempts {
 		if l&inQueue != 0 && int(l&toSecond) == member {
 			n++
@@ -260,7 +260,7 @@ func (m *model) FindFault(w world) string {
 			return [...]string{lost, doubled}[min(n, 1)]
 		}
 	}
-	if m.budget == (budget{}) && max(w.countHeld(0), w.countHeld(1)) > m.window {
+	if m.budget == (budget{}) && max(w.countUnfinished(0), w.countUnfinished(1)) > m.window {
 		return hoarded
 	}
 	return ""
@@ -271,7 +271,7 @@ func (m *model) IsSettled(w world) bool {
 	if slices.ContainsFunc(w.attempts[:], func(l uint8) bool { return l&(inOutbox|hasArrived) == inOutbox }) {
 		return false
 	}
-	return w.replica&^w.taken|w.returned == 0 || w.countHeld(int(w.firstOnline)) >= m.window && w.countHeld(1) >= m.window
+	return w.replica&^w.taken|w.returned == 0 || w.countUnfinished(int(w.firstOnline)) >= m.window && w.countUnfinished(1) >= m.window
 }
 
 func (m *model) Next(w world, visit func(search.Step, world)) {

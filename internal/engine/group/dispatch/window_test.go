@@ -16,7 +16,7 @@ type worker struct {
 	threads int
 	// distance is the time of a job on the network to the client, and refill the time that the partition needs for the next job.
 	distance, refill ticket.Time
-	// sync is the time for which the member's node holds back each packet of a QoS 2 job.
+	// sync is the time for which the member's node delays each packet of a QoS 2 job.
 	sync ticket.Time
 	// flush is the interval at which the client sends its acknowledgements, or 0.
 	flush   ticket.Time
@@ -32,9 +32,9 @@ type worker struct {
 	parked         []func()
 	dispatched     ticket.Time
 	underway, sent int
-	// mostHeld is the largest number of jobs that the client has held during the last call of run, and completed the number of
+	// mostJobs is the largest number of jobs that the client has had during the last call of run, and completed the number of
 	// jobs that it has finished.
-	mostHeld, completed int
+	mostJobs, completed int
 }
 
 type event struct {
@@ -51,7 +51,7 @@ func (w *worker) run(jobs int) float64 {
 		w.RecordQuestion(0)
 	}
 	began := w.now
-	w.mostHeld, w.completed = 0, 0
+	w.mostJobs, w.completed = 0, 0
 	for w.completed < jobs {
 		w.Divide(Limits{Jobs: roomy.Jobs, Drain: w.drain.AssignPlaces(&w.Account, w.now)}, w.now, w.useCredit)
 		for len(w.parked) > 0 && w.sent < w.Window(roomy) {
@@ -88,7 +88,7 @@ func (w *worker) receive(id ticket.ID, leavesRoom bool) {
 
 func (w *worker) send(id ticket.ID, turnWait ticket.Time) {
 	w.sent++
-	w.mostHeld = max(w.mostHeld, w.sent)
+	w.mostJobs = max(w.mostJobs, w.sent)
 	thread := slices.Index(w.freeAt, slices.Min(w.freeAt))
 	end := max(w.freeAt[thread], w.now+w.sync+w.distance/2) + w.work
 	w.freeAt[thread] = end
@@ -108,7 +108,7 @@ func TestWindowLetsEachWorkerReachItsSpeed(t *testing.T) {
 	for name, c := range map[string]struct {
 		worker
 		rate     float64
-		mostHeld int
+		mostJobs int
 	}{
 		"fast":                     {worker{work: 10, distance: 100, refill: ms}, 100_000, maxWindow},
 		"5 ms":                     {worker{work: 5 * ms, refill: 5 * ms, isBound: true}, 200, 25},
@@ -136,8 +136,8 @@ func TestWindowLetsEachWorkerReachItsSpeed(t *testing.T) {
 			for w.run(2000); w.now < 3*second; {
 				w.run(2000)
 			}
-			if rate := w.run(2000); rate < 0.9*c.rate || w.mostHeld > c.mostHeld {
-				t.Errorf("%s, %d bytes: %.1f of %.1f jobs a second, with up to %d jobs", name, bytes, rate, c.rate, w.mostHeld)
+			if rate := w.run(2000); rate < 0.9*c.rate || w.mostJobs > c.mostJobs {
+				t.Errorf("%s, %d bytes: %.1f of %.1f jobs a second, with up to %d jobs", name, bytes, rate, c.rate, w.mostJobs)
 			}
 		}
 	}
@@ -151,8 +151,8 @@ func TestSlowWorkerWithQoS2NeverHoldsASecondJob(t *testing.T) {
 		{110 * ms, 0, 1}, {300 * ms, 0, 1}, {110 * ms, 200 * ms, 2}, {2 * second, 200 * ms, 2}, {2 * second, 20 * ms, 1},
 	} {
 		w := worker{work: c.work, refill: c.delay, sync: c.delay, isBound: true}
-		if w.run(1000); w.mostHeld != 1 || w.countCapacity(roomy) != c.capacity {
-			t.Errorf("%+v: it has held %d jobs, and its node may hold %d", c, w.mostHeld, w.countCapacity(roomy))
+		if w.run(1000); w.mostJobs != 1 || w.countCapacity(roomy) != c.capacity {
+			t.Errorf("%+v: it has had %d jobs, and its node may hold %d", c, w.mostJobs, w.countCapacity(roomy))
 		}
 		for _, limits := range []Limits{{Jobs: 1}, {Jobs: 10, Fixed: 1}} {
 			if got := w.countCapacity(limits); got != 1 {
@@ -168,8 +168,8 @@ func TestDelayDoesNotHideThatJobsHaveBecomeSlow(t *testing.T) {
 	w.run(1000)
 	w.work = 150 * ms
 	w.run(100)
-	if w.run(100); w.mostHeld != 1 {
-		t.Errorf("it has held %d", w.mostHeld)
+	if w.run(100); w.mostJobs != 1 {
+		t.Errorf("it has had %d", w.mostJobs)
 	}
 	w.work = 10 * ms
 	w.run(200)

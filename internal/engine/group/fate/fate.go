@@ -55,7 +55,7 @@ const (
 	endOfStages
 )
 
-// Request is what the client has asked for while it held the job.
+// Request is what the client has asked for while it had the job.
 type Request byte
 
 // The requests. The message store keeps their numbers.

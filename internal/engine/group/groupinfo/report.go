@@ -101,7 +101,7 @@ type DeadLetter struct {
 	Code byte
 	// Error is the error text that a sink or "group work" has reported for the last attempt, or the kind of an unconfirmed job.
 	Error string
-	// Member is the client id of the member that last held the job.
+	// Member is the client id of the member that last had the job.
 	Member string
 	Died   time.Time
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/disorder"
 )
 
-// A queue holds a message while an older one can still arrive from another node, so that the older one can take its place before it.
-// Only the order depends on a hold, so it yields before a limit of the queue would drop a message.
+// A message is early while an older one can still arrive from another node. It waits, so that the older one can take its place before it.
+// Only the order depends on that wait, so the queue yields before one of its limits would drop a message.
 
 // Upstream knows which messages can still arrive from other nodes. Its methods are called under the lock of a queue.
 type Upstream interface {
@@ -30,19 +30,19 @@ type Candidate struct {
 	HasSources bool
 }
 
-// holdState says what has become of the last message that a queue has judged.
-type holdState uint8
+// earlyState says what has become of the last message that a queue has judged.
+type earlyState uint8
 
 const (
-	holdNone holdState = iota
-	// holdWaiting: it waits, and the queue will judge it again.
-	holdWaiting
-	// holdYielded: it was sent although older ones are missing.
-	holdYielded
+	earlyNone earlyState = iota
+	// earlyWaiting: it waits, and the queue will judge it again.
+	earlyWaiting
+	// earlyYielded: it was sent although older ones are missing.
+	earlyYielded
 )
 
-// holdPoll is the time after which a held message is judged again, because no event announces that a node is skipped.
-const holdPoll = 250 * time.Millisecond
+// earlyPoll is the time after which an early message is judged again, because no event announces that a node is skipped.
+const earlyPoll = 250 * time.Millisecond
 
 // SetArrival records when the session has come from another node.
 func (q *Queue) SetArrival(t ticket.Time) {
@@ -51,21 +51,21 @@ func (q *Queue) SetArrival(t ticket.Time) {
 	q.move.arrived = t
 }
 
-// Wake has a session judge its held messages again.
+// Wake has a session judge its early messages again.
 func (m *Manager) Wake(id message.SessionID) {
 	for _, q := range m.queuesOf(id) {
 		q.wakeConsumer()
 	}
 }
 
-// mayLackOlder reports whether any message may have to wait. q.mu is held.
+// mayLackOlder reports whether any message may have to wait. The caller has locked q.mu.
 func (q *Queue) mayLackOlder() bool {
 	up := q.m.cfg.Upstream
 	isOrdered := q.stored && up != nil && !q.opts.LIFO
 	return isOrdered && (q.move.hasSources || up.HasGaps())
 }
 
-// mayOvertake is false for a job, which its group orders. q.mu is held, and mayLackOlder is true.
+// mayOvertake is false for a job, which its group orders. The caller has locked q.mu, and mayLackOlder is true.
 func (q *Queue) mayOvertake(e *entry) bool {
 	if e.seq == 0 || e.isJob() {
 		return false
@@ -79,44 +79,44 @@ func (q *Queue) mayOvertake(e *entry) bool {
 	return awaited != 0
 }
 
-// holdIfEarly reports whether the next message must not enter the window yet. q.mu is held.
-func (q *Queue) holdIfEarly(e *entry) bool {
+// waitIfEarly reports whether the next message must not enter the window yet. The caller has locked q.mu.
+func (q *Queue) waitIfEarly(e *entry) bool {
 	switch v := &q.move; {
 	case !q.mayLackOlder() || !q.mayOvertake(e):
-		if v.hold == holdYielded {
-			v.hold = holdNone
+		if v.early == earlyYielded {
+			v.early = earlyNone
 		}
 		return false
-	case v.hold == holdYielded:
+	case v.early == earlyYielded:
 		return false
 	case q.isHalfFull():
-		v.hold = holdYielded
+		v.early = earlyYielded
 		q.m.yields.Count(disorder.QueueFull)
 		return false
-	case v.hold == holdNone:
-		v.hold = holdWaiting
-		q.m.cfg.Txns.AfterFunc(holdPoll, q.onHoldPoll)
+	case v.early == earlyNone:
+		v.early = earlyWaiting
+		q.m.cfg.Txns.AfterFunc(earlyPoll, q.onEarlyPoll)
 	}
 	return true
 }
 
-func (q *Queue) onHoldPoll() {
+func (q *Queue) onEarlyPoll() {
 	q.mu.Lock()
-	if q.move.hold == holdWaiting {
-		q.move.hold = holdNone
+	if q.move.early == earlyWaiting {
+		q.move.early = earlyNone
 	}
 	q.mu.Unlock()
 	q.wakeConsumer()
 }
 
-// isAwaited reports whether a new entry is older than one in memory that has to wait. q.mu is held.
+// isAwaited reports whether a new entry is older than one in memory that has to wait. The caller has locked q.mu.
 func (q *Queue) isAwaited(e *entry) bool {
 	return q.mayLackOlder() && !e.isJob() && slices.ContainsFunc(q.backlog.memory.All(), func(newer *entry) bool {
 		return newer.seq > e.seq && q.mayOvertake(newer)
 	})
 }
 
-// isHalfFull reports whether the waiting messages use half of a limit that would drop some of them. q.mu is held.
+// isHalfFull reports whether the waiting messages use half of a limit that would drop some of them. The caller has locked q.mu.
 func (q *Queue) isHalfFull() bool {
 	if limit := q.onlineLimit(); limit >= 0 && q.countUnblocked() >= limit/2 {
 		return true
