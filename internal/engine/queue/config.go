@@ -66,8 +66,8 @@ type Tracer interface {
 	OnAccepted(id message.SessionID, m *message.Message)
 	// OnMerged is called for each message that a merge adds, or that has to wait for a merge.
 	OnMerged(id message.SessionID, m *message.Message, isWaiting bool)
-	// OnHeld is called repeatedly while a queue waits for the older messages of a node.
-	OnHeld(id message.SessionID, awaited message.NodeID)
+	// OnEarly is called repeatedly while a queue waits for the older messages of a node.
+	OnEarly(id message.SessionID, awaited message.NodeID)
 }
 
 // Cluster knows the owners of sessions. Implemented by cluster.Cluster.

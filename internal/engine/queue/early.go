@@ -74,7 +74,7 @@ func (q *Queue) mayOvertake(e *entry) bool {
 		Session: q.sessionID(), Message: e.msg, Issued: e.ticket.Time, Arrived: q.move.arrived, HasSources: q.move.hasSources,
 	})
 	if awaited != 0 && q.m.cfg.Tracer != nil {
-		q.m.cfg.Tracer.OnHeld(q.sessionID(), awaited)
+		q.m.cfg.Tracer.OnEarly(q.sessionID(), awaited)
 	}
 	return awaited != 0
 }

@@ -128,8 +128,8 @@ func (w *witness) OnMerged(id message.SessionID, m *message.Message, isWaiting b
 	e.Merges = append(e.Merges, record.Merge{Entry: entry, IsWaiting: isWaiting})
 }
 
-func (w *witness) OnHeld(id message.SessionID, awaited message.NodeID) {
-	const maxPause = 500 * time.Millisecond // a queue judges its waiting message more often
+func (w *witness) OnEarly(id message.SessionID, awaited message.NodeID) {
+	const maxPause = 500 * time.Millisecond // a queue judges its early message more often
 	e, h := &w.n.c.evidence, w.n.c.History
 	e.mu.Lock()
 	defer e.mu.Unlock()
