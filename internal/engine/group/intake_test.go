@@ -15,7 +15,8 @@ import (
 func (r *rig) newDispatchedJob(clientID string) msgstore.Stored {
 	return msgstore.Stored{Message: newMessage("job"), Entry: msgstore.Entry{
 		QoS: 2, Group: jobsKey.Name, Filter: jobsKey.Filter, Ticket: ticket.Ticket{ID: ticket.ID{Run: 9, Time: 2}, Previous: 1},
-		Job: msgstore.Job{Since: 1, DispatchID: ticket.ID{Run: 9, Time: 1}}, To: msgstore.Address{ClientID: clientID, Selector: msgstore.SelectByRun(r.cfg.Txns.Run())},
+		Job: msgstore.Job{Since: 1, DispatchID: ticket.ID{Run: 9, Time: 1}},
+		To:  msgstore.Address{ClientID: clientID, Selector: msgstore.SelectByRun(r.cfg.Txns.Run())},
 	}}
 }
 

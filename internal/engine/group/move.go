@@ -19,7 +19,9 @@ import (
 const movePoll = 10 * time.Millisecond
 
 // moveJobs calls put for all jobs in the selected segments, one page in each transaction. after follows each transaction.
-func (m *Manager) moveJobs(ctx context.Context, isSelected func(*segment) bool, put func(*txn.Tx, *segment, *disklist.Item), after func(context.Context) error) error {
+func (m *Manager) moveJobs(
+	ctx context.Context, isSelected func(*segment) bool, put func(*txn.Tx, *segment, *disklist.Item), after func(context.Context) error,
+) error {
 	for {
 		isLeft, moved := false, 0
 		m.visit(func(p *partition, tx *txn.Tx) {

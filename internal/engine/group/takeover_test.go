@@ -225,7 +225,10 @@ func TestTakenJobsAreReportedOnlyWhenTheyAreDurable(t *testing.T) {
 func TestReadDeletedFindsEachGap(t *testing.T) {
 	const jobs = 3 * countPage
 	for _, gaps := range []ticket.Spans{
-		nil, {{After: 0, Until: 2}}, {{After: 0, Until: jobs}}, {{After: 1, Until: 2}, {After: 2 * countPage, Until: 2*countPage + 1}, {After: jobs - 1, Until: jobs}},
+		nil,
+		{{After: 0, Until: 2}},
+		{{After: 0, Until: jobs}},
+		{{After: 1, Until: 2}, {After: 2 * countPage, Until: 2*countPage + 1}, {After: jobs - 1, Until: jobs}},
 	} {
 		withPair(t, func(c *testCluster, a, _ *node) {
 			c.declare(groupinfo.Declaration{})

@@ -31,7 +31,8 @@ func (m *Manager) registerMetrics(r *metrics.Registry) {
 	m.droppedMemory = r.Counter("queue_message_drop_memory", "Messages dropped because the node was short of memory; see memory_budget. "+
 		"These messages are also counted in queue_message_drop.")
 	m.heavyWindows = r.Counter("queue_window_full_bytes", "Number of times that delivery to a client paused because its in-flight "+
-		"messages reached max_inflight_bytes or their share of memory_budget. For a durable session, the metric also counts pauses that are caused by max_online_bytes.")
+		"messages reached max_inflight_bytes or their share of memory_budget. "+
+		"For a durable session, the metric also counts pauses that are caused by max_online_bytes.")
 	m.expired = r.Counter("queue_message_expired", "Messages that expired before they were sent.")
 	m.unhandled = r.Counter("queue_message_unhandled", "Messages discarded because their session ended. "+
 		"The count also includes messages that the broker does not queue for offline sessions. "+

@@ -97,7 +97,10 @@ func (e *entry) record() msgstore.Entry {
 // entryOf returns the entry of a stored message. If it may have been sent before, it is sent
 // with DUP [MQTT-3.3.1-1].
 func entryOf(s Stored) *entry {
-	e := &entry{msg: s.Message, size: int32(s.Message.Size()), seq: s.Seq, qos: s.Entry.QoS, retain: s.Entry.Retain, pid: s.Entry.PacketID, order: s.Entry.Order, ready: true}
+	e := &entry{
+		msg: s.Message, size: int32(s.Message.Size()), seq: s.Seq, ready: true,
+		qos: s.Entry.QoS, retain: s.Entry.Retain, pid: s.Entry.PacketID, order: s.Entry.Order,
+	}
 	switch s.Entry.State {
 	case msgstore.Queued:
 	case msgstore.Sent:

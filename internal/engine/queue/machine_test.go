@@ -53,7 +53,9 @@ func newMachine(t *rapid.T) *machine {
 		live: map[uint64]byte{}, seen: map[uint64]bool{}, received: map[uint64]bool{}, owner: map[uint16]uint64{},
 		o: Options{
 			MaxInflight: rapid.IntRange(0, 5).Draw(t, "window"), MaxOnline: limit("online"), MaxOffline: limit("offline"),
-			MaxInflightBytes: rapid.SampledFrom([]int64{0, 0, 1, 300}).Draw(t, "window in bytes"), LIFO: rapid.Bool().Draw(t, "lifo"), OverrideMaxOnline: rapid.Bool().Draw(t, "override"),
+			MaxInflightBytes:  rapid.SampledFrom([]int64{0, 0, 1, 300}).Draw(t, "window in bytes"),
+			LIFO:              rapid.Bool().Draw(t, "lifo"),
+			OverrideMaxOnline: rapid.Bool().Draw(t, "override"),
 		},
 	}
 	m.rig = &rig{

@@ -13,7 +13,10 @@ import (
 )
 
 func (m *Manager) newQueue(r OpenRequest) *Queue {
-	q := &Queue{m: m, contents: &contents{inflight: inflight{pool: m.windows}}, id: r.ID, stored: r.Durable && m.cfg.Store != nil, startedAt: time.Now().UnixNano()}
+	q := &Queue{
+		m: m, id: r.ID, stored: r.Durable && m.cfg.Store != nil, startedAt: time.Now().UnixNano(),
+		contents: &contents{inflight: inflight{pool: m.windows}},
+	}
 	q.applyRequest(r)
 	return q
 }

@@ -93,7 +93,11 @@ func TestAuthExchange(t *testing.T) {
 		{"[MQTT-3.1.2-30] PINGREQ", "more", []packet.Packet{&packet.Pingreq{}}, []packet.Reason{0x18, packet.ProtocolError}},
 		{"[MQTT-3.1.0-2] second CONNECT", "more", []packet.Packet{authConnect("more")}, []packet.Reason{0x18, packet.ProtocolError}},
 		{"[MQTT-3.1.2-30] DISCONNECT", "more", []packet.Packet{&packet.Disconnect{}}, []packet.Reason{0x18}},
-		{"too many steps", "more", []packet.Packet{step(0x18, "more"), step(0x18, "more"), step(0x18, "I am bob")}, []packet.Reason{0x18, 0x18, 0x18, packet.NotAuthorized}},
+		{
+			"too many steps", "more",
+			[]packet.Packet{step(0x18, "more"), step(0x18, "more"), step(0x18, "I am bob")},
+			[]packet.Reason{0x18, 0x18, 0x18, packet.NotAuthorized},
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			n := authenticating(t, oath{}, with(func(s *Settings) { s.AuthMaxRounds = 3 }))

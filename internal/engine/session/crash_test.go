@@ -106,7 +106,8 @@ func (c *crash) restart(n *node) *node {
 		n.registrar.mu.Lock()
 		defer n.registrar.mu.Unlock()
 		next.router = &fakeRouter{subs: n.router.subs, retained: n.router.retained}
-		next.registrar = &fakeRegistrar{router: next.router, known: n.registrar.known, users: n.registrar.users, narrowed: n.registrar.narrowed, index: n.registrar.index}
+		old := n.registrar
+		next.registrar = &fakeRegistrar{router: next.router, known: old.known, users: old.users, narrowed: old.narrowed, index: old.index}
 	})
 }
 

@@ -425,7 +425,12 @@ func (n *node) start() {
 	n.queues.SetWills(queueCluster{n: n})
 	if n.router == nil {
 		n.router = &fakeRouter{subs: map[message.SessionID]map[string]message.Subscription{}, retained: map[string]*message.Message{}}
-		n.registrar = &fakeRegistrar{router: n.router, known: map[message.SessionID]bool{}, users: map[message.SessionID]*message.User{}, narrowed: map[message.SessionID]bool{}}
+		n.registrar = &fakeRegistrar{
+			router:   n.router,
+			known:    map[message.SessionID]bool{},
+			users:    map[message.SessionID]*message.User{},
+			narrowed: map[message.SessionID]bool{},
+		}
 	}
 	n.router.queues, n.router.txns = n.queues, cfg.Txns
 	var seq atomic.Uint64

@@ -46,7 +46,8 @@ func benchmarkPair(b *testing.B, qos byte, burst int) {
 			b.Fatal(err)
 		}
 	}
-	exchange(sub, packet.Append(nil, packet.V311, &packet.Subscribe{PacketID: 1, Subscriptions: []message.Subscription{{Filter: "a/b", QoS: qos}}}), make([]byte, 5))
+	subscribe := &packet.Subscribe{PacketID: 1, Subscriptions: []message.Subscription{{Filter: "a/b", QoS: qos}}}
+	exchange(sub, packet.Append(nil, packet.V311, subscribe), make([]byte, 5))
 	var out []byte
 	for i := range burst {
 		out = packet.Append(out, packet.V311, &packet.Publish{Topic: "a/b", QoS: qos, PacketID: uint16(i+1) * uint16(qos), Payload: make([]byte, 64)})

@@ -12,7 +12,8 @@ func TestWithoutRawSystemCalls(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow; not with -short")
 	}
-	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.v", "-test.run", "^Test(Round|PacketsInPiecesOverSockets|NothingIsPutOff|RingFull|ConnectionsThatEnd)")
+	const tests = "^Test(Round|PacketsInPiecesOverSockets|NothingIsPutOff|RingFull|ConnectionsThatEnd)"
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.v", "-test.run", tests)
 	cmd.Env = append(os.Environ(), "MQADMIN_RAW_SYSCALLS=off")
 	if out, err := cmd.CombinedOutput(); err != nil || !bytes.Contains(out, []byte("--- PASS: TestRound")) {
 		t.Errorf("%v\n%s", err, out)

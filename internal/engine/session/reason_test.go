@@ -58,7 +58,9 @@ func TestEveryEndIsTold(t *testing.T) {
 		}, packet.PacketTooLarge},
 		{"keep-alive", nil, 10, func(*node, *client) {}, packet.KeepAliveTimeout},
 		{"taken over", nil, 0, func(n *node, _ *client) { n.m.Disconnect(id, DisconnectOptions{Reason: packet.SessionTakenOver}) }, packet.SessionTakenOver},
-		{"by an administrator", nil, 0, func(n *node, _ *client) { n.m.Disconnect(id, DisconnectOptions{Reason: packet.AdministrativeAction}) }, packet.AdministrativeAction},
+		{"by an administrator", nil, 0, func(n *node, _ *client) {
+			n.m.Disconnect(id, DisconnectOptions{Reason: packet.AdministrativeAction})
+		}, packet.AdministrativeAction},
 		{"the queue goes", nil, 0, func(n *node, _ *client) { n.queues.Delete(id) }, packet.AdministrativeAction},
 		{"panic", nil, 0, func(n *node, c *client) {
 			n.router.publish = func(*message.Message, PublishOptions, func(PublishResult)) { panic("boom") }

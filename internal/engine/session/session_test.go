@@ -32,7 +32,10 @@ func TestConnectRules(t *testing.T) {
 		{name: "level not allowed", version: 4, connect: packet.Connect{ClientID: "c"}, allowed: []byte{5}, want: packet.UnsupportedProtocolVersion},
 		{name: "5 not allowed", version: 5, connect: packet.Connect{ClientID: "c"}, allowed: []byte{3, 4}, want: packet.UnsupportedProtocolVersion},
 		{name: "bridge", version: 4, connect: packet.Connect{ClientID: "c", Bridge: true, CleanStart: true}, allowed: []byte{132}},
-		{name: "anonymous refused", version: 4, connect: packet.Connect{ClientID: "c", CleanStart: true}, set: func(s *Settings) { s.AllowAnonymous = false }, want: packet.NotAuthorized},
+		{
+			name: "anonymous refused", version: 4, connect: packet.Connect{ClientID: "c", CleanStart: true},
+			set: func(s *Settings) { s.AllowAnonymous = false }, want: packet.NotAuthorized,
+		},
 		{name: "auth method", version: 5, connect: packet.Connect{ClientID: "c", HasAuthMethod: true, AuthMethod: "X"}, want: packet.BadAuthenticationMethod},
 		{name: "3.1.1 netsplit", version: 4, connect: packet.Connect{ClientID: "c", CleanStart: true}, err: ErrNotReady, want: packet.ServerUnavailable},
 		{name: "5 netsplit", version: 5, connect: packet.Connect{ClientID: "c"}, err: ErrNotReady, want: packet.ServerUnavailable},
@@ -121,7 +124,14 @@ func TestMaxConnectSize(t *testing.T) {
 	for _, c := range []struct {
 		size, max, message int
 		taken              bool
-	}{{limit, limit, 0, true}, {limit + 1, limit, 0, false}, {limit + 1, 0, 0, true}, {limit, 0, limit, true}, {limit + 1, 0, limit, false}, {limit, limit + 1, limit - 1, false}} {
+	}{
+		{limit, limit, 0, true},
+		{limit + 1, limit, 0, false},
+		{limit + 1, 0, 0, true},
+		{limit, 0, limit, true},
+		{limit + 1, 0, limit, false},
+		{limit, limit + 1, limit - 1, false},
+	} {
 		n := newNode(t, with(func(s *Settings) { s.MaxConnectSize, s.MaxMessageSize = c.max, c.message }))
 		const rest = 12 // bytes before the client id's own
 		cl := n.dial(4)

@@ -38,7 +38,14 @@ func TestMaxMessageRate(t *testing.T) {
 		last            time.Duration // when the 11th message comes
 		throttled       int64
 		topic, verboten string
-	}{{0, 0, 0, "t", ""}, {1, 10 * time.Second, 10, "t", ""}, {5, 1200 * time.Millisecond, 6, "t", ""}, {11, 0, 0, "t", ""}, {12, 0, 0, "t", ""}, {5, 1200 * time.Millisecond, 6, "t", "$x"}} {
+	}{
+		{0, 0, 0, "t", ""},
+		{1, 10 * time.Second, 10, "t", ""},
+		{5, 1200 * time.Millisecond, 6, "t", ""},
+		{11, 0, 0, "t", ""},
+		{12, 0, 0, "t", ""},
+		{5, 1200 * time.Millisecond, 6, "t", "$x"},
+	} {
 		t.Run(fmt.Sprint(c.limit, c.verboten), func(t *testing.T) {
 			bubble(t, func(s *Settings) { s.MaxMessageRate = c.limit }, func(n *node) {
 				sub := n.join(5, &packet.Connect{ClientID: "sub"})

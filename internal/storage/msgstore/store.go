@@ -36,10 +36,12 @@ type Store struct {
 	mu sync.RWMutex
 	in *instance // nil while unavailable
 
-	pending      pending
-	unwritten    unwritten
-	pauses       chan pause     // to the committer
-	callbacks    serial.Tasks   // of finished groups, in their order; the next fsync begins while they run, and one that waits in Commit for room does not delay it
+	pending   pending
+	unwritten unwritten
+	pauses    chan pause // to the committer
+	// callbacks are those of finished groups, in their order. The next fsync begins while they run, and one that waits in Commit for
+	// room does not delay it.
+	callbacks    serial.Tasks
 	calling      sync.WaitGroup // the goroutine of callbacks
 	followUps    followUps
 	full         atomic.Bool // the disk has less than MinFreeBytes
