@@ -11,7 +11,7 @@ import (
 // next one counts against handover.MaxStall.
 const maxWait = 2 * handover.MaxStall
 
-// AddWaits adds the sessions that have held a message for longer than waits.Brief.
+// AddWaits adds the sessions whose early messages have waited for longer than waits.Brief.
 func (t *Tracker) AddWaits(list *waits.List) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -124,7 +124,9 @@ func (w *world) register(owner *node) state.Registration {
 	if old := w.session; old != nil {
 		s.Present, s.Previous, s.UpperHalf, s.Forgotten, s.Sources = true, old.Owner, old.UpperHalf, old.Forgotten, old.Sources
 		if old.Owner != s.Owner {
-			s.Sources = append(slices.Clip(old.Sources), state.Source{Node: old.Owner, Epoch: old.Epoch, Since: old.Since, UntilStamp: s.Stamp.Time, UpperHalf: old.UpperHalf})
+			s.Sources = append(slices.Clip(old.Sources), state.Source{
+				Node: old.Owner, Epoch: old.Epoch, Since: old.Since, UntilStamp: s.Stamp.Time, UpperHalf: old.UpperHalf,
+			})
 		}
 	}
 	w.session = s

@@ -138,7 +138,7 @@ func (r *Receiver) beginOpening(id message.SessionID) (end func(), ok bool) {
 	}, true
 }
 
-// awaitOpening waits until openExpected does not run for a session. r.mu is held, but not during the wait.
+// awaitOpening waits until openExpected does not run for a session. The caller has locked r.mu; the wait unlocks it.
 func (r *Receiver) awaitOpening(id message.SessionID) {
 	for r.opening[id] {
 		r.opened.Wait()

@@ -204,7 +204,7 @@ func (t *transfer) awaitRetry(ctx context.Context, a firstAnswers, nodeBack <-ch
 	for left := pause; left > 0; {
 		step := left
 		if pause == firstPause || t.isHolding() || slices.ContainsFunc(a.missing, t.r.cfg.Failover.IsExpected) { // a message may begin to wait at any time
-			step = min(left, heldPause)
+			step = min(left, wantedPause)
 		}
 		select {
 		case <-nodeBack:

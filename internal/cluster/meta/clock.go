@@ -35,7 +35,7 @@ func (c *clock) observe(stamp uint64) {
 	c.updateLead()
 }
 
-// updateLead lets the clock continue from the last stamp, and returns the time of the steady clock. mu is held.
+// updateLead lets the clock continue from the last stamp, and returns the time of the steady clock. The caller has locked mu.
 func (c *clock) updateLead() (now int64) {
 	now = c.steady.Millis()
 	c.lead = max(c.lead, state.MillisOf(c.last)-now)

@@ -244,7 +244,8 @@ func testTwoNodesOneStoppedAndBack(t *testing.T) {
 	if _, ok := a.store.Session(sid("no")); ok {
 		t.Error("a refused registration came back")
 	}
-	if _, err := a.store.EndRegistration(t.Context(), EndRegistrationRequest{ID: sid("c"), Epoch: reg2.Epoch, Durable: true, Expiry: 5, At: time.Now()}); err != nil {
+	end := EndRegistrationRequest{ID: sid("c"), Epoch: reg2.Epoch, Durable: true, Expiry: 5, At: time.Now()}
+	if _, err := a.store.EndRegistration(t.Context(), end); err != nil {
 		t.Errorf("ending the registration with the overlay's epoch: %v", err)
 	}
 }

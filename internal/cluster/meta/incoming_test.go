@@ -19,7 +19,9 @@ type stuckSender struct {
 }
 
 // InstallSnapshot implements raft.Transport.
-func (s stuckSender) InstallSnapshot(id raft.ServerID, at raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+func (s stuckSender) InstallSnapshot(
+	id raft.ServerID, at raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader,
+) error {
 	if s.next.CompareAndSwap(true, false) {
 		data = io.MultiReader(io.LimitReader(data, 10), s.end)
 		close(s.stuck)

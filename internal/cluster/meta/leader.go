@@ -61,7 +61,7 @@ type leadership struct {
 	batcher *batcher
 	ctx     context.Context
 
-	// adding is held while a member is added, or gets another address: Raft has it before the record of
+	// adding is acquired while a member is added, or gets another address: Raft has it before the record of
 	// the member.
 	adding *semaphore.Weighted
 

@@ -51,7 +51,8 @@ func TestManyLongFilters(t *testing.T) {
 	if _, err := f.store.Register(ctx, durable("other"), Options{}); err != nil {
 		t.Fatal("another client of that node: ", err)
 	}
-	if existed, _, err := f.store.Unsubscribe(ctx, sid("big"), r.Epoch, filters(subs), Options{}); err != nil || len(existed) != len(subs) || slices.Contains(existed, false) {
+	existed, _, err := f.store.Unsubscribe(ctx, sid("big"), r.Epoch, filters(subs), Options{})
+	if err != nil || len(existed) != len(subs) || slices.Contains(existed, false) {
 		t.Fatalf("existed: %d of %d, %v", len(existed), len(subs), err)
 	}
 	last, err := lead.store.node.log.LastIndex()

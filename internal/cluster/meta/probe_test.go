@@ -13,32 +13,32 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// heldProbes delays the answers to the probes of a node.
-type heldProbes struct {
-	answered chan struct{} // closed when the first answer is held
+// delayedProbes delays the answers to the probes of a node.
+type delayedProbes struct {
+	answered chan struct{} // closed when the first answer is delayed
 	release  chan struct{}
 	once     sync.Once
 }
 
 // wrapDial makes the connections of a node hold their answers.
-func (h *heldProbes) wrapDial(c *Config) {
+func (h *delayedProbes) wrapDial(c *Config) {
 	dial := c.Dial
 	c.Dial = func(ctx context.Context, id message.NodeID) (grpc.ClientConnInterface, error) {
 		conn, err := dial(ctx, id)
-		return heldProbeConn{conn, h}, err
+		return delayedProbeConn{conn, h}, err
 	}
 }
 
-type heldProbeConn struct {
+type delayedProbeConn struct {
 	grpc.ClientConnInterface
-	held *heldProbes
+	delayed *delayedProbes
 }
 
-func (c heldProbeConn) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
+func (c delayedProbeConn) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
 	err := c.ClientConnInterface.Invoke(ctx, method, args, reply, opts...)
 	if r, ok := args.(*metapb.ControlRequest); ok && r.GetProbe() != nil && err == nil {
-		c.held.once.Do(func() { close(c.held.answered) })
-		<-c.held.release
+		c.delayed.once.Do(func() { close(c.delayed.answered) })
+		<-c.delayed.release
 	}
 	return err
 }
@@ -48,14 +48,14 @@ func (c heldProbeConn) Invoke(ctx context.Context, method string, args, reply an
 func TestOutdatedProbeAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := recoverWithoutSecond(t)
-		held := &heldProbes{answered: make(chan struct{}), release: make(chan struct{})}
-		b.start(held.wrapDial)
+		delayed := &delayedProbes{answered: make(chan struct{}), release: make(chan struct{})}
+		b.start(delayed.wrapDial)
 		if err := b.store.GiveUp(); err != nil {
 			t.Fatal(err)
 		}
-		<-held.answered
+		<-delayed.answered
 		b.join(t, a)
-		close(held.release)
+		close(delayed.release)
 		synctest.Wait()
 		select {
 		case <-b.removed:

@@ -215,7 +215,9 @@ func (s *Store) DeleteSessions(ctx context.Context, list []*state.Session) []err
 // Subscribe adds or replaces subscriptions of a durable session, in parts. existed reports for each
 // one whether it replaced another. After an error, existed covers the parts that were applied, and
 // index is that of the last of them.
-func (s *Store) Subscribe(ctx context.Context, id message.SessionID, e message.Epoch, subs []message.Subscription, o Options) (existed []bool, index uint64, err error) {
+func (s *Store) Subscribe(
+	ctx context.Context, id message.SessionID, e message.Epoch, subs []message.Subscription, o Options,
+) (existed []bool, index uint64, err error) {
 	return proposeParts(ctx, s, id, e, o, subs, filterOf, func(e *metapb.Epoch, part []message.Subscription) proto.Message {
 		c := &metapb.Subscribe{Mountpoint: id.Mountpoint, Client: id.ClientID, Epoch: e}
 		for _, sub := range part {
@@ -234,7 +236,10 @@ func (s *Store) Unsubscribe(ctx context.Context, id message.SessionID, e message
 }
 
 // proposeParts proposes an operation for each part of a list that belongs to a session.
-func proposeParts[T any](ctx context.Context, s *Store, id message.SessionID, e message.Epoch, o Options, list []T, filter func(T) string, operation func(*metapb.Epoch, []T) proto.Message) (existed []bool, index uint64, err error) {
+func proposeParts[T any](
+	ctx context.Context, s *Store, id message.SessionID, e message.Epoch, o Options,
+	list []T, filter func(T) string, operation func(*metapb.Epoch, []T) proto.Message,
+) (existed []bool, index uint64, err error) {
 	for len(list) > 0 && err == nil {
 		part := list[:countPart(list, filter)]
 		list = list[len(part):]

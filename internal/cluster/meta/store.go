@@ -119,7 +119,7 @@ func (s *Store) awaitOwnLog() {
 		return !s.readStatus().Provisional || time.Since(at) > openWait
 	})
 	if !s.readStatus().Provisional {
-		// The state becomes readable before the observer is told of it. Both happen while applyMu is held.
+		// The state becomes readable before the observer is told of it. Both happen while applyMu is locked.
 		s.applyMu.Lock()
 		defer s.applyMu.Unlock()
 	}

@@ -179,7 +179,9 @@ func (t *transport) replaceBackoff(resp *raft.AppendEntriesResponse) {
 }
 
 // InstallSnapshot implements raft.Transport.
-func (t *transport) InstallSnapshot(id raft.ServerID, at raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+func (t *transport) InstallSnapshot(
+	id raft.ServerID, at raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader,
+) error {
 	err := t.preVoter.InstallSnapshot(id, at, req, resp, data)
 	if err != nil {
 		t.awaitContact(id)

@@ -11,7 +11,7 @@ type callConn struct {
 	*conn
 	reportedAt time.Time // only the reader uses it
 
-	writing chan struct{} // is held during a write, and guards frames
+	writing chan struct{} // is taken during a write, and guards frames
 	frames  frameCursor
 }
 

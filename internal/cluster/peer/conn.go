@@ -56,8 +56,8 @@ func (p *Port) newConn(tls net.Conn, below *netio.BelowTLS, s handshake, kind Ki
 	return c
 }
 
-// isStale reports whether a connection is invalid under the current identity and members. mu is
-// held.
+// isStale reports whether a connection is invalid under the current identity and members. The caller has
+// locked mu.
 func (p *Port) isStale(c *conn) bool {
 	if isIsolated := p.isIsolated.Load(); isIsolated || c.kind == KindGRPC {
 		return isIsolated
@@ -68,7 +68,7 @@ func (p *Port) isStale(c *conn) bool {
 	return c.kind == KindLink && (c.own.Incarnation != p.id.Incarnation || p.link(c.peer.Node) == nil)
 }
 
-// closeConns closes the connections for which match returns true. match is called with mu held.
+// closeConns closes the connections for which match returns true. match is called with mu locked.
 func (p *Port) closeConns(match func(*conn) bool) {
 	var found []*conn
 	p.mu.Lock()

@@ -56,7 +56,7 @@ type Direct struct {
 
 // Reply receives the answer to one frame.
 type Reply interface {
-	// Answer is called exactly once, without locks held, and must not block. w belongs to the calling
+	// Answer is called exactly once, outside all locks, and must not block. w belongs to the calling
 	// goroutine.
 	Answer(code Code, err error, w wake.Waker)
 }

@@ -58,7 +58,10 @@ func TestRefusals(t *testing.T) {
 			name: "no cluster yet", kind: KindLink, change: func(c *testConfig) { c.Identity.Cluster = 0 }, want: ErrCluster, reason: "cluster",
 			says: []string{"no cluster yet"},
 		},
-		{name: "any cluster is for calls only", kind: KindRaft, any: true, change: func(c *testConfig) { c.Identity.Cluster = 5 }, want: ErrCluster, reason: "cluster"},
+		{
+			name: "any cluster is for calls only", kind: KindRaft, any: true, change: func(c *testConfig) { c.Identity.Cluster = 5 },
+			want: ErrCluster, reason: "cluster",
+		},
 		{
 			name: "generation", kind: KindLink, change: func(c *testConfig) { c.Identity.Generation.Number = 2 }, want: ErrGeneration, reason: "generation",
 			says: []string{"forced recovery"},
@@ -73,7 +76,10 @@ func TestRefusals(t *testing.T) {
 			name: "itself", kind: KindGRPC, any: true, change: func(c *testConfig) { c.Identity.Node = 2 }, want: ErrSelf, reason: "self",
 			after: func(one, two *Port) { one.start, one.id.Address = two.start, two.id.Address }, says: []string{"specify another node"},
 		},
-		{name: "its copy", kind: KindGRPC, any: true, change: func(c *testConfig) { c.Identity.Node = 2 }, want: ErrDuplicate, reason: "self", says: []string{"cloned"}},
+		{
+			name: "its copy", kind: KindGRPC, any: true, change: func(c *testConfig) { c.Identity.Node = 2 },
+			want: ErrDuplicate, reason: "self", says: []string{"cloned"},
+		},
 		{name: "kind", kind: 99, want: ErrProtocol, reason: "kind"},
 	}
 	for _, c := range cases {

@@ -50,7 +50,7 @@ type link struct {
 	hasAnnouncedStop atomic.Bool
 	dialState        atomic.Uint32         // see Port.IsOneWay
 	lastFailure      atomic.Pointer[error] // see Port.ExplainLink
-	isConnected      atomic.Bool           // changed with mu held; routing reads it for each message
+	isConnected      atomic.Bool           // changed with mu locked; routing reads it for each message
 
 	mu     sync.Mutex
 	member Member // as in the metadata
@@ -137,8 +137,8 @@ func (l *link) send(e *queuedFrame, w wake.Waker) error {
 	return err
 }
 
-// enqueue puts a frame into the buffer, unless a limit refuses it. mu is
-// held.
+// enqueue puts a frame into the buffer, unless a limit refuses it. The caller has
+// locked mu.
 func (l *link) enqueue(e *queuedFrame) error {
 	l.omitSentPayload(e)
 	switch {
@@ -164,7 +164,7 @@ func (l *link) enqueue(e *queuedFrame) error {
 	return nil
 }
 
-// hasRoom reports whether the buffer takes a frame. mu is held.
+// hasRoom reports whether the buffer takes a frame. The caller has locked mu.
 func (l *link) hasRoom(e *queuedFrame) bool {
 	if l.bytes+e.size <= l.p.BufferSize() {
 		return true

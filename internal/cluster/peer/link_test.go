@@ -188,8 +188,8 @@ func TestLinkWithoutAcknowledgements(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		one, in := pair(t, newFabric(), nil)
 		in.mu.Lock()
-		var held func(Code)
-		in.answer = func(_ Frame, done func(Code)) { held = done }
+		var pending func(Code)
+		in.answer = func(_ Frame, done func(Code)) { pending = done }
 		in.mu.Unlock()
 		out := newOutcomes()
 		began := time.Now()
@@ -201,7 +201,7 @@ func TestLinkWithoutAcknowledgements(t *testing.T) {
 			t.Errorf("declared down after %v, want link_ack_timeout", d)
 		}
 		pass(time.Second)
-		held(CodeNoSession) // answered between connections: remembered
+		pending(CodeNoSession) // answered between connections: remembered
 		pass(time.Second)
 		if got := out.get("a"); got != "no session" {
 			t.Errorf("outcome %q", got)
@@ -217,8 +217,8 @@ func TestReceiverHoldsTheSourceBack(t *testing.T) {
 		f := newFabric()
 		in := newInbox()
 		var mu sync.Mutex
-		var held []func(Code)
-		in.answer = func(_ Frame, done func(Code)) { mu.Lock(); held = append(held, done); mu.Unlock() }
+		var pending []func(Code)
+		in.answer = func(_ Frame, done func(Code)) { mu.Lock(); pending = append(pending, done); mu.Unlock() }
 		two := startPort(t, f, 2, func(c *testConfig) { c.Receiver = in })
 		one := startPort(t, f, 1, func(c *testConfig) { c.AckTimeout = time.Hour })
 		for _, p := range []*Port{one, two} {
@@ -240,8 +240,8 @@ func TestReceiverHoldsTheSourceBack(t *testing.T) {
 		}
 		for range 50 {
 			mu.Lock()
-			dones := held
-			held = nil
+			dones := pending
+			pending = nil
 			mu.Unlock()
 			for _, d := range dones {
 				d(CodeAccepted)

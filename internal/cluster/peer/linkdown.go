@@ -59,7 +59,7 @@ func (l *link) checkRestart(incarnation uint32) {
 }
 
 // filterBuffer keeps the frames for which fate returns keep. Other frames fail with the error of fate. Refused frames, which wait
-// only for their acknowledgement, are dropped. mu is held.
+// only for their acknowledgement, are dropped. The caller has locked mu.
 func (l *link) filterBuffer(fate func(*queuedFrame) (keep bool, err error)) (failed []failure) {
 	var kept fifo.Queue[queuedFrame]
 	for l.buffer.Len() > 0 {

@@ -25,7 +25,7 @@ func (l *link) encodeBatch(b []byte, isPingDue bool) (_ []byte, more bool) {
 	return b, more
 }
 
-// encodeBuffered encodes frames from the buffer, up to about maxBatch. mu is held.
+// encodeBuffered encodes frames from the buffer, up to about maxBatch. The caller has locked mu.
 func (l *link) encodeBuffered(b []byte) []byte {
 	for l.cursor < l.buffer.Len() && len(b) < maxBatch {
 		e := l.buffer.At(l.cursor)
@@ -41,7 +41,7 @@ func (l *link) encodeBuffered(b []byte) []byte {
 }
 
 // startAckTiming starts to time the acknowledgement of the encoded frames, unless another one is
-// being timed. mu is held.
+// being timed. The caller has locked mu.
 func (l *link) startAckTiming() {
 	if l.timedSeq == 0 && l.sentSeq > l.ackedSeq {
 		l.timedSeq, l.timedFrom = l.sentSeq, time.Now()
@@ -49,7 +49,7 @@ func (l *link) startAckTiming() {
 }
 
 // recordWritten updates the written sequences. AckTimeout starts with the first frame that awaits
-// an acknowledgement. mu is held.
+// an acknowledgement. The caller has locked mu.
 func (l *link) recordWritten(seq uint64) {
 	if l.sentSeq <= l.ackedSeq {
 		l.ackWaitSince = time.Now()

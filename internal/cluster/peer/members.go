@@ -61,7 +61,7 @@ const (
 	lastAckTime   = "cluster_link_delay_microseconds"
 )
 
-// startLink starts the link to a member. mu is held.
+// startLink starts the link to a member. The caller has locked mu.
 func (p *Port) startLink(m Member) *link {
 	// A sequence begins with the incarnation, so that it grows from one process to the next. 2^40
 	// frames last 12 days at a million per second.

@@ -44,7 +44,7 @@ func (e *queuedFrame) hasReusablePayload() bool {
 	return e.frameType == typeEnvelope && !e.keepsPlace && e.msg.IsLarge()
 }
 
-// omitSentPayload turns a frame into a reference if the member has been sent its payload. mu is held.
+// omitSentPayload turns a frame into a reference if the member has been sent its payload. The caller has locked mu.
 func (l *link) omitSentPayload(e *queuedFrame) {
 	if e.hasReusablePayload() && l.sent.has(e.msg.ID) {
 		e.frameType = typeReference

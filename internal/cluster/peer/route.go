@@ -49,7 +49,7 @@ func (r *route) renew() {
 	r.current, r.end = context.WithCancel(context.Background())
 }
 
-// setAddress replaces the announced address. mu is held.
+// setAddress replaces the announced address. The caller has locked mu.
 func (l *link) setAddress(address string) {
 	if address != l.route.address {
 		l.route.address, l.route.detour = address, ""

@@ -131,7 +131,7 @@ func TestRefusalBehindProxyProtocol(t *testing.T) {
 		}
 		return err == nil
 	}}, Config{Key: tcpKey, ProxyProtocol: true, MaxConnections: 1, MaxRefusals: 1})
-	held := dial(t, "tcp", addr)
+	open := dial(t, "tcp", addr)
 	awaitStatus(t, m, "the connection", func(s Status) bool { return s.Active == 1 })
 	h := proxyproto.HeaderProxyFromAddrs(1, &net.TCPAddr{IP: net.IPv4(10, 1, 2, 3), Port: 4567}, &net.TCPAddr{IP: net.IPv4(10, 0, 0, 1), Port: 80})
 	c := dial(t, "tcp", addr)
@@ -141,7 +141,7 @@ func TestRefusalBehindProxyProtocol(t *testing.T) {
 	if got := ask(c, "hello"); got != "hello not" {
 		t.Errorf("%q", got)
 	}
-	held.Close()
+	open.Close()
 }
 
 func TestWebSocketMessageLimit(t *testing.T) {

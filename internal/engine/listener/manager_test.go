@@ -90,12 +90,12 @@ func TestRefusalsAreBounded(t *testing.T) {
 	for len(m.all[tcpKey].slots) > 0 { // given back once the client has closed
 		runtime.Gosched()
 	}
-	held := dial(t, "tcp", addr)
+	open := dial(t, "tcp", addr)
 	<-asked
 	if err := m.Stop(tcpKey, true); err != nil {
 		t.Fatal(err)
 	}
-	wantClosed(t, held)
+	wantClosed(t, open)
 	close(answer)
 }
 

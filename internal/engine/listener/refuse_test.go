@@ -57,7 +57,9 @@ func TestRefusalBehindProxyEnds(t *testing.T) {
 	if _, err := header.WriteTo(&whole); err != nil {
 		t.Fatal(err)
 	}
-	for name, sent := range map[string][]byte{"header": whole.Bytes(), "half a header": whole.Bytes()[:10], "header and packet": append(whole.Bytes(), "connect"...)} {
+	for name, sent := range map[string][]byte{
+		"header": whole.Bytes(), "half a header": whole.Bytes()[:10], "header and packet": append(whole.Bytes(), "connect"...),
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			e := newEcho()
@@ -126,14 +128,23 @@ func TestReasonOfRefusalIsLogged(t *testing.T) {
 		cfg              Config
 	}{
 		{"no PROXY header", "\x10\x0c\x00\x04MQTT\x04\x02\x00\x00\x00\x00", "no valid PROXY header", Config{Key: Key{TCP, "x"}, ProxyProtocol: true}},
-		{"no name in it", "PROXY TCP4 10.1.2.3 10.1.2.4 5 6\r\n", "contains no verified client certificate", Config{Key: Key{TCP, "x"}, ProxyProtocol: true, ProxyCN: true, RequireProxyCN: true}},
-		{"no name in it, ws", "PROXY TCP4 10.1.2.3 10.1.2.4 5 6\r\n" + upgrade + "Sec-WebSocket-Protocol: mqtt\r\n\r\n", "contains no verified client certificate", Config{Key: Key{WS, "x"}, ProxyProtocol: true, ProxyCN: true, RequireProxyCN: true}},
+		{
+			"no name in it", "PROXY TCP4 10.1.2.3 10.1.2.4 5 6\r\n", "contains no verified client certificate",
+			Config{Key: Key{TCP, "x"}, ProxyProtocol: true, ProxyCN: true, RequireProxyCN: true},
+		},
+		{
+			"no name in it, ws", "PROXY TCP4 10.1.2.3 10.1.2.4 5 6\r\n" + upgrade + "Sec-WebSocket-Protocol: mqtt\r\n\r\n", "contains no verified client certificate",
+			Config{Key: Key{WS, "x"}, ProxyProtocol: true, ProxyCN: true, RequireProxyCN: true},
+		},
 		{"no PROXY header, ws", upgrade + "\r\n", "no valid PROXY header", Config{Key: Key{WS, "x"}, ProxyProtocol: true}},
 		{"subprotocol", upgrade + "\r\n", "the WebSocket subprotocol must be mqtt", Config{Key: Key{WS, "x"}}},
 		{"path", "GET /ws HTTP/1.1\r\nHost: x\r\n\r\n", "is not in websocket_paths", Config{Key: Key{WS, "x"}}},
 		{"cookies", upgrade + "Cookie: " + strings.Repeat("x", 101) + "\r\n\r\n", "max_header_value_length", Config{Key: Key{WS, "x"}, MaxHeaderValue: 100}},
 		{"no upgrade", upgrade + "Sec-WebSocket-Protocol: mqtt\r\n\r\n", "does not contain Upgrade", Config{Key: Key{WS, "x"}}},
-		{"untrusted", upgrade + "Sec-WebSocket-Protocol: mqtt\r\n\r\n", "not from a trusted proxy", Config{Key: Key{WS, "x"}, Forwarded: &Forwarded{Trusted: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}}}},
+		{
+			"untrusted", upgrade + "Sec-WebSocket-Protocol: mqtt\r\n\r\n", "not from a trusted proxy",
+			Config{Key: Key{WS, "x"}, Forwarded: &Forwarded{Trusted: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}}},
+		},
 		{"no HTTP", "hello\r\n\r\n", "did not send a WebSocket handshake", Config{Key: Key{WS, "x"}}},
 		{"plain MQTT", "\x10\x0c\x00\x04MQTT", "speaks plain MQTT", Config{Key: Key{WS, "x"}}},
 	} {

@@ -14,8 +14,8 @@ import (
 // Pages arrive in the order of their tickets. The queue therefore sends its entries up to the frontier, which is the time that all
 // sources have reached, except for those that are skipped.
 
-// heldPause replaces the pause of a transfer while the messages of a connected client wait for it.
-const heldPause = 500 * time.Millisecond
+// wantedPause replaces the pause of a transfer while the messages of a connected client wait for it.
+const wantedPause = 500 * time.Millisecond
 
 // MaxStall is the time without any progress after which the order no longer waits for a node that the cluster still counts on, such as
 // one whose disk fails.
