@@ -212,7 +212,7 @@ func storeSettings() []Setting {
 			Key: "message_store.copies", Type: TypeEnum, Words: []string{"auto", "1", "2"}, Default: "auto", Runtime: true,
 			Doc: "The number of nodes that store a message for a durable session before it is acknowledged. " +
 				"With 2, clients find their queued messages on another node when this node is down or has lost its disk. " +
-				"With `auto`, a new cluster keeps two copies, and a cluster that was upgraded from a version without this setting keeps one. " +
+				"With `auto`, a new cluster keeps two copies, and an upgrade does not change the number of copies. " +
 				"A single node always keeps one copy, and so does a node on which message_store.sync is not `always`.",
 		},
 		{

@@ -101,7 +101,7 @@ func protocolSettings() []Setting {
 			Key: "origin_properties", Form: topicPatterns, check: checkFixedPatterns, Runtime: true,
 			Doc: "On these topics, the broker adds the user properties origin-client-id, origin-username and origin-time to each message. " +
 				"It removes properties of those names that the publisher has sent. " +
-				"The setting has no effect until the cluster is finalized on release 0.8 or later.",
+				"After an upgrade, the setting has no effect until you run `mqadmin cluster finalize`.",
 		},
 		{
 			Key: "max_subscription_suspension", Type: TypeDuration, Unit: Seconds, Words: []string{infinity}, Min: 1000, Max: 365 * 24 * 3600 * 1000,

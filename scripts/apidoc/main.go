@@ -37,7 +37,7 @@ Generated from the comments in ` + "`proto/`" + ` by ` + "`make proto`" + `; do 
 	`The certificate must be signed by a CA in ` + "`admin.cafile`" + `, and its organizational unit (OU) must be the name of a role. ` +
 	`The API key must have the scope mgmt, and is sent as the gRPC metadata ` + "`authorization: Bearer KEY`" + `. |
 
-Every call requires a role. The roles are viewer, operator and admin, in order of increasing permissions.
+Every call requires a role. The roles are viewer, operator and admin, in order of increasing permissions. The role worker can only take jobs.
 To have another node handle a call, send the gRPC metadata ` + "`mqadmin-node: NAME`" + `. The broker also serves the gRPC health
 service and gRPC reflection. Reflection requires the role viewer.
 
@@ -45,6 +45,10 @@ Errors carry a google.rpc.ErrorInfo with the domain ` + "`mqadmin`" + ` and a re
 of each call lists the status codes and error reasons that are specific to that call. Where a status code is listed without an error
 reason, the reason has the same name as the code. General errors apply to every call: failed authentication, an insufficient role,
 an exceeded limit or a timeout.
+
+A gRPC server ignores the fields of a request that it does not know, and omits those of a response. That matters while the nodes
+[run different releases](upgrades.md#while-the-nodes-run-different-releases). The options guarded and revision mark the fields
+that [need a precaution](cli-output.md#the-contract-in-the-apis).
 
 The REST API returns errors as JSON, with one exception. If the request line and the headers together
 exceed about 28 KB, the HTTP server responds with status 431 in plain text.

@@ -41,8 +41,7 @@ type CreateApiKeyRequest struct {
 	// may contain ASCII letters, digits, dots, underscores, hyphens and the @ sign. Several keys may
 	// have the same name. For example, a new key can have the same name as the key that it replaces.
 	Name string `protobuf:"bytes,5,opt,name=name,proto3" json:"name,omitempty"`
-	// Lifetime of the key, measured by the broker's clock. It takes precedence over expires_at. Older
-	// brokers ignore expires_in. To support those brokers, set both expires_in and expires_at.
+	// Lifetime of the key, measured by the broker's clock. It takes precedence over expires_at.
 	ExpiresIn *durationpb.Duration `protobuf:"bytes,6,opt,name=expires_in,json=expiresIn,proto3" json:"expires_in,omitempty"`
 	// If true, nothing is changed, and the response reports what would be done.
 	DryRun bool `protobuf:"varint,7,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`

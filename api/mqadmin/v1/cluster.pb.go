@@ -883,8 +883,7 @@ type Member struct {
 	CopyHolder string `protobuf:"bytes,16,opt,name=copy_holder,json=copyHolder,proto3" json:"copy_holder,omitempty"`
 	// State of that second copy.
 	CopyState CopyState `protobuf:"varint,17,opt,name=copy_state,json=copyState,proto3,enum=mqadmin.v1.CopyState" json:"copy_state,omitempty"`
-	// Why the node is not ready. A cordon is reported in the field cordoned instead. Older brokers
-	// give no reasons.
+	// Why the node is not ready. A cordon is reported in the field cordoned instead.
 	NotReadyReasons []*NotReadyReason `protobuf:"bytes,18,rep,name=not_ready_reasons,json=notReadyReasons,proto3" json:"not_ready_reasons,omitempty"`
 	// Whether the node can serve clients without the other nodes. The field is absent if that is unknown.
 	Autonomy *Autonomy `protobuf:"bytes,19,opt,name=autonomy,proto3" json:"autonomy,omitempty"`
@@ -902,7 +901,7 @@ type Member struct {
 	// Whether the node is a witness, which votes but has no clients and no queued messages. A witness is
 	// ready when it can vote.
 	Witness bool `protobuf:"varint,24,opt,name=witness,proto3" json:"witness,omitempty"`
-	// The node's cluster.zone. The field is empty if the node has none, and until the upgrade to 0.6 is finalized.
+	// The node's cluster.zone. The field is empty if the node has none.
 	Zone string `protobuf:"bytes,25,opt,name=zone,proto3" json:"zone,omitempty"`
 	// Names of the running witnesses to which this data node has no link.
 	UnreachableWitnesses []string `protobuf:"bytes,26,rep,name=unreachable_witnesses,json=unreachableWitnesses,proto3" json:"unreachable_witnesses,omitempty"`

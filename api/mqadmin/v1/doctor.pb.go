@@ -165,7 +165,7 @@ type Problem struct {
 	Help string `protobuf:"bytes,4,opt,name=help,proto3" json:"help,omitempty"`
 	// The section of the manual that explains the remedy, as a path in the repository.
 	Manual string `protobuf:"bytes,5,opt,name=manual,proto3" json:"manual,omitempty"`
-	// Stable name of the kind of problem, such as node_down. Older brokers leave it empty.
+	// Stable name of the kind of problem, such as node_down.
 	Kind string `protobuf:"bytes,6,opt,name=kind,proto3" json:"kind,omitempty"`
 	// The command line with which `help` ends, quoted for a POSIX shell. It may be empty.
 	Command       string `protobuf:"bytes,7,opt,name=command,proto3" json:"command,omitempty"`

@@ -22,7 +22,7 @@ const (
 )
 
 // Effect reports what a call changed or, in a dry run, what it would change. It is part of the
-// responses that have no numbers of their own. Older brokers do not send it.
+// responses that have no numbers of their own.
 type Effect struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// True if at least one count is greater than 0.

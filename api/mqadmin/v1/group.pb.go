@@ -881,7 +881,7 @@ type GroupPartition struct {
 	// Time after which the held jobs are sent even if that node has not answered. The field is absent
 	// if they wait until it returns or is removed.
 	HeldSeconds *float64 `protobuf:"fixed64,16,opt,name=held_seconds,json=heldSeconds,proto3,oneof" json:"held_seconds,omitempty"`
-	// The jobs of this group that wait for other nodes. Brokers before 0.8.0 report none.
+	// The jobs of this group that wait for other nodes.
 	Waits         []*Wait `protobuf:"bytes,17,rep,name=waits,proto3" json:"waits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1057,8 +1057,7 @@ type GroupMember struct {
 	OldestSeconds float64 `protobuf:"fixed64,8,opt,name=oldest_seconds,json=oldestSeconds,proto3" json:"oldest_seconds,omitempty"`
 	// Time for which the member has held jobs without acknowledging one.
 	SilentSeconds float64 `protobuf:"fixed64,9,opt,name=silent_seconds,json=silentSeconds,proto3" json:"silent_seconds,omitempty"`
-	// QoS of the subscription. With 0, a job leaves the group when it is sent. Older brokers do
-	// not send the field.
+	// QoS of the subscription. With 0, a job leaves the group when it is sent.
 	Qos *uint32 `protobuf:"varint,10,opt,name=qos,proto3,oneof" json:"qos,omitempty"`
 	// Whether the member gets no jobs, because a message that it publishes waits for room.
 	IsPublishing bool `protobuf:"varint,11,opt,name=is_publishing,json=isPublishing,proto3" json:"is_publishing,omitempty"`
@@ -1229,7 +1228,7 @@ type GroupJob struct {
 	// What the broker knows about the last delivery of a dead letter. With failed, the job reached no
 	// worker, failed, was taken back by an operator, or its receipt was never confirmed. With completed,
 	// the worker completed the QoS 2 exchange on a later connection, so it has done the job unless it was
-	// restarted in between. With unknown, the work may have been done. Older brokers do not send the field.
+	// restarted in between. With unknown, the work may have been done.
 	Outcome       string `protobuf:"bytes,20,opt,name=outcome,proto3" json:"outcome,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

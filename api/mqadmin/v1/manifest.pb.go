@@ -76,7 +76,7 @@ type ExportManifestResponse struct {
 	Manifest string `protobuf:"bytes,1,opt,name=manifest,proto3" json:"manifest,omitempty"`
 	// Human-readable reasons why the manifest may be out of date, or must be kept private.
 	Warnings []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	// Confirms `omit_secrets`, which an older broker ignores.
+	// Confirms that the broker has applied `omit_secrets`. Check it before you treat the file as free of secrets.
 	SecretsOmitted bool `protobuf:"varint,3,opt,name=secrets_omitted,json=secretsOmitted,proto3" json:"secrets_omitted,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache

@@ -312,15 +312,14 @@ type GetNodeStatusResponse struct {
 	Cordoned bool `protobuf:"varint,21,opt,name=cordoned,proto3" json:"cordoned,omitempty"`
 	// The names of all members, and whether this node can reach each of them.
 	Members map[string]bool `protobuf:"bytes,17,rep,name=members,proto3" json:"members,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	// The node's memory budget and its use. Older versions do not report it.
+	// The node's memory budget and its use.
 	Memory *NodeMemory `protobuf:"bytes,30,opt,name=memory,proto3" json:"memory,omitempty"`
 	// Listeners of the node, excluding the cluster port.
 	Listeners []*NodeListener `protobuf:"bytes,18,rep,name=listeners,proto3" json:"listeners,omitempty"`
 	// Size in bytes of the messages that this node has stored on disk for other
 	// nodes. The key of the map is the name of the destination node.
 	SpooledBytes map[string]int64 `protobuf:"bytes,22,rep,name=spooled_bytes,json=spooledBytes,proto3" json:"spooled_bytes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	// Why the node is not ready. A cordon is reported in the field cordoned instead. Older brokers
-	// give no reasons.
+	// Why the node is not ready. A cordon is reported in the field cordoned instead.
 	NotReadyReasons []*NotReadyReason `protobuf:"bytes,23,rep,name=not_ready_reasons,json=notReadyReasons,proto3" json:"not_ready_reasons,omitempty"`
 	// Whether the node can serve clients without the other nodes. The field is absent if that is unknown.
 	Autonomy *Autonomy `protobuf:"bytes,24,opt,name=autonomy,proto3" json:"autonomy,omitempty"`
@@ -330,7 +329,7 @@ type GetNodeStatusResponse struct {
 	// Name of an unreachable node that may have delivered this node's old jobs and QoS 2 messages from
 	// their second copy. They wait for that node, or for ReleaseHeldWork. The field is usually empty.
 	WorkHeldFor string `protobuf:"bytes,33,opt,name=work_held_for,json=workHeldFor,proto3" json:"work_held_for,omitempty"`
-	// The work on this node that waits for other nodes. Brokers before 0.8.0 report none.
+	// The work on this node that waits for other nodes.
 	Waits []*Wait `protobuf:"bytes,34,rep,name=waits,proto3" json:"waits,omitempty"`
 	// The lines of the node's ACL file and the rules of the cluster that probably do not have the
 	// intended effect. The list is empty unless the request asks for it.

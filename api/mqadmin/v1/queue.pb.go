@@ -294,7 +294,7 @@ type QueueRow struct {
 	// Expiry time of the message in Unix milliseconds.
 	ExpiresAt *int64 `protobuf:"varint,11,opt,name=expires_at,json=expiresAt,proto3,oneof" json:"expires_at,omitempty"`
 	// The position as a decimal string, for programs that round numbers above 2^53, as JavaScript does.
-	// It is present whenever position is. Older brokers do not send it.
+	// It is present whenever position is.
 	PositionStr *string `protobuf:"bytes,12,opt,name=position_str,json=positionStr,proto3,oneof" json:"position_str,omitempty"`
 	// When the message entered the queue, in Unix milliseconds. The field is absent for a message
 	// that is only in memory, such as one with QoS 0 or for a clean session.

@@ -470,7 +470,7 @@ type SessionRow struct {
 	// moved.
 	HandoverNode *string `protobuf:"bytes,38,opt,name=handover_node,json=handoverNode,proto3,oneof" json:"handover_node,omitempty"`
 	// Total size in bytes of the messages that were sent but not yet
-	// acknowledged. Nodes that run an older version do not report this field.
+	// acknowledged.
 	WaitingAcksBytes *int64 `protobuf:"varint,39,opt,name=waiting_acks_bytes,json=waitingAcksBytes,proto3,oneof" json:"waiting_acks_bytes,omitempty"`
 	// Keep-alive interval of the connection in seconds, as in MQTT. The value 0 means that keep-alive
 	// is turned off.
@@ -479,7 +479,6 @@ type SessionRow struct {
 	// disconnects. The value 4294967295 means that the session never expires.
 	SessionExpiry *uint32 `protobuf:"varint,41,opt,name=session_expiry,json=sessionExpiry,proto3,oneof" json:"session_expiry,omitempty"`
 	// Number of PUBLISH packets that the client has sent on this connection, including denied ones.
-	// Nodes that run an older version do not report this field and the next four.
 	MessagesReceived *int64 `protobuf:"varint,80,opt,name=messages_received,json=messagesReceived,proto3,oneof" json:"messages_received,omitempty"`
 	// Number of messages that the broker has sent to the client on this connection.
 	MessagesSent *int64 `protobuf:"varint,81,opt,name=messages_sent,json=messagesSent,proto3,oneof" json:"messages_sent,omitempty"`

@@ -501,7 +501,7 @@ type AddUserRequest struct {
 	// If true, the call reports what would change, but changes nothing.
 	DryRun bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	// The client ids that the user may connect with, as in SetUser. If the field is empty, a new user
-	// may use all ids. A node whose version lacks SetUser ignores this field.
+	// may use all ids.
 	ClientId string `protobuf:"bytes,4,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
 	// The user's quota of connections, as in SetUser.
 	MaxConnections string `protobuf:"bytes,5,opt,name=max_connections,json=maxConnections,proto3" json:"max_connections,omitempty"`

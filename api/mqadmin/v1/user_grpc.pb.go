@@ -38,8 +38,7 @@ const (
 // UserService manages the MQTT users and ACL rules that the cluster stores in its metadata. A
 // change is in effect on every reachable node when the call returns. Every call is safe to repeat.
 // Calls that change something fail with NO_QUORUM if the node cannot reach a majority of the
-// cluster. While any node runs an older version of the broker, calls that change something fail
-// with VERSION_MISMATCH.
+// cluster. They fail with VERSION_MISMATCH if an unfinished upgrade prevents the change.
 type UserServiceClient interface {
 	// AddUser adds a user. If the user already exists with the same password, the
 	// call only sets the client id pattern, if the request has one.
@@ -233,8 +232,7 @@ func (c *userServiceClient) CheckAccess(ctx context.Context, in *CheckAccessRequ
 // UserService manages the MQTT users and ACL rules that the cluster stores in its metadata. A
 // change is in effect on every reachable node when the call returns. Every call is safe to repeat.
 // Calls that change something fail with NO_QUORUM if the node cannot reach a majority of the
-// cluster. While any node runs an older version of the broker, calls that change something fail
-// with VERSION_MISMATCH.
+// cluster. They fail with VERSION_MISMATCH if an unfinished upgrade prevents the change.
 type UserServiceServer interface {
 	// AddUser adds a user. If the user already exists with the same password, the
 	// call only sets the client id pattern, if the request has one.

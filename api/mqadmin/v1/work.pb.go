@@ -43,8 +43,7 @@ type TakeJobsRequest struct {
 	StopsOverdueJobs bool `protobuf:"varint,7,opt,name=stops_overdue_jobs,json=stopsOverdueJobs,proto3" json:"stops_overdue_jobs,omitempty"`
 	// If true in the first request, window is the number of jobs that the caller works on at once.
 	// While its jobs are quick, the caller gets up to 1,024 further ones in advance, as an MQTT
-	// worker does. It must begin them in the order of their arrival. Brokers before 0.8.0 ignore this
-	// field.
+	// worker does. It must begin them in the order of their arrival.
 	Prefetch      bool `protobuf:"varint,8,opt,name=prefetch,proto3" json:"prefetch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -143,8 +142,7 @@ type WorkResult struct {
 	Number uint64 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
 	// Why the attempt has failed. An empty value completes the job.
 	Error string `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
-	// If true, the error makes the job a dead letter at once. Brokers before 0.8.0 ignore this field,
-	// and retry the job.
+	// If true, the error makes the job a dead letter at once.
 	Rejected      bool `protobuf:"varint,3,opt,name=rejected,proto3" json:"rejected,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
