@@ -46,5 +46,6 @@ const (
 	OriginProperties Feature = "origin_properties"
 	MovingCopies     Feature = "a second copy that stays current while it moves"
 	PartialGrants    Feature = "requests for grants that are repeated to one node only"
+	CompressedNotes  Feature = "compressed notes about jobs"
 	BackupsV08       Feature = "backups with keys of workers, Kafka sinks, histories or origin_properties"
 )

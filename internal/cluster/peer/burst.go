@@ -28,8 +28,8 @@ const (
 	maxBurstBytes = frameBufferSize
 )
 
-// burst has the decoded envelopes that the Receiver has not got yet. Their headers are in the buffer of the frameReader, so the burst
-// has to end before the next read from the connection.
+// burst has the decoded envelopes that the Receiver has not got yet. Their headers are in the buffer of the frameReader or of the
+// decompressor, so the burst has to end before the next read from the connection.
 type burst struct {
 	envelopes []ReceivedEnvelope
 	bytes     int // of the payloads

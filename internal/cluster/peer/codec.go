@@ -52,9 +52,12 @@ func (f *Direct) toQueued() queuedFrame {
 	return queuedFrame{applied: f.Applied, msg: f.Message, frameType: typeDirect, header: b, size: frameOverhead + len(b) + f.Message.Size()}
 }
 
-// appendTo appends the frame as it is written to a link.
-func (e *queuedFrame) appendTo(b []byte) []byte {
+// appendTo appends the frame as it is written to the connection to which c belongs.
+func (e *queuedFrame) appendTo(b []byte, c *compressor) []byte {
 	b, at := beginFrame(b, e.frameType)
+	if e.frameType == typeCompressed {
+		return finishFrame(c.appendSteps(fields.AppendNumbers(b, e.seq), e.header), at)
+	}
 	b = fields.AppendNumbers(b, e.seq, e.applied)
 	switch e.frameType {
 	case typeDirect:
@@ -81,8 +84,13 @@ type frameDecoder struct {
 	envelope Envelope // and of each Envelope
 }
 
-// decode decodes the fields behind the sequence. The frame is valid until the next call; its fields stay valid.
+// decode decodes the fields behind the sequence. The frame is valid until the next call; its fields stay valid. For typeCompressed,
+// b is the expanded header.
 func (d *frameDecoder) decode(typ byte, b []byte) (_ Frame, err error) {
+	if typ == typeCompressed {
+		d.envelope = Envelope{Header: b}
+		return &d.envelope, nil
+	}
 	r := fields.Reader{Rest: b}
 	if typ == typeDirect {
 		return d.decodeDirect(&r)

@@ -16,6 +16,8 @@ type Envelope struct {
 	Message *message.Message
 	// KeepsPlace has a failed frame sent on the next connection nevertheless, so that a later Publish cannot overtake it.
 	KeepsPlace bool
+	// MayCompress says that the receiver can read typeCompressed. It has no effect on an envelope with a message.
+	MayCompress bool
 	// Waker is as in Publish.
 	Waker wake.Waker
 }
@@ -24,12 +26,16 @@ type Envelope struct {
 var noMessage message.Message
 
 func (f *Envelope) toQueued() queuedFrame {
+	if f.MayCompress && f.Message == nil {
+		size := frameOverhead + boundCompressed(len(f.Header))
+		return queuedFrame{msg: &noMessage, frameType: typeCompressed, header: f.Header, keepsPlace: f.KeepsPlace, size: size}
+	}
 	m := cmp.Or(f.Message, &noMessage)
 	return queuedFrame{msg: m, frameType: typeEnvelope, header: f.Header, keepsPlace: f.KeepsPlace, size: frameOverhead + len(f.Header) + m.Size()}
 }
 
 func (e *queuedFrame) isEnvelope() bool {
-	return e.frameType == typeEnvelope || e.frameType == typeReference
+	return e.frameType == typeEnvelope || e.frameType == typeReference || e.frameType == typeCompressed
 }
 
 // decodeEnvelope decodes a frame of typeEnvelope or typeReference.

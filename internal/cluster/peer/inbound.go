@@ -31,10 +31,11 @@ type inboundLink struct {
 
 	// Used only by the reader.
 
-	round      netio.Round
-	decoder    frameDecoder
-	burst      burst
-	frameCount int // received frames
+	round        netio.Round
+	decoder      frameDecoder
+	decompressor decompressor
+	burst        burst
+	frameCount   int // received frames
 
 	// Guarded by the lock of the sender.
 
@@ -113,6 +114,7 @@ func (in *inboundLink) readFrames() error {
 		if !in.frames.hasNext() {
 			in.consumedArrival.Store(in.conn.below.ArrivedAt())
 			in.deliverBurst()
+			in.decompressor.release()
 		}
 		typ, b, err := in.frames.next()
 		if err != nil {
@@ -127,6 +129,15 @@ func (in *inboundLink) readFrames() error {
 		switch typ {
 		case typePublish, typeAddressed, typeDirect, typeEnvelope, typeReference:
 			if err := in.acceptFrame(typ, n, f.Rest); err != nil {
+				return err
+			}
+		case typeCompressed:
+			// The history also needs the frames that acceptFrame drops.
+			header, err := in.decompressor.expand(f.Rest, in.p.cfg.MaxFrame)
+			if err != nil {
+				return err
+			}
+			if err := in.acceptFrame(typ, n, header); err != nil {
 				return err
 			}
 		case typePing:

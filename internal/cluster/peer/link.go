@@ -57,6 +57,8 @@ type link struct {
 	route  route
 	bytes  int
 	sent   sentPayloads // on the current connection
+	// compressor has the history of the current connection.
+	compressor compressor
 	// buffer holds frames until they are acknowledged. Those before cursor were written to the
 	// current connection.
 	buffer          fifo.Queue[queuedFrame]

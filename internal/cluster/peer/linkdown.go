@@ -12,7 +12,7 @@ func (l *link) markDown() {
 	l.mu.Lock()
 	l.isConnected.Store(false)
 	l.cursor = 0
-	l.sent = sentPayloads{}
+	l.sent, l.compressor = sentPayloads{}, compressor{}
 	failed := l.filterBuffer(func(e *queuedFrame) (keep bool, err error) {
 		switch {
 		case e.keepsPlace:

@@ -30,7 +30,7 @@ func (l *link) encodeBuffered(b []byte) []byte {
 	for l.cursor < l.buffer.Len() && len(b) < maxBatch {
 		e := l.buffer.At(l.cursor)
 		l.recordWritten(e.seq)
-		b, l.cursor = e.appendTo(b), l.cursor+1
+		b, l.cursor = e.appendTo(b, &l.compressor), l.cursor+1
 	}
 	l.startAckTiming()
 	if !l.ackRequested && l.bytes > l.p.BufferSize()/2 {

@@ -20,7 +20,7 @@ func largeEnvelope(seq uint64) *Envelope {
 func appendReferenceFrame(b []byte, seq uint64, f *Envelope) []byte {
 	e := f.toQueued()
 	e.seq, e.frameType = seq, typeReference
-	return e.appendTo(b)
+	return e.appendTo(b, nil)
 }
 
 // payloadPair is a link whose receiver checks each payload.

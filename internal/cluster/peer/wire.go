@@ -29,6 +29,8 @@ const (
 	typeEnvelope  byte = 7 // sequence, 0, header, message
 	typeReference byte = 8 // sequence, 0, header, size of the payload, message without its payload
 
+	typeCompressed byte = 9 // sequence, compressed header of an envelope without a message
+
 	typeWelcome byte = 16 // last sequence received
 	typeAck     byte = 17 // all frames up to this sequence are answered
 	typeOutcome byte = 18 // sequence, code: a frame that was not accepted

@@ -35,7 +35,7 @@ func (b bytesConn) SetReadDeadline(time.Time) error { return nil }
 func appendFrame(b []byte, seq uint64, f Frame) []byte {
 	e := f.toQueued()
 	e.seq = seq
-	return e.appendTo(b)
+	return e.appendTo(b, new(compressor))
 }
 
 // decodeFrame decodes the fields behind the sequence.

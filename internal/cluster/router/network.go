@@ -3,6 +3,7 @@ package router
 import (
 	"errors"
 
+	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
@@ -117,7 +118,8 @@ func mayHaveArrived(err error) bool {
 
 // SendNotes implements group.Cluster.
 func (r *Router) SendNotes(node message.NodeID, notes []byte, w wake.Waker, onLost func()) bool {
-	return r.cfg.Links.SendEnvelope(node, peer.Envelope{Header: notes, Waker: w}, notesReply(onLost)) == nil
+	f := peer.Envelope{Header: notes, MayCompress: r.cfg.Metadata.Supports(feature.CompressedNotes), Waker: w}
+	return r.cfg.Links.SendEnvelope(node, f, notesReply(onLost)) == nil
 }
 
 type notesReply func()

@@ -32,7 +32,7 @@ func LevelOfFeature(f feature.Feature) uint32 {
 	case feature.SplitPayloads, feature.WideFilters, feature.WorkerKeys, feature.KafkaSinks, feature.Histories, feature.OriginProperties,
 		feature.BackupsV08:
 		return LevelV08
-	case feature.MovingCopies, feature.PartialGrants:
+	case feature.MovingCopies, feature.PartialGrants, feature.CompressedNotes:
 		return LevelV08
 	}
 	return Level
