@@ -120,9 +120,7 @@ func findHashes(file, text string, commits []string) (found []string) {
 
 func TestOnlyThePagesOnUpgradesNameAPastRelease(t *testing.T) {
 	release := regexp.MustCompile(`(?i)\b(?:releases?|before|since|until|runs?|node of)\s+(?:before\s+)?0\.\d+(?:\.\d+\b|\s+or later)|\breleases?\s+0\.\d`)
-	// The API and the settings say when a field or a setting was added, and the figures say what was measured.
-	allowed := []string{"docs/guides/upgrade.md", "docs/reference/upgrades.md", "docs/reference/api.md", "docs/reference/configuration.md"}
-	allowed = append(allowed, measuringPages...)
+	allowed := []string{"docs/guides/upgrade.md", "docs/reference/upgrades.md"}
 	for _, name := range findFiles(t, "docs/reliability.md", "docs/getting-started/*.md", "docs/guides/*.md", "docs/reference/*.md") {
 		if found := release.FindAllString(readFile(t, name), -1); found != nil && !slices.Contains(allowed, strings.TrimPrefix(name, top)) {
 			t.Errorf("%s: move %q to docs/reference/upgrades.md", name, found)
