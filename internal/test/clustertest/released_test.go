@@ -26,7 +26,7 @@ import (
 func TestReleasedData(t *testing.T) {
 	t.Parallel()
 	skipShort(t)
-	const currentFormat = 7
+	const currentFormat = 8
 	for format := 1; format <= currentFormat; format++ {
 		dir := t.TempDir()
 		if err := unpack(fmt.Sprintf("testdata/released/format-%d.tar.gz", format), dir); err != nil {
@@ -80,6 +80,38 @@ func checkReleased(t *testing.T, nodes []*clustertest.Node, format int, dir stri
 	if format >= 7 {
 		checkReleasedOrder(t, nodes[1])
 	}
+	if format >= 8 {
+		expectOutput(t, nodes[1], `"worker"`, "api-key", "show")
+		checkReleasedLargeMessage(t, nodes[2])
+		checkReleasedHistory(t, nodes[1])
+		awaitWaitingJobs(t, nodes[0], "plant", 3) // a paused Kafka sink
+	}
+}
+
+// checkReleasedLargeMessage expects a queued message whose payload is stored in parts.
+func checkReleasedLargeMessage(t *testing.T, n *clustertest.Node) {
+	c := connect(t, who{Addr: n.MQTT, ID: "firmware", Version: 4, Durable: true})
+	if got := c.take(t, 1)[0].Payload; got != strings.Repeat("0123456789", 60_000) {
+		t.Errorf("the large queued message has changed; it has %d bytes", len(got))
+	}
+}
+
+// checkReleasedHistory expects six messages with their origin. The three nodes have accepted them in turn.
+func checkReleasedHistory(t *testing.T, n *clustertest.Node) {
+	awaitWaitingJobs(t, n, "log", 6)
+	for _, want := range []string{"entry 0", "entry 5", "device"} {
+		expectOutput(t, n, want, "group", "read", "name=log")
+	}
+}
+
+func awaitWaitingJobs(t *testing.T, n *clustertest.Node, group string, want int) {
+	t.Helper()
+	await(t, func() error {
+		if g, err := n.Group(t.Context(), group); err != nil || int(g.GetWaiting()) != want {
+			return errors.Join(fmt.Errorf("%s has %d waiting jobs, want %d", group, g.GetWaiting(), want), err)
+		}
+		return nil
+	})
 }
 
 // checkReleasedOrder expects the jobs of one topic in a by_topic group. The three nodes have accepted them in turn.
@@ -92,12 +124,7 @@ func checkReleasedOrder(t *testing.T, n *clustertest.Node) {
 // checkReleasedWork expects a paused sink with two jobs. A delayed message and the retry of a job have become due in the archive.
 func checkReleasedWork(t *testing.T, n *clustertest.Node) {
 	expectOutput(t, n, `"paused"`, "sink", "show")
-	await(t, func() error {
-		if g, err := n.Group(t.Context(), "orders"); err != nil || g.GetWaiting() != 2 {
-			return errors.Join(fmt.Errorf("the sink has %d waiting jobs, want 2", g.GetWaiting()), err)
-		}
-		return nil
-	})
+	awaitWaitingJobs(t, n, "orders", 2)
 	connect(t, who{Addr: n.MQTT, ID: "lamp", Version: 4, Durable: true}).expect(t, "off")
 	mailer := connect(t, who{Addr: n.MQTT, ID: "mailer", Version: 4})
 	mailer.subscribe(t, "$share/mail/mail", 1)
