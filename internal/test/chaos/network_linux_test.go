@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/broker/setup"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 )
 
@@ -81,7 +82,7 @@ func TestNetworkFaults(t *testing.T) {
 
 // underLoad runs disturb while every node has two publishers and a subscriber that stay, and two more
 // subscribers change nodes. Nothing may be lost, and QoS 2 may repeat only after session present = 0, or if
-// one of two nodes has counted the message as uncertain.
+// one of two nodes cannot know that the other has delivered the message.
 func (l *lab) underLoad(name string, disturb func(context.Context)) outcome {
 	ctx, cancel := context.WithTimeout(l.t.Context(), 10*patience)
 	defer cancel()
@@ -116,7 +117,11 @@ func (l *lab) underLoad(name string, disturb func(context.Context)) outcome {
 	settle()
 	o := f.end(ctx)
 	l.t.Logf("%s: %d acknowledged, %d lost, %d twice", name, o.Acked, o.Lost, o.Twice)
-	if o.Lost > 0 || o.Twice > countUncertain() || o.Acked == 0 {
+	mayRepeat := countUncertain()
+	if len(l.nodes) == setup.PairSize {
+		mayRepeat += len(hoppers) * len(l.nodes) // when the fault begins, each node may have an offer for each of them without an answer
+	}
+	if o.Lost > 0 || o.Twice > mayRepeat || o.Acked == 0 {
 		l.t.Errorf("%s: %+v", name, o)
 	}
 	return o
