@@ -77,8 +77,8 @@ func judgeDeadLetterLimit(g *pb.Group) *pb.GroupFinding {
 	return &pb.GroupFinding{
 		Kind: KindDeadLettersFull, IsProblem: true,
 		Text: "The group has stopped on " + strings.Join(nodes, ", ") + ": its dead letters have reached their limit, so the members there get no jobs.",
-		Help: `Raise max_dead_letters or max_dead_letter_bytes, or fix the cause that "mqadmin dead-letter show" lists ` +
-			`and replay the dead letters. ` + outcomeAdvice,
+		Help: `Raise max_dead_letters or max_dead_letter_bytes, ` +
+			`or fix the cause that "mqadmin dead-letter show" lists and replay the dead letters. ` + outcomeAdvice,
 		Command: formatReplay(g),
 	}
 }
