@@ -80,6 +80,7 @@ func (s *State) dropMember(c *metapb.Command, id message.NodeID) Result {
 	s.origins.Set(id, o)
 	s.endIncarnations(id, o.Fenced, c.GetWall(), true)
 	s.members.Delete(id)
+	s.endMoves()
 	s.dropHolder(id)
 	s.adaptReplicas()
 	if old.Witness && !old.Joining && !s.HasWitness() {

@@ -224,6 +224,17 @@ func (s *State) returnToFormerHolder(r Replica) {
 	s.replicas.Set(r.Node, r)
 }
 
+// endMoves follows the removal of a member, which may be a next holder, or may permit the present holders to take over without the
+// metadata. Each node begins its move again if it is still of use.
+func (s *State) endMoves() {
+	for _, r := range s.replicas.Values() {
+		if r.NextHolder != 0 {
+			r.NextHolder = 0
+			s.replicas.Set(r.Node, r)
+		}
+	}
+}
+
 // dropHolder ends the changes of holder in which a removed member takes part.
 func (s *State) dropHolder(node message.NodeID) {
 	for _, r := range s.replicas.Values() {

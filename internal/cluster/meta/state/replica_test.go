@@ -33,6 +33,25 @@ func TestOneReplicaMovesAtATime(t *testing.T) {
 	}
 }
 
+// Without its witness, a holder may take over without the metadata. It could do so even after the move, and then jobs would be done twice.
+func TestRemovalOfAMemberEndsAMove(t *testing.T) {
+	const next, witness = 3, 4
+	for _, removed := range []uint64{next, witness} {
+		m := NewMachine(t)
+		m.apply(1, NewCommand(&metapb.PutMember{Member: MemberToPB(&Member{ID: next, Level: Level})}))
+		m.apply(1, NewCommand(&metapb.PutMember{Member: MemberToPB(&Member{ID: witness, Level: Level, Witness: true})}))
+		m.state.endJoining(witness)
+		m.apply(1, NewCommand(&metapb.PutReplica{Replica: ReplicaToPB(Replica{Holder: 2, Log: 4, NextHolder: next, NextHolderLog: 5})}))
+		m.apply(1, NewCommand(&metapb.DropMember{Id: removed}))
+
+		lastStep := NewCommand(&metapb.PutReplica{Replica: ReplicaToPB(Replica{Holder: next, Log: 5})})
+		result, err := m.state.Apply(m.index+1, m.maker.from(1, lastStep))
+		if r, _ := m.state.Replica(1); err != nil || !errors.Is(result.Err, ErrSuperseded) || r.Holder != 2 || r.NextHolder != 0 {
+			t.Errorf("after the removal of node %d, the last step returns %v and %v, and the record is %+v", removed, result.Err, err, r)
+		}
+	}
+}
+
 func TestCopiedSourceLastsUntilItsNodeHasHandedOver(t *testing.T) {
 	m := NewMachine(t)
 	id := message.SessionID{ClientID: "c"}
