@@ -279,7 +279,9 @@ func (db *DB) makeRoom(n int) {
 
 func (db *DB) isCongested() bool {
 	m := db.Metrics()
-	awaitsCompaction := m.Levels[0].Sublevels >= maxSublevels && !db.IsStarved() // otherwise only deletions can help
+	// Pebble compacts when many tables overlap at one key. A chain of tables that overlap in pairs has many sublevels, but causes no
+	// compaction for which the writer could wait. If the database is starved, only deletions can help.
+	awaitsCompaction := m.Levels[0].Sublevels >= maxSublevels && db.scheduler.hasWork() && !db.IsStarved()
 	return m.MemTable.Size >= maxMemTables*db.memTable || awaitsCompaction
 }
 

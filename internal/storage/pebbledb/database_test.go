@@ -151,3 +151,69 @@ func TestFailedManifestCausesNoBusyLoop(t *testing.T) {
 		}
 	})
 }
+
+// Each table overlaps only the previous one. That adds a sublevel, but no key is in more than two tables, so Pebble compacts nothing.
+func TestWriterDoesNotWaitForACompactionThatIsNotDue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const memTableBytes, tables = 64 << 10, 40
+		db, err := pebbledb.Open("db", pebbledb.Options{
+			FS: vfs.NewMem(), MemTableBytes: memTableBytes, Logger: slog.New(slog.DiscardHandler),
+			Tune: func(o *pebble.Options) { o.L0CompactionThreshold = 48 }, // as in the message store
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer db.Abandon()
+		defer time.AfterFunc(time.Minute, func() { db.Fail(errors.New("the writer has waited for a minute")) }).Stop()
+		value := make([]byte, memTableBytes/8)
+		for i := range byte(tables) {
+			b := db.NewBatch()
+			err := errors.Join(b.Set([]byte{i}, value, nil), b.Set([]byte{i + 1}, value, nil))
+			if err := errors.Join(err, db.Write(b, pebble.NoSync), b.Close(), db.FlushAndWait(t.Context())); err != nil {
+				t.Fatalf("table %d: %v", i, err)
+			}
+		}
+		if got := db.Metrics().Levels[0].Sublevels; got != tables {
+			t.Errorf("level 0 has %d sublevels, want %d", got, tables)
+		}
+	})
+}
+
+func TestWriterWaitsForACompactionThatLags(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const memTableBytes, tables = 64 << 10, 60
+		resume := make(chan struct{})
+		db, err := pebbledb.Open("db", pebbledb.Options{
+			FS: vfs.NewMem(), MemTableBytes: memTableBytes, Logger: slog.New(slog.DiscardHandler),
+			Tune: func(o *pebble.Options) {
+				o.EventListener.TableCreated = func(info pebble.TableCreateInfo) {
+					if info.Reason == "compacting" {
+						<-resume
+					}
+				}
+			},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer db.Abandon()
+		var written atomic.Int64
+		done := make(chan error)
+		go func() {
+			var err error
+			for ; err == nil && written.Load() < tables; written.Add(1) {
+				b := db.NewBatch()
+				err = errors.Join(b.Set([]byte("key"), make([]byte, memTableBytes/4), nil), db.Write(b, pebble.NoSync), b.Close(), db.FlushAndWait(t.Context()))
+			}
+			done <- err
+		}()
+		time.Sleep(time.Minute)
+		if written.Load() == tables {
+			t.Error("the writer has not waited for the compaction")
+		}
+		close(resume)
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
+	})
+}

@@ -75,6 +75,13 @@ func (s *scheduler) mayStart() bool {
 	return s.running < s.db.GetAllowedWithoutPermission() && !time.Now().Before(s.pausedUntil)
 }
 
+// hasWork reports whether a compaction runs or waits for its turn.
+func (s *scheduler) hasWork() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.running > 0 || s.waits
+}
+
 // failurePause is the time without compactions after one has failed. Pebble would repeat it at once, and keep a core busy
 // for as long as a table cannot be read.
 const failurePause = time.Second
