@@ -9,7 +9,7 @@ cd "$(dirname "$0")/.." || exit
 # A tenth of the time is left for compiling the last test, and for the seeds that are still running.
 go=${GO:-go} budget=$(($1 * 54)) position=bin/soak-position failed=()
 shift
-fixed=(growth quotas damage queues hostile raftlog packets bridges migrate jobs packages systemd windows containers docker arm64 chart backup viewers phases joins replicas topics delayed rates steady)
+fixed=(growth quotas damage queues hostile raftlog packets bridges migrate jobs packages systemd windows containers docker arm64 chart backup viewers phases joins replicas topics delayed history rates steady)
 seed=${FIRST_SEED:-$((RANDOM * 32768 + 1))}
 
 run_tests() { $go test -count=1 -v -vet=off -parallel 1 -timeout 60m "$@"; }
@@ -58,6 +58,7 @@ run_step() {
 	replicas) run_tests ./internal/cluster/replica/protocol -run AllStates -deep ;;
 	topics) run_tests ./internal/engine/group/order -run NoFault -deep ;;
 	delayed) run_tests ./internal/test/chaos -run 'DelayedMessagesWait|DelayedLateness' -delayed 1000000 -delayed-timed 20000 ;;
+	history) run_tests ./internal/test/clustertest -run LongHistory -history-length 1000000 ;;
 	rates) run_tests ./internal/test/workers -run SystemRates -rates ;;
 	steady) run_tests ./internal/test/workers -run SystemSteadyWork -steady 20m ;;
 	strict) simulate ./internal/test/simulation -run StrictWorkload -first-seed "$seed" -strict-seeds "${SEEDS:-100}" ;;

@@ -18,10 +18,9 @@ import (
 
 var historyLength = flag.Int("history-length", 0, "number of messages in TestLongHistory; 0 skips the test")
 
-// The measurement is: go test ./internal/test/clustertest -v -timeout 30m -run TestLongHistory -history-length 1000000.
 func TestLongHistory(t *testing.T) {
 	if *historyLength == 0 {
-		t.Skip("needs -history-length")
+		t.Skip("takes minutes; run make soak STEPS=history")
 	}
 	const last, batch = 1000, 1000
 	p := smallPair{t: t, nodes: startCluster(t, 2, append(clustertest.PairSettings(), fmt.Sprintf("memory_budget = %dMB", *memoryBudget))...)}
