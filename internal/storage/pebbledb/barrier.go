@@ -46,6 +46,7 @@ type barrier struct {
 	isPassing atomic.Bool
 	synced    syncRecorder
 	scratch   scratch
+	spare     spareLog
 
 	mu    sync.RWMutex // locked for reading during each write; trip excludes none
 	once  sync.Once
@@ -207,15 +208,15 @@ func (f *barrier) open(name string, kind fileKind, op func() (vfs.File, error)) 
 }
 
 func (f *barrier) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+	if f.isOwnLog(name) {
+		return f.createLog(name, c)
+	}
 	file, err := f.open(name, kindOf(name), func() (vfs.File, error) {
 		if strings.HasPrefix(f.PathBase(name), "marker.") {
 			return f.createMarker(name, c)
 		}
 		return f.FS.Create(name, c)
 	})
-	if log, ok := file.(*barrierFile); ok && log.kind == kindLog && f.extend > 0 {
-		log.end = 0
-	}
 	if err == nil && strings.HasSuffix(name, ".sst") {
 		file = &tableFile{File: file}
 	}
@@ -285,6 +286,9 @@ func (f *barrier) MkdirAll(dir string, perm os.FileMode) error {
 }
 
 func (f *barrier) Remove(name string) error {
+	if f.isOwnLog(name) {
+		return f.pass(func() error { return f.retireLog(name) })
+	}
 	defer f.scratch.add(-f.measureScratchTable(name))
 	return f.pass(func() error { return f.FS.Remove(name) })
 }

@@ -11,8 +11,7 @@ type barrierFile struct {
 	vfs.File
 	f    *barrier
 	kind fileKind
-	// size and end are of a log that was created here: the end of its data, and of the zeros behind
-	// it.
+	// size and end are the end of a log's data, and the end of its file.
 	size, end int64
 	// number is that of a log or manifest in syncedFile, or 0.
 	number  uint64
@@ -91,6 +90,9 @@ func (w *barrierFile) WriteAt(p []byte, off int64) (int, error) {
 
 // Preallocate matters only if there is no space; not every file system can.
 func (w *barrierFile) Preallocate(offset, length int64) error {
+	if !w.f.isRoomy() {
+		return nil
+	}
 	return w.write(func() error {
 		if err := w.File.Preallocate(offset, length); vfs.IsNoSpaceError(err) {
 			return err

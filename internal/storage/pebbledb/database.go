@@ -110,14 +110,13 @@ func Open(dir string, o Options) (db *DB, err error) {
 	}()
 	p := &pebble.Options{
 		FS:                    db.barrier,
+		Cleaner:               logDeleter{},
 		Cache:                 o.Cache,
 		MemTableSize:          o.MemTableBytes,
 		MaxOpenFiles:          o.OpenFiles,
 		L0CompactionThreshold: 2,
 		FlushDelayDeleteRange: rangeFlushDelay,
-		// Pebble's own stalls would not end after an I/O error: makeRoom takes their
-		// place. The first is also how many old logs may be kept for reuse, of which
-		// there are never more than were in use at once.
+		// Pebble's own stalls would not end after an I/O error: makeRoom takes their place.
 		MemTableStopWritesThreshold: 1 << 16,
 		L0StopWritesThreshold:       math.MaxInt32,
 		// Not the newest: with sync chunks in the log, the loss of an interval without fsync would
