@@ -58,6 +58,9 @@ func (in *instance) build(batches []Batch, errs []error) error {
 		if errs[i] != nil {
 			continue
 		}
+		if b.flushes {
+			in.records.RequestFlush()
+		}
 		for k := range b.ops {
 			if err := in.operation(&b.ops[k]); err != nil {
 				in.nextQueue = queues

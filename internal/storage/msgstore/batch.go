@@ -58,6 +58,7 @@ type Batch struct {
 	// isLazy: see SetLazy.
 	isLazy      bool
 	seals       bool // see Store.Seal
+	flushes     bool // see Store.flushBuffer
 	isSubmitted bool // by Store.Submit, not by Commit
 	done        func(error)
 	at          time.Time // of Commit

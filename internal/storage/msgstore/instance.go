@@ -79,7 +79,10 @@ func (in *instance) start() {
 }
 
 func (in *instance) reclaimer() reclaimer {
-	return reclaimer{db: in.db, tables: in.tables, deleted: &in.deleted, isTight: in.s.takeShrinkRequest, compactions: in.s.n.reclaims, log: in.s.log}
+	return reclaimer{
+		db: in.db, tables: in.tables, deleted: &in.deleted, flushBuffer: in.s.flushBuffer,
+		isTight: in.s.takeShrinkRequest, compactions: in.s.n.reclaims, log: in.s.log,
+	}
 }
 
 // syncLogs is the fsync of SyncInterval.

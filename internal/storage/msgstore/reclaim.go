@@ -36,7 +36,8 @@ const (
 type reclaimer struct {
 	db          *pebbledb.DB
 	tables      *tablePolicy
-	deleted     *atomic.Int64 // bytes since the last flush
+	deleted     *atomic.Int64               // bytes since the last flush
+	flushBuffer func(context.Context) error // nil for a replica, which has no write buffer
 	isTight     func() bool
 	compactions *metrics.Counter // may be nil
 	log         *slog.Logger
@@ -68,9 +69,9 @@ func (r reclaimer) reclaimOnce(ctx context.Context, isBusy bool) error {
 	if savesTime && r.db.Metrics().Table.Local.LiveSize < lazyBytes {
 		return nil
 	}
-	if !isBusy && r.deleted.Load() >= flushBytes {
-		r.deleted.Store(0)
-		if err := r.db.FlushAndWait(ctx); err != nil {
+	// A compaction that lacks space may succeed if it has to copy a few messages less.
+	if deleted := r.deleted.Load(); !isBusy && (deleted >= flushBytes || deleted > 0 && r.db.IsStarved()) {
+		if err := r.flushDeletions(ctx); err != nil {
 			return err
 		}
 	}
@@ -88,6 +89,33 @@ func (r reclaimer) reclaimOnce(ctx context.Context, isBusy bool) error {
 		return r.compactInSteps(ctx)
 	}
 	return r.db.Compact(ctx, []byte{0}, []byte{0xff}, false)
+}
+
+// flushDeletions writes the recent deletions to a table, where compactions see them.
+func (r reclaimer) flushDeletions(ctx context.Context) error {
+	r.deleted.Store(0)
+	if r.flushBuffer != nil {
+		if err := r.flushBuffer(ctx); err != nil {
+			return err
+		}
+	}
+	return r.db.FlushAndWait(ctx)
+}
+
+// flushBuffer passes the deletions in the write buffer to Pebble. It is a group of its own, so that they reach the replica too.
+func (s *Store) flushBuffer(ctx context.Context) error {
+	done := make(chan struct{})
+	b := s.NewBatch()
+	b.flushes = true
+	if !s.Submit(b, func(error) { close(done) }) { // the keeper reports a failure
+		return nil
+	}
+	select {
+	case <-done:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 // compactInSteps needs little free space. A compaction deletes its input only at its end, so a single one could fill the disk.

@@ -95,6 +95,34 @@ func TestSpaceOfRecentMessagesComesBack(t *testing.T) {
 	}
 }
 
+// A compaction cannot see the deletions in the write buffer, and this disk has no room for a copy of their messages.
+func TestSpaceComesBackOnAFullDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const messages, size, lateDeletions = 200, 100_000, 20
+		fs := &fillingFS{FS: vfs.NewMem()}
+		fs.free.Store(1 << 30)
+		s := open(t, testConfig(fs))
+		defer closeStore(t, s)
+		for i := range uint64(messages) {
+			m := msg(i, size)
+			_, _ = rand.Read(m.Payload)
+			commit(t, s, func(b *Batch) { b.Enqueue(sid("c"), i, m, Entry{QoS: 1}) })
+		}
+		fs.free.Store(1 << 20)
+		for i := range uint64(messages) {
+			if i == messages-lateDeletions {
+				time.Sleep(time.Minute)
+			}
+			commit(t, s, func(b *Batch) { b.Dequeue(sid("c"), i) })
+		}
+		time.Sleep(time.Minute)
+		if left := s.Database().TableBytes(); left >= size {
+			t.Errorf("the tables of the empty store have %d KiB", left>>10)
+		}
+		mustAudit(t, s)
+	})
+}
+
 // With sync = interval the log reaches the disk within the interval.
 func TestSyncInterval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -19,6 +19,9 @@ const (
 // Flush is Commit, after which Pebble has all records under their own keys, and no redo record.
 func (b *Buffer) Flush(write func(*pebble.Batch) error) error { return b.flush(write, false) }
 
+// RequestFlush makes the next Commit flush as if the buffer were full.
+func (b *Buffer) RequestFlush() { b.isFlushRequested = true }
+
 // flush replaces all redo records in one atomic batch, which has three parts:
 //
 //  1. The deleted ranges, and then the records under their own keys.
@@ -54,7 +57,7 @@ func (b *Buffer) flush(write func(*pebble.Batch) error, setsBase bool) error {
 	// Pebble now has the flushed records. Until this moment, readers had to find them in the buffer.
 	b.index.keepOnly(kept)
 	b.deleted = nil
-	b.writtenBytes, b.freedBytes = 0, 0
+	b.writtenBytes, b.freedBytes, b.isFlushRequested = 0, 0, false
 	return nil
 }
 

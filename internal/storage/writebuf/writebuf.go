@@ -44,6 +44,8 @@ type Buffer struct {
 	changedBytes int
 	// writtenBytes counts the committed writes since the last flush, and freedBytes the values in Pebble that are deleted.
 	writtenBytes, freedBytes int
+	// isFlushRequested: see RequestFlush.
+	isFlushRequested bool
 
 	// finder is the iterator of Find, or nil, and findLimit is memory for its searches. An iterator shows Pebble as it was when the
 	// iterator was opened. That stays correct, because only a flush changes records under their own keys, and it closes both iterators.
@@ -183,7 +185,7 @@ func (b *Buffer) Discard() {
 func (b *Buffer) Commit(write func(*pebble.Batch) error) error {
 	isFull := b.writtenBytes+b.freedBytes+b.changedBytes > maxBytes || len(b.index.byKey) > maxRecords
 	// A flush includes the changes, so they need no redo record of their own.
-	if isFull || len(b.deleted) > 0 || b.changedBytes > maxRedoBytes {
+	if isFull || b.isFlushRequested || len(b.deleted) > 0 || b.changedBytes > maxRedoBytes {
 		return b.flush(write, true)
 	}
 	pb := NewBatch(b.db, 0) // its one write sets the size
