@@ -80,7 +80,9 @@ func (r *Router) receiveEntry(tx *txn.Tx, from message.NodeID, o *outbox.Offer, 
 		return queue.ErrNoSession
 	}
 	err := r.cfg.Txns.Admit()
-	drainsBacklog := e.Job.Since != 0 && errors.Is(err, msgstore.ErrDiskFull) // the member's window limits such jobs
+	// A full disk takes jobs, because their backlog may be what fills it. The member's window limits how many exist at a time, but not
+	// the garbage that they leave. So the sender has to wait when that has exhausted the disk.
+	drainsBacklog := e.Job.Since != 0 && errors.Is(err, msgstore.ErrDiskFull) && !errors.Is(err, msgstore.ErrDiskExhausted)
 	if err != nil && !drainsBacklog {
 		return err
 	}

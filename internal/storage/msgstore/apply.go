@@ -79,7 +79,7 @@ func (in *instance) build(batches []Batch, errs []error) error {
 // checkRoom returns the error for a batch that adds data, or nil if the store accepts such batches.
 func (in *instance) checkRoom() error {
 	switch {
-	case in.s.full.Load():
+	case in.s.loadDiskState() >= diskFull:
 		in.s.n.refused.Inc()
 		return ErrDiskFull
 	case in.refuses:

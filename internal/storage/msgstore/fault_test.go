@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -237,6 +238,24 @@ func TestLowSpace(t *testing.T) {
 		t.Errorf("%d refused", s.n.refused.Value())
 	}
 	closeStore(t, s)
+}
+
+func TestAdmitTellsAFullDiskFromAnExhaustedOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fs := &spaceFS{FS: vfs.NewMem()}
+		s := open(t, testConfig(fs))
+		defer closeStore(t, s)
+		for _, tc := range []struct {
+			megabytes           uint64
+			isFull, isExhausted bool
+		}{{64, false, false}, {63, true, false}, {23, true, true}, {24, true, false}, {0, true, true}, {1000, false, false}} {
+			fs.free.Store(tc.megabytes << 20)
+			time.Sleep(2 * spaceInterval)
+			if err := s.Admit(); errors.Is(err, ErrDiskFull) != tc.isFull || errors.Is(err, ErrDiskExhausted) != tc.isExhausted {
+				t.Errorf("with %d MiB free, Admit returns %v", tc.megabytes, err)
+			}
+		}
+	})
 }
 
 // slowFS holds fsyncs of the log back until it is let go.

@@ -13,6 +13,9 @@ import (
 // ErrDiskFull is the error of a batch that adds data while the disk is nearly full.
 var ErrDiskFull = fmt.Errorf("%w: the disk is nearly full", ErrUnavailable)
 
+// ErrDiskExhausted is the ErrDiskFull that Admit returns when the store has no room even for a message that is deleted soon.
+var ErrDiskExhausted = fmt.Errorf("%w, and deletions need the remaining space", ErrDiskFull)
+
 // How the keeper paces itself.
 const (
 	spaceInterval = time.Second // between looks at the free disk space
@@ -103,10 +106,12 @@ func (s *Store) look() {
 	if errors.Is(err, vfs.ErrUnsupported) {
 		return
 	}
-	free := du.AvailBytes + uint64(s.sumScratch())
-	s.isLow.Store(err == nil && free/2 < uint64(s.c.MinFreeBytes))
-	full := err == nil && free < uint64(s.c.MinFreeBytes)
-	if s.full.Swap(full) == full {
+	state := diskRoomy
+	if err == nil {
+		state = classifyDisk(du.AvailBytes+uint64(s.sumScratch()), uint64(s.c.MinFreeBytes))
+	}
+	full, wasFull := state >= diskFull, diskState(s.diskState.Swap(int32(state))) >= diskFull
+	if full == wasFull {
 		return
 	}
 	if full {

@@ -10,6 +10,37 @@ import (
 // Config.MinFreeBytes between two measurements.
 const measureAfterBytes = 1 << 20
 
+// diskState classifies the free space. Each state includes the restrictions of those before it.
+type diskState int32
+
+const (
+	diskRoomy diskState = iota
+	// diskLow: less than twice Config.MinFreeBytes are free.
+	diskLow
+	// diskFull: see ErrDiskFull.
+	diskFull
+	// diskExhausted: see ErrDiskExhausted.
+	diskExhausted
+)
+
+// exhaustedBytes lies between the 32 MiB that replicas leave by default and the 16 MiB that compactions leave. A job therefore
+// gets in beside a replica that has taken all it may, and its garbage can be removed afterwards.
+const exhaustedBytes = 24 << 20
+
+func classifyDisk(free, minFree uint64) diskState {
+	switch {
+	case free < min(exhaustedBytes, minFree/8*3):
+		return diskExhausted
+	case free < minFree:
+		return diskFull
+	case free/2 < minFree:
+		return diskLow
+	}
+	return diskRoomy
+}
+
+func (s *Store) loadDiskState() diskState { return diskState(s.diskState.Load()) }
+
 // growth follows the writes to the disk of a store.
 type growth struct {
 	bytes             atomic.Int64
@@ -53,7 +84,7 @@ func (s *Store) Grown() <-chan struct{} { return s.growth.toOwner }
 func (s *Store) SetTight(isTight bool) { s.isTight.Store(isTight) }
 
 // IsTight reports whether space is worth more than the work of freeing it.
-func (s *Store) IsTight() bool { return s.isTight.Load() || s.isLow.Load() }
+func (s *Store) IsTight() bool { return s.isTight.Load() || s.loadDiskState() >= diskLow }
 
 // RequestShrinking makes the next search for garbage as thorough as on a tight disk. It is for a store whose copy lacks room.
 func (s *Store) RequestShrinking() { s.shouldShrink.Store(true) }

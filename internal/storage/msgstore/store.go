@@ -44,11 +44,10 @@ type Store struct {
 	callbacks    serial.Tasks
 	calling      sync.WaitGroup // the goroutine of callbacks
 	followUps    followUps
-	full         atomic.Bool // the disk has less than MinFreeBytes
-	isTight      atomic.Bool // see SetTight
-	isLow        atomic.Bool // the disk has less than twice MinFreeBytes
-	replicas     sync.Map    // its keys are the open replicas on the same disk
-	shouldShrink atomic.Bool // see RequestShrinking
+	diskState    atomic.Int32 // see loadDiskState
+	isTight      atomic.Bool  // see SetTight
+	replicas     sync.Map     // its keys are the open replicas on the same disk
+	shouldShrink atomic.Bool  // see RequestShrinking
 	growth       growth
 	keeper       sync.WaitGroup
 
@@ -171,7 +170,7 @@ func (s *Store) Err() error {
 	switch {
 	case s.in == nil:
 		return ErrUnavailable
-	case s.full.Load():
+	case s.loadDiskState() >= diskFull:
 		return ErrDiskFull
 	default:
 		return nil

@@ -29,8 +29,12 @@ func (s *Store) Admit() error {
 		return *err
 	}
 	if err := s.Err(); err != nil {
-		if errors.Is(err, ErrDiskFull) {
-			s.n.refused.Inc()
+		if !errors.Is(err, ErrDiskFull) {
+			return err
+		}
+		s.n.refused.Inc()
+		if s.loadDiskState() == diskExhausted {
+			return ErrDiskExhausted
 		}
 		return err
 	}

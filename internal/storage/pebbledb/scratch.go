@@ -15,7 +15,7 @@ import (
 const (
 	compactionCategory vfs.DiskWriteCategory = "pebble-compaction"
 	// leftByCompactions is the free space that stays for logs and flushes.
-	leftByCompactions = 20 << 20
+	leftByCompactions = 16 << 20
 	// scratchStep is the output between two measurements. A smaller table is always written, as after the deletion of a backlog.
 	scratchStep = 512 << 10
 	// scratchLifetime is how long after its last write a compaction is expected to give the space back.

@@ -225,9 +225,19 @@ func TestSystemFullHolderRecovers(t *testing.T) {
 	}
 }
 
+// The jobs pass through the store of the worker's node, where the second copy of the backlog has left little space.
 func TestSystemWorkerDrainsFullDisks(t *testing.T) {
-	p := startSmallPair(t, [2]int{250, 250})
-	jobs := p.fill(p.nodes[0], 100_000, 3000, oneTopic("forgotten"))
-	p.work(p.nodes[1], "forgotten", jobs)
-	p.awaitRecovery()
+	for name, megabytes := range map[string][2]int{"equal disks": {250, 250}, "the worker's disk fills first": {400, 200}} {
+		t.Run(name, func(t *testing.T) {
+			p := startSmallPair(t, megabytes)
+			jobs := p.fill(p.nodes[0], 100_000, 3000, oneTopic("forgotten"))
+			p.work(p.nodes[1], "forgotten", jobs)
+			p.awaitRecovery()
+			for _, n := range p.nodes {
+				if strings.Contains(n.Tail(), syscall.ENOSPC.Error()) {
+					t.Errorf("%s has used up its disk", n.Name)
+				}
+			}
+		})
+	}
 }
