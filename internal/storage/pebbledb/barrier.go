@@ -46,7 +46,7 @@ type barrier struct {
 	isPassing atomic.Bool
 	synced    syncRecorder
 	scratch   scratch
-	spare     spareLog
+	spares    spareLogs
 
 	mu    sync.RWMutex // locked for reading during each write; trip excludes none
 	once  sync.Once

@@ -12,8 +12,12 @@ import (
 // for reuse. With memory tables of 8 MiB, a store that has been idle would take 50 MB for them within its next few writes, which is
 // most of the space that a full disk has left for deletions. So the barrier reuses the logs instead, and only while the disk has room.
 
-// roomyBytes is the free space from which logs are preallocated and reused.
-const roomyBytes = 256 << 20
+const (
+	// roomyBytes is the free space from which logs are preallocated and reused.
+	roomyBytes = 256 << 20
+	// maxSpareLogs covers a flush of several memory tables, which is common under load.
+	maxSpareLogs = maxMemTables
+)
 
 // logDeleter makes Pebble delete its obsolete logs. Pebble reuses none if its cleaner has an unexported method of ArchiveCleaner,
 // whose other methods are hidden here by the less deeply embedded DeleteCleaner.
@@ -24,37 +28,39 @@ type logDeleter struct {
 
 type archiving struct{ pebble.ArchiveCleaner }
 
-// spareLog is the obsolete log that becomes the next one.
-type spareLog struct {
-	mu   sync.Mutex // guards the fields below
-	path string     // empty if there is none
+// spareLogs are the obsolete logs that become the next ones. The oldest is always reused or deleted first, because a salvage
+// without a manifest expects no gap after the oldest log.
+type spareLogs struct {
+	mu    sync.Mutex // guards the fields below
+	paths []string   // oldest first
 	// first is the number of the first log of this opening, or 0. Older logs may be damaged or torn, so they are not reused.
 	first uint64
 }
 
-// take returns the spare log, if any, for a new log with some number.
-func (s *spareLog) take(number uint64) (path string) {
+// take returns the spare log for a new log with some number, or "" if there is none.
+func (s *spareLogs) take(number uint64) (path string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.first == 0 {
 		s.first = number
 	}
-	path, s.path = s.path, ""
+	if len(s.paths) > 0 {
+		path, s.paths = s.paths[0], s.paths[1:]
+	}
 	return path
 }
 
-// replace offers an obsolete log, and returns those that have to be deleted. The former spare is always the first of them, because a
-// salvage without a manifest expects no gap after the oldest log.
-func (s *spareLog) replace(path string, number uint64, isRoomy bool) (unwanted []string) {
+// add offers an obsolete log, and returns those that have to be deleted.
+func (s *spareLogs) add(path string, number uint64, isRoomy bool) (unwanted []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.path != "" {
-		unwanted, s.path = append(unwanted, s.path), ""
-	}
+	s.paths = append(s.paths, path)
+	kept := min(len(s.paths), maxSpareLogs)
 	if !isRoomy || s.first == 0 || number < s.first {
-		return append(unwanted, path)
+		kept = 0
 	}
-	s.path = path
+	cut := len(s.paths) - kept
+	unwanted, s.paths = s.paths[:cut], s.paths[cut:]
 	return unwanted
 }
 
@@ -69,11 +75,11 @@ func (f *barrier) isOwnLog(name string) bool {
 	return kindOf(name) == kindLog && f.synced.numberOf(name) != 0
 }
 
-// createLog opens a new log, in the file of the spare one if there is one.
+// createLog opens a new log, in the file of a spare one if there is one.
 func (f *barrier) createLog(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	var allocated int64
 	file, err := f.open(name, kindLog, func() (vfs.File, error) {
-		spare := f.spare.take(f.synced.numberOf(name))
+		spare := f.spares.take(f.synced.numberOf(name))
 		if spare == "" {
 			return f.FS.Create(name, c)
 		}
@@ -90,9 +96,9 @@ func (f *barrier) createLog(name string, c vfs.DiskWriteCategory) (vfs.File, err
 	return file, err
 }
 
-// retireLog deletes an obsolete log, or keeps it as the spare one.
+// retireLog deletes an obsolete log, or keeps it as a spare one.
 func (f *barrier) retireLog(name string) (err error) {
-	for _, path := range f.spare.replace(name, f.synced.numberOf(name), f.isRoomy()) {
+	for _, path := range f.spares.add(name, f.synced.numberOf(name), f.isRoomy()) {
 		err = errors.Join(err, f.FS.Remove(path))
 	}
 	return err

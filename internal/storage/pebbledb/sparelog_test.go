@@ -29,7 +29,7 @@ func (d *sizedDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
 
 func TestLogsTakeExtraSpaceOnlyOnARoomyDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const memTableBytes = 1 << 20
+		const memTableBytes = 4 << 20
 		var reused, preallocated atomic.Int64
 		dir, disk := t.TempDir(), &sizedDisk{FS: vfs.Default} // Pebble preallocates only real files
 		fs := faultfs.Wrap(disk, func(op errorfs.Op) error {
@@ -64,7 +64,7 @@ func TestLogsTakeExtraSpaceOnlyOnARoomyDisk(t *testing.T) {
 			free    uint64
 			isRoomy bool
 			logs    int
-		}{{1 << 30, true, 2}, {100 << 20, false, 1}, {1 << 30, true, 2}} {
+		}{{1 << 30, true, 4}, {100 << 20, false, 1}, {1 << 30, true, 2}} {
 			disk.free.Store(stage.free)
 			fillLogs()
 			reused.Store(0)
