@@ -1,7 +1,6 @@
 package membership
 
 import (
-	"context"
 	"errors"
 	"slices"
 	"sync"
@@ -43,12 +42,10 @@ func (s *Seeker) locateMembers() {
 
 // greetSeeds makes a handshake with each address, and returns those that do not lead to this node itself.
 func (s *Seeker) greetSeeds(addresses []string) (others []string) {
-	ctx, cancel := context.WithTimeout(s.node.Context(), seekTimeout)
-	defer cancel()
 	errs := make([]error, len(addresses))
 	var wg sync.WaitGroup
 	for i, address := range addresses {
-		wg.Go(func() { _, errs[i] = s.node.Port.Greet(ctx, address) })
+		wg.Go(func() { _, errs[i] = s.node.Port.Greet(s.node.Context(), address) })
 	}
 	wg.Wait()
 	for i, address := range addresses {

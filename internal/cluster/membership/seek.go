@@ -30,8 +30,9 @@ type Seeker struct {
 const (
 	// seekPause is the time between two rounds of questions to all seeds.
 	seekPause = 250 * time.Millisecond
-	// seekTimeout bounds one round.
-	seekTimeout = 3 * time.Second
+	// describeTimeout limits the question to a seed, which takes two round trips. The handshake before it has the timeout of the
+	// cluster port, which an operator raises for a distant node.
+	describeTimeout = 5 * time.Second
 )
 
 // seedAnswer is the answer from one address of cluster.seeds.
@@ -103,8 +104,6 @@ func (s *Seeker) seekOnce(ctx context.Context, found func() error) error {
 // askSeeds returns the answers of the seeds, in their order. It leaves out an optional seed, which
 // ends in "?", if DNS says that there is no such host. Any other failure may hide a running cluster.
 func (s *Seeker) askSeeds(ctx context.Context, seeds []string) []seedAnswer {
-	ctx, cancel := context.WithTimeout(ctx, seekTimeout)
-	defer cancel()
 	answers := make([]seedAnswer, len(seeds))
 	var wg sync.WaitGroup
 	for i, seed := range seeds {
@@ -141,6 +140,8 @@ func (s *Seeker) askSeed(ctx context.Context, address string) seedAnswer {
 		return seedAnswer{address: address, err: dialCause(err)}
 	}
 	defer conn.Close()
+	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
+	defer cancel()
 	is, err := clusterpb.NewClusterServiceClient(conn).Describe(ctx, &clusterpb.DescribeRequest{})
 	if err != nil {
 		return seedAnswer{address: address, err: local.FromStatus(remote.Name, err)}

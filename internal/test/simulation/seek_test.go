@@ -103,3 +103,24 @@ func TestSeedComesBackEmpty(t *testing.T) {
 		})
 	}
 }
+
+// The handshake and the question to a seed take several round trips, and a witness can be almost a second away.
+func TestDistantNodeFindsItsCluster(t *testing.T) {
+	t.Parallel()
+	bubble(t, simulation.Options{Seed: 1, Nodes: 3, Seeds: true}, func(c *simulation.Cluster) {
+		startApart(c, 0, 0, 0)
+		oneCluster(c)
+		distant := c.Nodes[2]
+		distant.Kill()
+		time.Sleep(10 * time.Second)
+		if err := c.Nodes[0].Remove(distant.FullName()); err != nil {
+			c.T.Fatal(err)
+		}
+		distant.Wipe()
+		c.Net.MoveAway(distant.Name, 950*time.Millisecond)
+		if err := distant.Start(); err != nil {
+			c.T.Fatalf("%v\n%s", err, c.History.About(20))
+		}
+		oneCluster(c)
+	})
+}
