@@ -45,20 +45,22 @@ type ReadinessLog struct {
 
 // Watch takes samples until ctx ends.
 func (l *ReadinessLog) Watch(ctx context.Context, c *Cluster) {
-	latest := map[*Node]int{} // for each node that was ready at the last sample, the index of its time
+	// latest has the index of the time of each process that was ready at its last sample. A node can restart between two samples.
+	latest := map[*process]int{}
 	for cadence.Pause(ctx, sampleInterval) {
 		for _, n := range c.Nodes {
-			if !n.isReady() {
-				delete(latest, n)
+			p := n.running.Load()
+			if !p.isReady() {
+				delete(latest, p)
 				continue
 			}
 			now := c.History.Now()
 			l.mu.Lock()
-			if _, wasReady := latest[n]; !wasReady {
-				latest[n] = len(l.times)
+			if _, wasReady := latest[p]; !wasReady {
+				latest[p] = len(l.times)
 				l.times = append(l.times, record.ReadyTime{Interval: record.Interval{From: now}, Node: n.Name})
 			}
-			l.times[latest[n]].To = now
+			l.times[latest[p]].To = now
 			l.mu.Unlock()
 		}
 	}
@@ -71,8 +73,8 @@ func (l *ReadinessLog) List() []record.ReadyTime {
 	return slices.Clone(l.times)
 }
 
-func (n *Node) isReady() bool {
-	p := n.running.Load()
+// isReady is false for nil.
+func (p *process) isReady() bool {
 	isServing := p != nil && !p.over() && p.ctx.Err() == nil
 	return isServing && len(p.b.Parts().ReadinessChecks().FindReasons()) == 0
 }
