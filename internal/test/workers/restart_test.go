@@ -90,8 +90,12 @@ func (m *team) checkDeadLetters(letters []*pb.GroupJob) {
 		}
 		left[w] = append(left[w], string(letter.GetPayload()))
 	}
+	most := 1
+	if m.library.language == golang { // it works before its PUBREC, so the broker tries with a second job whether it acknowledges in batches
+		most = 2
+	}
 	for w, jobs := range left {
-		if m.jobTime == slowJob && len(jobs) > 1 {
+		if m.jobTime == slowJob && len(jobs) > most {
 			m.t.Errorf("one process of the slow worker %s has left the dead letters %v; it had begun %v", w.clientID, jobs, w.listRecords(eventBegun))
 		}
 	}
