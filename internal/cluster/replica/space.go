@@ -102,10 +102,17 @@ func (p *Primary) MeasureHolder(ctx context.Context) diskshare.Disk {
 			Size: r.GetSize(), Free: r.GetFree(), MinFree: r.GetMinFree(), Stored: r.GetStored(), Snapshot: r.GetSnapshot(),
 		}})
 	}
-	if last := p.holderDisk.Load(); last != nil && last.node == record.Holder {
-		return last.disk
+	last := p.holderDisk.Load()
+	if last == nil || last.node != record.Holder {
+		return diskshare.Disk{}
 	}
-	return diskshare.Disk{}
+	disk := last.disk
+	if !p.cfg.Port.IsUp(record.Holder) {
+		// The holder will need a snapshot of the store as it is now. The answer has the size of the former replica instead,
+		// or none if the holder had already closed it.
+		disk.Snapshot = p.cfg.Store.Database().TableBytes()
+	}
+	return disk
 }
 
 // findLogLimit keeps the log in memory while the disk is tight.
