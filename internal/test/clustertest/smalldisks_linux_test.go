@@ -210,24 +210,40 @@ func TestSystemBacklogsLeaveRoom(t *testing.T) {
 // The stopped node had room when it last answered, but has to take everything that its partner accepts meanwhile.
 func TestSystemBacklogLeavesRoomForStoppedHolder(t *testing.T) {
 	const size = 250_000
-	p := startSmallPair(t, [2]int{700, 300}, "max_online_messages = auto", "max_offline_messages = auto")
-	a, b := p.nodes[0], p.nodes[1]
-	before := p.fill(a, size, 150, oneTopic("forgotten"))
-	await(t, func() error { // these jobs take less of the room on the larger disk
-		if counters, err := a.Counters(t.Context()); counters["backlog_room_used_percent"] < 15 {
-			return errors.Join(err, errors.New("the node has not measured the disk of its second copy"))
+	fillWithoutHolder := func(t *testing.T) (p smallPair, a, b *clustertest.Node) {
+		p = startSmallPair(t, [2]int{700, 300}, "max_online_messages = auto", "max_offline_messages = auto")
+		a, b = p.nodes[0], p.nodes[1]
+		before := p.fill(a, size, 150, oneTopic("forgotten"))
+		await(t, func() error { // these jobs take less of the room on the larger disk
+			if counters, err := a.Counters(t.Context()); counters["backlog_room_used_percent"] < 15 {
+				return errors.Join(err, errors.New("the node has not measured the disk of its second copy"))
+			}
+			return nil
+		})
+		p.check(b.Stop(time.Minute))
+		alone := p.fill(a, size, 2000, oneTopic("forgotten"))
+		if t.Log(before, "jobs before the stop, and", alone, "after it"); alone == 0 || (before+alone)*size > 200<<20 {
+			t.Fatal("the backlog does not follow the room on the disk of the stopped node")
 		}
-		return nil
-	})
-	p.check(b.Stop(time.Minute))
-	alone := p.fill(a, size, 2000, oneTopic("forgotten"))
-	if t.Log(before, "jobs before the stop, and", alone, "after it"); alone == 0 || (before+alone)*size > 200<<20 {
-		t.Fatal("the backlog does not follow the room on the disk of the stopped node")
+		return p, a, b
 	}
-	p.check(b.Start(t.Context()))
-	p.awaitRecovery()
-	p.expectService(a, b)
-	p.checkResources()
+	t.Run("the holder returns", func(t *testing.T) {
+		p, a, b := fillWithoutHolder(t)
+		p.check(b.Start(t.Context()))
+		p.awaitRecovery()
+		p.expectService(a, b)
+		p.checkResources()
+	})
+	t.Run("the holder is removed", func(t *testing.T) {
+		p, a, b := fillWithoutHolder(t)
+		p.run("cluster leave node=" + b.Name + " --accept-risk=quorum-loss")
+		await(t, func() error {
+			if accepted := p.fill(a, size, 400, oneTopic("forgotten")); accepted < 400 {
+				return fmt.Errorf("the backlog took only %d more jobs", accepted)
+			}
+			return nil
+		})
+	})
 }
 
 // Without a reserve, the second copy fills the smaller disk, and falls far behind.
