@@ -217,10 +217,6 @@ func (b *builder) applyStatus(e *entry) {
 	switch s.Status {
 	case NoEffect:
 		b.warn(e.key, e.at, e.key+" has no effect: "+s.Reason)
-	case NotYet:
-		if s.Type != TypeFlag || e.parsed != false {
-			b.warn(e.key, e.at, e.key+" has no effect yet: "+s.Reason)
-		}
 	case Refused:
 		if e.value != s.Default && !reflect.DeepEqual(e.parsed, b.c.defaultOf(s)) {
 			b.report.add(e.valueAt, "%s is not supported: %s%s", e.describeChoice(), s.Reason, e.nameHint())

@@ -41,7 +41,7 @@ func TestPluginSettingsWork(t *testing.T) {
 	for _, key := range Keys() {
 		s, _ := Lookup(key)
 		for _, plugin := range []string{"vmq_passwd", "vmq_acl", "vmq_jwt", "vmq_diversity", "vmq_bcrypt", "vmq_webhooks"} {
-			if (strings.HasPrefix(key, plugin+".") || key == "plugins."+plugin) && (s.Status == NotYet || s.Status == Refused) {
+			if (strings.HasPrefix(key, plugin+".") || key == "plugins."+plugin) && s.Status == Refused {
 				t.Errorf("%s: %s: %s", key, s.Status, s.Reason)
 			}
 		}

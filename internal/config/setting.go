@@ -54,8 +54,6 @@ const (
 	// NoEffect is for keys accepted so that an existing file starts; Reason says why
 	// there is nothing to set.
 	NoEffect
-	// NotYet is for keys accepted without effect in this version; warned at start.
-	NotYet
 	// Refused means that any other value than the default stops the start.
 	Refused
 )
@@ -65,8 +63,6 @@ func (s Status) String() string {
 	switch s {
 	case NoEffect:
 		return "has no effect"
-	case NotYet:
-		return "not implemented yet"
 	case Refused:
 		return "not supported; any value but the default prevents startup"
 	default:

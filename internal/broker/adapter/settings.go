@@ -119,7 +119,7 @@ func changes(before, after *config.Config, keys []string) []admin.SettingChanged
 			Key: key, Value: after.Show(key), Former: before.Show(key), Origin: after.Origin(key).String(), NewConnectionsOnly: s.Connect,
 			Caution: config.DescribeAmbiguity(key, after.Show(key)),
 		}
-		if s.Status == config.NoEffect || s.Status == config.NotYet {
+		if s.Status == config.NoEffect {
 			out[i].Warning = s.Reason
 		}
 	}
