@@ -98,7 +98,7 @@ func checkError(t *testing.T, err error, text string) {
 }
 
 // silence leaves all requests of one kind unanswered until the test ends. It returns a channel that is closed at the first of them.
-func silence(t *testing.T, c *kafkatest.Cluster, key kmsg.Key) <-chan struct{} {
+func silence(c *kafkatest.Cluster, key kmsg.Key) <-chan struct{} {
 	first, isFirst := make(chan struct{}), true
 	c.ControlKey(key.Int16(), func(kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
@@ -106,8 +106,8 @@ func silence(t *testing.T, c *kafkatest.Cluster, key kmsg.Key) <-chan struct{} {
 			isFirst = false
 			close(first)
 		}
-		c.SleepControl(func() { <-t.Context().Done() })
-		return nil, nil, false
+		// A request that is handled without a response stays unanswered. SleepControl can deadlock when the cluster closes.
+		return nil, nil, true
 	})
 	return first
 }

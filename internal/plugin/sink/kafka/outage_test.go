@@ -25,7 +25,7 @@ func TestWriteEndsWithItsContext(t *testing.T) {
 			d := newDefinition(c.URL())
 			d.Timeout = time.Hour
 			ctx, cancel := context.WithCancel(t.Context())
-			hasArrived := silence(t, c, key)
+			hasArrived := silence(c, key)
 			go func() { <-hasArrived; cancel() }()
 			checkWrite(ctx, t, openTarget(t, d), newJobs(5), "UUUUU", "did not answer in time")
 		})
@@ -37,7 +37,7 @@ func TestSilentServerIsReportedAsATimeout(t *testing.T) {
 	c := startCluster(t)
 	target := openTarget(t, newDefinition(c.URL()))
 	checkWrite(t.Context(), t, target, newJobs(2), "SS", "")
-	silence(t, c, kmsg.Produce)
+	silence(c, kmsg.Produce)
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
 	checkWrite(ctx, t, target, newJobs(2), "UU", "did not answer in time")
