@@ -42,6 +42,9 @@ func (w *watcher) OnBrokerConnect(server kgo.BrokerMetadata, _ time.Duration, _ 
 
 // OnBrokerE2E implements kgo.HookBrokerE2E.
 func (w *watcher) OnBrokerE2E(server kgo.BrokerMetadata, key int16, request kgo.BrokerE2E) {
+	if _, isFromNetwork := errors.AsType[net.Error](request.WriteErr); request.WriteErr != nil && !isFromNetwork {
+		return // the request was queued behind one that failed, and only that one has the cause
+	}
 	w.recordFailure(server, cmp.Or(request.WriteErr, request.ReadErr), key == kmsg.SASLAuthenticate.Int16() && isHangUp(request.ReadErr))
 }
 
