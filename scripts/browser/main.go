@@ -167,7 +167,8 @@ func (b *Browser) onEvent(event any) {
 			b.addProblem(e.Entry.Text)
 		}
 	case *network.EventRequestWillBeSent:
-		if !strings.HasPrefix(e.Request.URL, b.base) {
+		// A blob is in the browser's memory, and its URL contains the origin of the page that has made it.
+		if !strings.HasPrefix(strings.TrimPrefix(e.Request.URL, "blob:"), b.base) {
 			b.addProblem("a request to " + e.Request.URL)
 		}
 	}
