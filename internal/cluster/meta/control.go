@@ -22,33 +22,6 @@ const (
 	controlLimit = 10 * time.Second
 )
 
-// controlErrors are sent between members by their text.
-var controlErrors = []error{
-	ErrNoQuorum, state.ErrNoMember, ErrNameTaken, ErrAddressTaken, ErrLastMember, ErrClosed, state.ErrOldMember,
-}
-
-func encodeError(err error) error {
-	for _, e := range controlErrors {
-		if errors.Is(err, e) {
-			return status.Error(codes.Aborted, e.Error())
-		}
-	}
-	return status.Error(codes.Unavailable, err.Error())
-}
-
-func decodeError(err error) error {
-	st, ok := status.FromError(err)
-	if !ok {
-		return err
-	}
-	for _, e := range controlErrors {
-		if st.Message() == e.Error() {
-			return e
-		}
-	}
-	return err
-}
-
 // JoinInfo identifies the cluster that a node was added to.
 type JoinInfo struct {
 	Cluster message.ClusterID

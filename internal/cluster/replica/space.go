@@ -28,9 +28,9 @@ const (
 
 var errNoRoom = errors.New("the disk of the node has too little free space for a new copy")
 
-// lacksRoom reports whether a smaller store might have avoided an error. The errors of the holder arrive as text.
+// lacksRoom reports whether a smaller store might have avoided an error.
 func lacksRoom(err error) bool {
-	return err != nil && (errors.Is(err, errNoRoom) || err.Error() == errHolderDisk.Error())
+	return errors.Is(err, errNoRoom) || errors.Is(err, errHolderDisk)
 }
 
 // snapshotPlan says how a snapshot fits on the disk of the holder.
@@ -64,7 +64,7 @@ func planSnapshot(s msgstore.Space, former replicaSize, size int64) snapshotPlan
 	return planWait
 }
 
-// askForSpace returns nil if the holder does not say, as one of release 0.6 does not.
+// askForSpace returns nil if the holder does not answer.
 func (p *Primary) askForSpace(ctx context.Context, holder message.NodeID, timeout time.Duration) *clusterpb.MeasureSpaceResponse {
 	if p.cfg.Store.MeasureSpace().Size == 0 || !p.cfg.Port.IsUp(holder) {
 		return nil

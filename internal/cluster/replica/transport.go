@@ -103,7 +103,7 @@ const (
 
 	answerStored = 1
 	answerGap    = 2
-	answerFailed = 3
+	answerFailed = 3 // alone for errHolderDisk; otherwise a text for the log follows
 )
 
 const (
@@ -235,6 +235,8 @@ func encodeAnswer(result error) []byte {
 		return []byte{answerStored}
 	case errors.Is(result, errGap):
 		return []byte{answerGap}
+	case errors.Is(result, errHolderDisk):
+		return []byte{answerFailed}
 	}
 	return append([]byte{answerFailed}, result.Error()...)
 }

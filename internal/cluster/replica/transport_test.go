@@ -91,7 +91,7 @@ func TestRequestsArrive(t *testing.T) {
 func TestFailedEntriesAreNoGap(t *testing.T) {
 	withSender(t, func(t *testing.T, to *frameSender, r *recorder) {
 		r.result = errors.New("disk full")
-		if err := to.sendEntries(1, []msgstore.Changes{[]byte("a")}); err == nil || err.Error() != errHolderDisk.Error() {
+		if err := to.sendEntries(1, []msgstore.Changes{[]byte("a")}); !errors.Is(err, errHolderDisk) {
 			t.Errorf("got %v", err)
 		}
 	})
