@@ -87,6 +87,9 @@ func (s *Server) interceptUnary(ctx context.Context, req any, info *grpc.UnarySe
 	var resp any
 	m, _ := req.(proto.Message)
 	err := s.runCall(ctx, method, func() proto.Message { return m }, func(ctx context.Context, c *call) (err error) {
+		if err := refuseUnknownFields(m.ProtoReflect()); err != nil {
+			return err
+		}
 		if err := s.admitRequest(ctx, c, m); err != nil {
 			return err
 		}
@@ -160,12 +163,18 @@ func (w *watchedStream) Context() context.Context { return w.ctx }
 
 func (w *watchedStream) RecvMsg(m any) error {
 	err := w.ServerStream.RecvMsg(m)
-	if p, ok := m.(proto.Message); ok && err == nil && w.request == nil {
-		if w.request = p; w.onRequest != nil {
-			return w.onRequest(p)
-		}
+	p, ok := m.(proto.Message)
+	if err != nil || !ok {
+		return err
 	}
-	return err
+	isFirst := w.request == nil
+	if isFirst {
+		w.request = p
+	}
+	if err := refuseUnknownFields(p.ProtoReflect()); err != nil || !isFirst || w.onRequest == nil {
+		return err
+	}
+	return w.onRequest(p)
 }
 
 func (w *watchedStream) SendMsg(m any) error {

@@ -123,8 +123,17 @@ func isChanging(r rest.Route) bool {
 	return r.Method != http.MethodGet && !slices.Contains(readingPosts, r.Call.Name())
 }
 
-// TestEveryChangingCallHasADryRun also makes sure that a released broker cannot mistake a dry run for a real call.
+// The package client recognizes a change by that field.
 func TestEveryChangingCallHasADryRun(t *testing.T) {
+	for _, r := range rest.Routes() {
+		if isChanging(r) && command.DryRunField(r.Call.Input()) == nil {
+			t.Errorf("%s has no field dry_run; add it, or add the call to readingPosts if it changes nothing", r.Call.Input().Name())
+		}
+	}
+}
+
+// A broker of release 0.8 ignores the fields that it does not know.
+func TestNewRequestFieldsHaveARevision(t *testing.T) {
 	data, err := os.ReadFile("../../proto/released.binpb")
 	if err != nil {
 		t.Fatal(err)
@@ -137,19 +146,24 @@ func TestEveryChangingCallHasADryRun(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	isReleased := func(d protoreflect.Descriptor) bool {
+		_, err := released.FindDescriptorByName(d.FullName())
+		return err == nil
+	}
+	var check func(protoreflect.MessageDescriptor)
+	check = func(m protoreflect.MessageDescriptor) {
+		for i := range m.Fields().Len() {
+			switch field := m.Fields().Get(i); {
+			case !isReleased(field) && !proto.HasExtension(field.Options(), pb.E_Revision):
+				t.Errorf("released brokers would ignore %s; add the option [(revision) = 6]", field.FullName())
+			case isReleased(field) && field.Message() != nil && field.Message().ParentFile().Package() == m.ParentFile().Package():
+				check(field.Message())
+			}
+		}
+	}
 	for _, r := range rest.Routes() {
-		if !isChanging(r) {
-			continue
-		}
-		field := command.DryRunField(r.Call.Input())
-		if field == nil {
-			t.Errorf("%s has no field dry_run; add it, or add the call to readingPosts if it changes nothing", r.Call.Input().Name())
-			continue
-		}
-		_, noCall := released.FindDescriptorByName(r.Call.FullName())
-		_, noField := released.FindDescriptorByName(field.FullName())
-		if noCall == nil && noField != nil && !proto.HasExtension(field.Options(), pb.E_Guarded) {
-			t.Errorf("released brokers would ignore %s; add the option [(guarded) = true]", field.FullName())
+		if isReleased(r.Call) {
+			check(r.Call.Input())
 		}
 	}
 }

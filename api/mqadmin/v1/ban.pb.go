@@ -542,7 +542,7 @@ const file_mqadmin_v1_ban_proto_rawDesc = "" +
 	"\n" +
 	"created_at\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\x1d\n" +
 	"\n" +
-	"created_by\x18\b \x01(\tR\tcreatedBy\"\xec\x01\n" +
+	"created_by\x18\b \x01(\tR\tcreatedBy\"\xe6\x01\n" +
 	"\rAddBanRequest\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x18\n" +
@@ -552,21 +552,21 @@ const file_mqadmin_v1_ban_proto_rawDesc = "" +
 	"mountpoint\x12\x16\n" +
 	"\x06reason\x18\x05 \x01(\tR\x06reason\x129\n" +
 	"\n" +
-	"expires_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\x12\x1d\n" +
-	"\adry_run\x18\a \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"\x97\x01\n" +
+	"expires_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\x12\x17\n" +
+	"\adry_run\x18\a \x01(\bR\x06dryRun\"\x97\x01\n" +
 	"\x0eAddBanResponse\x12!\n" +
 	"\x03ban\x18\x01 \x01(\v2\x0f.mqadmin.v1.BanR\x03ban\x12\x1a\n" +
 	"\breplaced\x18\x02 \x01(\bR\breplaced\x12*\n" +
 	"\x06effect\x18\x03 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\x12\x1a\n" +
-	"\bwarnings\x18\x04 \x03(\tR\bwarnings\"\x9c\x01\n" +
+	"\bwarnings\x18\x04 \x03(\tR\bwarnings\"\x96\x01\n" +
 	"\x10DeleteBanRequest\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x18\n" +
 	"\aaddress\x18\x03 \x01(\tR\aaddress\x12\x1e\n" +
 	"\n" +
 	"mountpoint\x18\x04 \x01(\tR\n" +
-	"mountpoint\x12\x1d\n" +
-	"\adry_run\x18\x05 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"?\n" +
+	"mountpoint\x12\x17\n" +
+	"\adry_run\x18\x05 \x01(\bR\x06dryRun\"?\n" +
 	"\x11DeleteBanResponse\x12*\n" +
 	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\x11\n" +
 	"\x0fShowBansRequest\"7\n" +

@@ -615,15 +615,15 @@ const file_mqadmin_v1_bridge_proto_rawDesc = "" +
 	"\bmessages\x18\x02 \x01(\x04R\bmessages\"B\n" +
 	"\x12BridgeSubscription\x12\x16\n" +
 	"\x06filter\x18\x01 \x01(\tR\x06filter\x12\x14\n" +
-	"\x05error\x18\x02 \x01(\tR\x05error\"G\n" +
+	"\x05error\x18\x02 \x01(\tR\x05error\"A\n" +
 	"\x12StartBridgeRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
-	"\adry_run\x18\x02 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"A\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x17\n" +
+	"\adry_run\x18\x02 \x01(\bR\x06dryRun\"A\n" +
 	"\x13StartBridgeResponse\x12*\n" +
-	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"F\n" +
+	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"@\n" +
 	"\x11StopBridgeRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
-	"\adry_run\x18\x02 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"@\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x17\n" +
+	"\adry_run\x18\x02 \x01(\bR\x06dryRun\"@\n" +
 	"\x12StopBridgeResponse\x12*\n" +
 	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect2\xd2\x02\n" +
 	"\rBridgeService\x12d\n" +

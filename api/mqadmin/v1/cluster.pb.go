@@ -2138,10 +2138,10 @@ const file_mqadmin_v1_cluster_proto_rawDesc = "" +
 	"\x06_ready\"R\n" +
 	"\vLinkProblem\x12/\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1b.mqadmin.v1.LinkProblemKindR\x04kind\x12\x12\n" +
-	"\x04text\x18\x02 \x01(\tR\x04text\"Z\n" +
+	"\x04text\x18\x02 \x01(\tR\x04text\"T\n" +
 	"\x12JoinClusterRequest\x12%\n" +
-	"\x0ediscovery_node\x18\x01 \x01(\tR\rdiscoveryNode\x12\x1d\n" +
-	"\adry_run\x18\x02 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"\x88\x01\n" +
+	"\x0ediscovery_node\x18\x01 \x01(\tR\rdiscoveryNode\x12\x17\n" +
+	"\adry_run\x18\x02 \x01(\bR\x06dryRun\"\x88\x01\n" +
 	"\x13JoinClusterResponse\x126\n" +
 	"\bprogress\x18\x01 \x01(\v2\x18.mqadmin.v1.JoinProgressH\x00R\bprogress\x120\n" +
 	"\x06result\x18\x02 \x01(\v2\x16.mqadmin.v1.JoinResultH\x00R\x06resultB\a\n" +
@@ -2162,15 +2162,15 @@ const file_mqadmin_v1_cluster_proto_rawDesc = "" +
 	"\vjoined_node\x18\x06 \x01(\tR\n" +
 	"joinedNode\x12\x1f\n" +
 	"\vhas_witness\x18\a \x01(\bR\n" +
-	"hasWitness\"\xb5\x02\n" +
+	"hasWitness\"\xaf\x02\n" +
 	"\x13LeaveClusterRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12#\n" +
 	"\rkill_sessions\x18\x02 \x01(\bR\fkillSessions\x12D\n" +
 	"\x10summary_interval\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x0fsummaryInterval\x123\n" +
 	"\atimeout\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x123\n" +
 	"\faccept_risks\x18\x05 \x03(\x0e2\x10.mqadmin.v1.RiskR\vacceptRisks\x12\x16\n" +
-	"\x06cancel\x18\x06 \x01(\bR\x06cancel\x12\x1d\n" +
-	"\adry_run\x18\a \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"\x8b\x01\n" +
+	"\x06cancel\x18\x06 \x01(\bR\x06cancel\x12\x17\n" +
+	"\adry_run\x18\a \x01(\bR\x06dryRun\"\x8b\x01\n" +
 	"\x14LeaveClusterResponse\x127\n" +
 	"\bprogress\x18\x01 \x01(\v2\x19.mqadmin.v1.LeaveProgressH\x00R\bprogress\x121\n" +
 	"\x06result\x18\x02 \x01(\v2\x17.mqadmin.v1.LeaveResultH\x00R\x06resultB\a\n" +

@@ -137,9 +137,9 @@ var File_mqadmin_v1_console_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_console_proto_rawDesc = "" +
 	"\n" +
 	"\x18mqadmin/v1/console.proto\x12\n" +
-	"mqadmin.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\"9\n" +
-	"\x18CreateConsoleLinkRequest\x12\x1d\n" +
-	"\adry_run\x18\x01 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"\x99\x01\n" +
+	"mqadmin.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\"3\n" +
+	"\x18CreateConsoleLinkRequest\x12\x17\n" +
+	"\adry_run\x18\x01 \x01(\bR\x06dryRun\"\x99\x01\n" +
 	"\x19CreateConsoleLinkResponse\x12\x15\n" +
 	"\x03url\x18\x01 \x01(\tB\x03\x80\x01\x01R\x03url\x129\n" +
 	"\n" +

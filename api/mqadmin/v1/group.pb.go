@@ -3515,7 +3515,7 @@ var File_mqadmin_v1_group_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\n" +
 	"\x16mqadmin/v1/group.proto\x12\n" +
-	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/history.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\x1a\x17mqadmin/v1/retain.proto\x1a\x15mqadmin/v1/wait.proto\"\xad\a\n" +
+	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/history.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\x1a\x17mqadmin/v1/retain.proto\x1a\x15mqadmin/v1/wait.proto\"\x83\a\n" +
 	"\rGroupSettings\x12&\n" +
 	"\fmax_messages\x18\x01 \x01(\x03H\x00R\vmaxMessages\x88\x01\x01\x12 \n" +
 	"\tmax_bytes\x18\x02 \x01(\x03H\x01R\bmaxBytes\x88\x01\x01\x12\x1f\n" +
@@ -3526,17 +3526,17 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\x0emessage_expiry\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\rmessageExpiry\x12\x1b\n" +
 	"\x06window\x18\a \x01(\x03H\x04R\x06window\x88\x01\x01\x12\x1b\n" +
 	"\x06policy\x18\b \x01(\tH\x05R\x06policy\x88\x01\x01\x12\x1b\n" +
-	"\x06paused\x18\t \x01(\bH\x06R\x06paused\x88\x01\x01\x12@\n" +
+	"\x06paused\x18\t \x01(\bH\x06R\x06paused\x88\x01\x01\x12:\n" +
 	"\vretry_delay\x18\n" +
-	" \x01(\v2\x19.google.protobuf.DurationB\x04\xe8\xc1\x18\x02R\n" +
-	"retryDelay\x12G\n" +
-	"\x0fmax_retry_delay\x18\v \x01(\v2\x19.google.protobuf.DurationB\x04\xe8\xc1\x18\x02R\rmaxRetryDelay\x12&\n" +
-	"\ton_reject\x18\f \x01(\tB\x04\xe8\xc1\x18\x02H\aR\bonReject\x88\x01\x01\x12+\n" +
-	"\vunconfirmed\x18\r \x01(\tB\x04\xe8\xc1\x18\x02H\bR\vunconfirmed\x88\x01\x01\x12.\n" +
-	"\rdead_overflow\x18\x0e \x01(\tB\x04\xe8\xc1\x18\x03H\tR\fdeadOverflow\x88\x01\x01\x12<\n" +
-	"\x14unconfirmed_overflow\x18\x0f \x01(\tB\x04\xe8\xc1\x18\x04H\n" +
-	"R\x13unconfirmedOverflow\x88\x01\x01\x129\n" +
-	"\ahistory\x18F \x01(\v2\x19.google.protobuf.DurationB\x04\xe8\xc1\x18\x05R\ahistoryB\x0f\n" +
+	" \x01(\v2\x19.google.protobuf.DurationR\n" +
+	"retryDelay\x12A\n" +
+	"\x0fmax_retry_delay\x18\v \x01(\v2\x19.google.protobuf.DurationR\rmaxRetryDelay\x12 \n" +
+	"\ton_reject\x18\f \x01(\tH\aR\bonReject\x88\x01\x01\x12%\n" +
+	"\vunconfirmed\x18\r \x01(\tH\bR\vunconfirmed\x88\x01\x01\x12(\n" +
+	"\rdead_overflow\x18\x0e \x01(\tH\tR\fdeadOverflow\x88\x01\x01\x126\n" +
+	"\x14unconfirmed_overflow\x18\x0f \x01(\tH\n" +
+	"R\x13unconfirmedOverflow\x88\x01\x01\x123\n" +
+	"\ahistory\x18F \x01(\v2\x19.google.protobuf.DurationR\ahistoryB\x0f\n" +
 	"\r_max_messagesB\f\n" +
 	"\n" +
 	"_max_bytesB\v\n" +
@@ -3741,7 +3741,7 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\bsettings\x18\x04 \x01(\v2\x19.mqadmin.v1.GroupSettingsR\bsettings\x12\x17\n" +
 	"\adry_run\x18\x05 \x01(\bR\x06dryRun\">\n" +
 	"\x10AddGroupResponse\x12*\n" +
-	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\xed\x01\n" +
+	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\xe7\x01\n" +
 	"\x0fSetGroupRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -3749,9 +3749,9 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"mountpoint\x18\x03 \x01(\tR\n" +
 	"mountpoint\x125\n" +
 	"\bsettings\x18\x04 \x01(\v2\x19.mqadmin.v1.GroupSettingsR\bsettings\x12\x17\n" +
-	"\adry_run\x18\x05 \x01(\bR\x06dryRun\x12#\n" +
+	"\adry_run\x18\x05 \x01(\bR\x06dryRun\x12\x1d\n" +
 	"\n" +
-	"local_only\x18\x06 \x01(\bB\x04\xe8\xc1\x18\x02R\tlocalOnly\x12\x1b\n" +
+	"local_only\x18\x06 \x01(\bR\tlocalOnly\x12\x1b\n" +
 	"\tnew_topic\x18\a \x01(\tR\bnewTopic\">\n" +
 	"\x10SetGroupResponse\x12*\n" +
 	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"w\n" +
@@ -3763,7 +3763,7 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"mountpoint\x12\x17\n" +
 	"\adry_run\x18\x04 \x01(\bR\x06dryRun\"A\n" +
 	"\x13DeleteGroupResponse\x12*\n" +
-	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\xd7\x01\n" +
+	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\xd1\x01\n" +
 	"\x11PurgeGroupRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -3772,12 +3772,12 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"mountpoint\x12\x17\n" +
 	"\adry_run\x18\x04 \x01(\bR\x06dryRun\x12\x1d\n" +
 	"\n" +
-	"local_only\x18\x05 \x01(\bR\tlocalOnly\x12.\n" +
-	"\rmessage_topic\x18\x06 \x01(\tB\x04\xe8\xc1\x18\x03H\x00R\fmessageTopic\x88\x01\x01B\x10\n" +
+	"local_only\x18\x05 \x01(\bR\tlocalOnly\x12(\n" +
+	"\rmessage_topic\x18\x06 \x01(\tH\x00R\fmessageTopic\x88\x01\x01B\x10\n" +
 	"\x0e_message_topic\"u\n" +
 	"\x12PurgeGroupResponse\x12*\n" +
 	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\x123\n" +
-	"\bfailures\x18\x02 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\xd7\x03\n" +
+	"\bfailures\x18\x02 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\xb9\x03\n" +
 	"\x16ShowDeadLettersRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -3789,13 +3789,13 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\n" +
 	"page_token\x18\x06 \x01(\tR\tpageToken\x12\x1d\n" +
 	"\n" +
-	"local_only\x18\a \x01(\bR\tlocalOnly\x12!\n" +
-	"\x06reason\x18\b \x01(\tB\x04\xe8\xc1\x18\x02H\x00R\x06reason\x88\x01\x01\x12.\n" +
-	"\rmessage_topic\x18\t \x01(\tB\x04\xe8\xc1\x18\x02H\x01R\fmessageTopic\x88\x01\x01\x126\n" +
+	"local_only\x18\a \x01(\bR\tlocalOnly\x12\x1b\n" +
+	"\x06reason\x18\b \x01(\tH\x00R\x06reason\x88\x01\x01\x12(\n" +
+	"\rmessage_topic\x18\t \x01(\tH\x01R\fmessageTopic\x88\x01\x01\x120\n" +
 	"\x05since\x18\n" +
-	" \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe8\xc1\x18\x02R\x05since\x126\n" +
-	"\x05until\x18\v \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe8\xc1\x18\x02R\x05until\x12#\n" +
-	"\aoutcome\x18\f \x01(\tB\x04\xe8\xc1\x18\x05H\x02R\aoutcome\x88\x01\x01B\t\n" +
+	" \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x120\n" +
+	"\x05until\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12\x1d\n" +
+	"\aoutcome\x18\f \x01(\tH\x02R\aoutcome\x88\x01\x01B\t\n" +
 	"\a_reasonB\x10\n" +
 	"\x0e_message_topicB\n" +
 	"\n" +
@@ -3803,7 +3803,7 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\x17ShowDeadLettersResponse\x127\n" +
 	"\fdead_letters\x18\x01 \x03(\v2\x14.mqadmin.v1.GroupJobR\vdeadLetters\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x123\n" +
-	"\bfailures\x18\x03 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\xc9\x03\n" +
+	"\bfailures\x18\x03 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\xab\x03\n" +
 	"\x18ReplayDeadLettersRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -3813,13 +3813,13 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\x02id\x18\x04 \x01(\tH\x00R\x02id\x88\x01\x01\x12\x17\n" +
 	"\adry_run\x18\x05 \x01(\bR\x06dryRun\x12\x1d\n" +
 	"\n" +
-	"local_only\x18\x06 \x01(\bR\tlocalOnly\x12!\n" +
-	"\x06reason\x18\a \x01(\tB\x04\xe8\xc1\x18\x02H\x01R\x06reason\x88\x01\x01\x12.\n" +
-	"\rmessage_topic\x18\b \x01(\tB\x04\xe8\xc1\x18\x02H\x02R\fmessageTopic\x88\x01\x01\x126\n" +
-	"\x05since\x18\t \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe8\xc1\x18\x02R\x05since\x126\n" +
+	"local_only\x18\x06 \x01(\bR\tlocalOnly\x12\x1b\n" +
+	"\x06reason\x18\a \x01(\tH\x01R\x06reason\x88\x01\x01\x12(\n" +
+	"\rmessage_topic\x18\b \x01(\tH\x02R\fmessageTopic\x88\x01\x01\x120\n" +
+	"\x05since\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x120\n" +
 	"\x05until\x18\n" +
-	" \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe8\xc1\x18\x02R\x05until\x12#\n" +
-	"\aoutcome\x18\v \x01(\tB\x04\xe8\xc1\x18\x05H\x03R\aoutcome\x88\x01\x01B\x05\n" +
+	" \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12\x1d\n" +
+	"\aoutcome\x18\v \x01(\tH\x03R\aoutcome\x88\x01\x01B\x05\n" +
 	"\x03_idB\t\n" +
 	"\a_reasonB\x10\n" +
 	"\x0e_message_topicB\n" +
@@ -3829,7 +3829,7 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\x123\n" +
 	"\bfailures\x18\x02 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\x12\x18\n" +
 	"\askipped\x18\x03 \x01(\x04R\askipped\x12\x12\n" +
-	"\x04left\x18\x04 \x01(\x04R\x04left\"\xc9\x03\n" +
+	"\x04left\x18\x04 \x01(\x04R\x04left\"\xab\x03\n" +
 	"\x18DeleteDeadLettersRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -3839,13 +3839,13 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\x02id\x18\x04 \x01(\tH\x00R\x02id\x88\x01\x01\x12\x17\n" +
 	"\adry_run\x18\x05 \x01(\bR\x06dryRun\x12\x1d\n" +
 	"\n" +
-	"local_only\x18\x06 \x01(\bR\tlocalOnly\x12!\n" +
-	"\x06reason\x18\a \x01(\tB\x04\xe8\xc1\x18\x02H\x01R\x06reason\x88\x01\x01\x12.\n" +
-	"\rmessage_topic\x18\b \x01(\tB\x04\xe8\xc1\x18\x02H\x02R\fmessageTopic\x88\x01\x01\x126\n" +
-	"\x05since\x18\t \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe8\xc1\x18\x02R\x05since\x126\n" +
+	"local_only\x18\x06 \x01(\bR\tlocalOnly\x12\x1b\n" +
+	"\x06reason\x18\a \x01(\tH\x01R\x06reason\x88\x01\x01\x12(\n" +
+	"\rmessage_topic\x18\b \x01(\tH\x02R\fmessageTopic\x88\x01\x01\x120\n" +
+	"\x05since\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x120\n" +
 	"\x05until\x18\n" +
-	" \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe8\xc1\x18\x02R\x05until\x12#\n" +
-	"\aoutcome\x18\v \x01(\tB\x04\xe8\xc1\x18\x05H\x03R\aoutcome\x88\x01\x01B\x05\n" +
+	" \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12\x1d\n" +
+	"\aoutcome\x18\v \x01(\tH\x03R\aoutcome\x88\x01\x01B\x05\n" +
 	"\x03_idB\t\n" +
 	"\a_reasonB\x10\n" +
 	"\x0e_message_topicB\n" +
@@ -3853,7 +3853,7 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\b_outcome\"|\n" +
 	"\x19DeleteDeadLettersResponse\x12*\n" +
 	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\x123\n" +
-	"\bfailures\x18\x02 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\x8e\x03\n" +
+	"\bfailures\x18\x02 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\x88\x03\n" +
 	"\x18SearchDeadLettersRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1e\n" +
 	"\n" +
@@ -3866,9 +3866,9 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\x06reason\x18\x06 \x01(\tH\x00R\x06reason\x88\x01\x01\x12(\n" +
 	"\rmessage_topic\x18\a \x01(\tH\x01R\fmessageTopic\x88\x01\x01\x120\n" +
 	"\x05since\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x120\n" +
-	"\x05until\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12#\n" +
+	"\x05until\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12\x1d\n" +
 	"\aoutcome\x18\n" +
-	" \x01(\tB\x04\xe8\xc1\x18\x05H\x02R\aoutcome\x88\x01\x01B\t\n" +
+	" \x01(\tH\x02R\aoutcome\x88\x01\x01B\t\n" +
 	"\a_reasonB\x10\n" +
 	"\x0e_message_topicB\n" +
 	"\n" +

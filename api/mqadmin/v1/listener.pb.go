@@ -925,29 +925,29 @@ const file_mqadmin_v1_listener_proto_rawDesc = "" +
 	"\x04port\x18\x02 \x01(\rR\x04port\":\n" +
 	"\x0eListenerOption\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value\"\xde\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value\"\xd8\x01\n" +
 	"\x14StartListenerRequest\x125\n" +
 	"\aaddress\x18\x01 \x01(\v2\x1b.mqadmin.v1.ListenerAddressR\aaddress\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x124\n" +
 	"\aoptions\x18\x03 \x03(\v2\x1a.mqadmin.v1.ListenerOptionR\aoptions\x12&\n" +
-	"\fkey_password\x18\x04 \x01(\tB\x03\x80\x01\x01R\vkeyPassword\x12\x1d\n" +
-	"\adry_run\x18\x05 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"C\n" +
+	"\fkey_password\x18\x04 \x01(\tB\x03\x80\x01\x01R\vkeyPassword\x12\x17\n" +
+	"\adry_run\x18\x05 \x01(\bR\x06dryRun\"C\n" +
 	"\x15StartListenerResponse\x12*\n" +
-	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\x90\x01\n" +
+	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\x8a\x01\n" +
 	"\x13StopListenerRequest\x125\n" +
 	"\aaddress\x18\x01 \x01(\v2\x1b.mqadmin.v1.ListenerAddressR\aaddress\x12#\n" +
-	"\rkill_sessions\x18\x02 \x01(\bR\fkillSessions\x12\x1d\n" +
-	"\adry_run\x18\x03 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"B\n" +
+	"\rkill_sessions\x18\x02 \x01(\bR\fkillSessions\x12\x17\n" +
+	"\adry_run\x18\x03 \x01(\bR\x06dryRun\"B\n" +
 	"\x14StopListenerResponse\x12*\n" +
-	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"n\n" +
+	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"h\n" +
 	"\x16RestartListenerRequest\x125\n" +
-	"\aaddress\x18\x01 \x01(\v2\x1b.mqadmin.v1.ListenerAddressR\aaddress\x12\x1d\n" +
-	"\adry_run\x18\x02 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"E\n" +
+	"\aaddress\x18\x01 \x01(\v2\x1b.mqadmin.v1.ListenerAddressR\aaddress\x12\x17\n" +
+	"\adry_run\x18\x02 \x01(\bR\x06dryRun\"E\n" +
 	"\x17RestartListenerResponse\x12*\n" +
-	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"m\n" +
+	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"g\n" +
 	"\x15DeleteListenerRequest\x125\n" +
-	"\aaddress\x18\x01 \x01(\v2\x1b.mqadmin.v1.ListenerAddressR\aaddress\x12\x1d\n" +
-	"\adry_run\x18\x02 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"D\n" +
+	"\aaddress\x18\x01 \x01(\v2\x1b.mqadmin.v1.ListenerAddressR\aaddress\x12\x17\n" +
+	"\adry_run\x18\x02 \x01(\bR\x06dryRun\"D\n" +
 	"\x16DeleteListenerResponse\x12*\n" +
 	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\x16\n" +
 	"\x14ShowListenersRequest\"\xa1\x02\n" +

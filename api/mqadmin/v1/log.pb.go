@@ -303,11 +303,11 @@ const file_mqadmin_v1_log_proto_rawDesc = "" +
 	"\x04type\x18\x03 \x01(\tR\x04type\x12\x12\n" +
 	"\x04file\x18\x04 \x01(\tR\x04file\"G\n" +
 	"\x13ShowLoggersResponse\x120\n" +
-	"\aloggers\x18\x01 \x03(\v2\x16.mqadmin.v1.LogHandlerR\aloggers\"a\n" +
+	"\aloggers\x18\x01 \x03(\v2\x16.mqadmin.v1.LogHandlerR\aloggers\"[\n" +
 	"\x12SetLogLevelRequest\x12\x16\n" +
 	"\x06logger\x18\x01 \x01(\tR\x06logger\x12\x14\n" +
-	"\x05level\x18\x02 \x01(\tR\x05level\x12\x1d\n" +
-	"\adry_run\x18\x03 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"A\n" +
+	"\x05level\x18\x02 \x01(\tR\x05level\x12\x17\n" +
+	"\adry_run\x18\x03 \x01(\bR\x06dryRun\"A\n" +
 	"\x13SetLogLevelResponse\x12*\n" +
 	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect2\xe8\x01\n" +
 	"\n" +

@@ -884,9 +884,9 @@ const file_mqadmin_v1_metrics_proto_rawDesc = "" +
 	"\x06Bucket\x12\x19\n" +
 	"\x05bound\x18\x01 \x01(\x03H\x00R\x05bound\x88\x01\x01\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x04R\x05countB\b\n" +
-	"\x06_bound\"4\n" +
-	"\x13ResetMetricsRequest\x12\x1d\n" +
-	"\adry_run\x18\x01 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"B\n" +
+	"\x06_bound\".\n" +
+	"\x13ResetMetricsRequest\x12\x17\n" +
+	"\adry_run\x18\x01 \x01(\bR\x06dryRun\"B\n" +
 	"\x14ResetMetricsResponse\x12*\n" +
 	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect*t\n" +
 	"\n" +

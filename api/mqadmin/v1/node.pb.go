@@ -1190,9 +1190,9 @@ var File_mqadmin_v1_node_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_node_proto_rawDesc = "" +
 	"\n" +
 	"\x15mqadmin/v1/node.proto\x12\n" +
-	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18mqadmin/v1/options.proto\x1a\x1dmqadmin/v1/subscription.proto\x1a\x15mqadmin/v1/wait.proto\"0\n" +
-	"\x0fStopNodeRequest\x12\x1d\n" +
-	"\adry_run\x18\x01 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"^\n" +
+	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18mqadmin/v1/options.proto\x1a\x1dmqadmin/v1/subscription.proto\x1a\x15mqadmin/v1/wait.proto\"*\n" +
+	"\x0fStopNodeRequest\x12\x17\n" +
+	"\adry_run\x18\x01 \x01(\bR\x06dryRun\"^\n" +
 	"\x10StopNodeResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1a\n" +
 	"\bsessions\x18\x02 \x01(\x03R\bsessions\x12\x1a\n" +

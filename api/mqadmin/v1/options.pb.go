@@ -150,17 +150,14 @@ var (
 	//
 	// optional string column = 50203;
 	E_Column = &file_mqadmin_v1_options_proto_extTypes[2]
-	// Marks a dry_run field that is newer than its call. An older broker would ignore the field and
-	// make the change. A request that sets the field should therefore be sent to the service's second
-	// name, which has the prefix "dryrun.", as in /dryrun.mqadmin.v1.BanService/AddBan. Older brokers
-	// do not serve that name, so they refuse the call with UNIMPLEMENTED.
+	// No field has this option, because every supported broker knows all dry_run fields.
 	//
 	// optional bool guarded = 50204;
 	E_Guarded = &file_mqadmin_v1_options_proto_extTypes[3]
-	// Marks a request field that a broker with an earlier revision of the API would ignore, although
-	// it changes the effect of the call. A request that sets the field should be sent to the service
-	// under the name of this revision, as in /r2.mqadmin.v1.GroupService/SetGroup. Older brokers do
-	// not serve that name, so they refuse the call with UNIMPLEMENTED.
+	// Marks a request field that a broker of release 0.8 would ignore. A request that sets the field
+	// should be sent to the service under the name of this revision, as in
+	// /r6.mqadmin.v1.GroupService/SetGroup. Such a broker does not serve that name, so it refuses the
+	// call with UNIMPLEMENTED. Later brokers refuse every field that they do not know.
 	//
 	// optional uint32 revision = 50205;
 	E_Revision = &file_mqadmin_v1_options_proto_extTypes[4]

@@ -403,15 +403,15 @@ const file_mqadmin_v1_plugin_proto_rawDesc = "" +
 	"\tfunctions\x18\x04 \x03(\tR\tfunctions\x12\x18\n" +
 	"\aenabled\x18\x05 \x01(\bR\aenabled\"C\n" +
 	"\x13ShowPluginsResponse\x12,\n" +
-	"\aplugins\x18\x01 \x03(\v2\x12.mqadmin.v1.PluginR\aplugins\"L\n" +
+	"\aplugins\x18\x01 \x03(\v2\x12.mqadmin.v1.PluginR\aplugins\"F\n" +
 	"\x13EnablePluginRequest\x12\x16\n" +
-	"\x06plugin\x18\x01 \x01(\tR\x06plugin\x12\x1d\n" +
-	"\adry_run\x18\x02 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"0\n" +
+	"\x06plugin\x18\x01 \x01(\tR\x06plugin\x12\x17\n" +
+	"\adry_run\x18\x02 \x01(\bR\x06dryRun\"0\n" +
 	"\x14EnablePluginResponse\x12\x18\n" +
-	"\achanged\x18\x01 \x01(\bR\achanged\"M\n" +
+	"\achanged\x18\x01 \x01(\bR\achanged\"G\n" +
 	"\x14DisablePluginRequest\x12\x16\n" +
-	"\x06plugin\x18\x01 \x01(\tR\x06plugin\x12\x1d\n" +
-	"\adry_run\x18\x02 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"1\n" +
+	"\x06plugin\x18\x01 \x01(\tR\x06plugin\x12\x17\n" +
+	"\adry_run\x18\x02 \x01(\bR\x06dryRun\"1\n" +
 	"\x15DisablePluginResponse\x12\x18\n" +
 	"\achanged\x18\x01 \x01(\bR\achanged2\xed\x02\n" +
 	"\rPluginService\x12d\n" +

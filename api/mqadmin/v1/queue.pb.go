@@ -999,15 +999,15 @@ const file_mqadmin_v1_queue_proto_rawDesc = "" +
 	"\v_expires_atB\x0f\n" +
 	"\r_position_strB\f\n" +
 	"\n" +
-	"_queued_at\"\x8e\x01\n" +
+	"_queued_at\"\x88\x01\n" +
 	"\x11PurgeQueueRequest\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x1e\n" +
 	"\n" +
 	"mountpoint\x18\x02 \x01(\tR\n" +
 	"mountpoint\x12\x1d\n" +
 	"\n" +
-	"local_only\x18\x03 \x01(\bR\tlocalOnly\x12\x1d\n" +
-	"\adry_run\x18\x04 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\".\n" +
+	"local_only\x18\x03 \x01(\bR\tlocalOnly\x12\x17\n" +
+	"\adry_run\x18\x04 \x01(\bR\x06dryRun\".\n" +
 	"\x12PurgeQueueResponse\x12\x18\n" +
 	"\adeleted\x18\x01 \x01(\x04R\adeleted\"\xad\x01\n" +
 	"\x1aDeleteQueuedMessageRequest\x12\x1b\n" +

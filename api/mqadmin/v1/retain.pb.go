@@ -911,9 +911,9 @@ const file_mqadmin_v1_retain_proto_rawDesc = "" +
 	"mountpoint\x12#\n" +
 	"\rvalidate_only\x18\x03 \x01(\bR\fvalidateOnly\"2\n" +
 	"\x16DeleteRetainedResponse\x12\x18\n" +
-	"\adeleted\x18\x01 \x01(\x04R\adeleted\"=\n" +
-	"\x1cDeleteExpiredRetainedRequest\x12\x1d\n" +
-	"\adry_run\x18\x01 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"9\n" +
+	"\adeleted\x18\x01 \x01(\x04R\adeleted\"7\n" +
+	"\x1cDeleteExpiredRetainedRequest\x12\x17\n" +
+	"\adry_run\x18\x01 \x01(\bR\x06dryRun\"9\n" +
 	"\x1dDeleteExpiredRetainedResponse\x12\x18\n" +
 	"\aexpired\x18\x01 \x01(\x04R\aexpired\"\xfa\x01\n" +
 	"\x15ImportRetainedRequest\x12\x14\n" +

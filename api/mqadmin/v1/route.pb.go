@@ -329,15 +329,15 @@ var File_mqadmin_v1_route_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_route_proto_rawDesc = "" +
 	"\n" +
 	"\x16mqadmin/v1/route.proto\x12\n" +
-	"mqadmin.v1\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\"\xf2\x01\n" +
+	"mqadmin.v1\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\"\xec\x01\n" +
 	"\x11ShowRoutesRequest\x12\x16\n" +
 	"\x06fields\x18\x01 \x03(\tR\x06fields\x12,\n" +
 	"\afilters\x18\x02 \x03(\v2\x12.mqadmin.v1.FilterR\afilters\x12\x14\n" +
 	"\x05limit\x18\x03 \x01(\rR\x05limit\x12,\n" +
 	"\border_by\x18\x04 \x03(\v2\x11.mqadmin.v1.OrderR\aorderBy\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x05 \x01(\tR\tpageToken\x124\n" +
-	"\x13include_idle_groups\x18P \x01(\bB\x04\xe8\xc1\x18\x05R\x11includeIdleGroups\"w\n" +
+	"page_token\x18\x05 \x01(\tR\tpageToken\x12.\n" +
+	"\x13include_idle_groups\x18P \x01(\bR\x11includeIdleGroups\"w\n" +
 	"\x12ShowRoutesResponse\x12(\n" +
 	"\x04rows\x18\x01 \x03(\v2\x14.mqadmin.v1.RouteRowR\x04rows\x127\n" +
 	"\asummary\x18\x02 \x01(\v2\x1d.mqadmin.v1.ShowRoutesSummaryR\asummary\"\x7f\n" +

@@ -535,20 +535,20 @@ const file_mqadmin_v1_script_proto_rawDesc = "" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12,\n" +
 	"\x05hooks\x18\x02 \x03(\v2\x16.mqadmin.v1.ScriptHookR\x05hooks\"C\n" +
 	"\x13ShowScriptsResponse\x12,\n" +
-	"\ascripts\x18\x01 \x03(\v2\x12.mqadmin.v1.ScriptR\ascripts\"F\n" +
+	"\ascripts\x18\x01 \x03(\v2\x12.mqadmin.v1.ScriptR\ascripts\"@\n" +
 	"\x11LoadScriptRequest\x12\x12\n" +
-	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1d\n" +
-	"\adry_run\x18\x02 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"@\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x17\n" +
+	"\adry_run\x18\x02 \x01(\bR\x06dryRun\"@\n" +
 	"\x12LoadScriptResponse\x12*\n" +
-	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"H\n" +
+	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"B\n" +
 	"\x13ReloadScriptRequest\x12\x12\n" +
-	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1d\n" +
-	"\adry_run\x18\x02 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"B\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x17\n" +
+	"\adry_run\x18\x02 \x01(\bR\x06dryRun\"B\n" +
 	"\x14ReloadScriptResponse\x12*\n" +
-	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"H\n" +
+	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"B\n" +
 	"\x13UnloadScriptRequest\x12\x12\n" +
-	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1d\n" +
-	"\adry_run\x18\x02 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"B\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x17\n" +
+	"\adry_run\x18\x02 \x01(\bR\x06dryRun\"B\n" +
 	"\x14UnloadScriptResponse\x12*\n" +
 	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect2\xb6\x03\n" +
 	"\rScriptService\x12d\n" +

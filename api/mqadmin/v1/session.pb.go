@@ -2157,7 +2157,7 @@ const file_mqadmin_v1_session_proto_rawDesc = "" +
 	"\x0e_messages_sentB\x11\n" +
 	"\x0f_bytes_receivedB\r\n" +
 	"\v_bytes_sentB\x11\n" +
-	"\x0f_last_packet_at\"\xaf\x01\n" +
+	"\x0f_last_packet_at\"\xa9\x01\n" +
 	"\x18DisconnectSessionRequest\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x1e\n" +
 	"\n" +
@@ -2165,8 +2165,8 @@ const file_mqadmin_v1_session_proto_rawDesc = "" +
 	"mountpoint\x12\x18\n" +
 	"\acleanup\x18\x03 \x01(\bR\acleanup\x12\x1d\n" +
 	"\n" +
-	"local_only\x18\x04 \x01(\bR\tlocalOnly\x12\x1d\n" +
-	"\adry_run\x18\x05 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"\x90\x01\n" +
+	"local_only\x18\x04 \x01(\bR\tlocalOnly\x12\x17\n" +
+	"\adry_run\x18\x05 \x01(\bR\x06dryRun\"\x90\x01\n" +
 	"\x19DisconnectSessionResponse\x12\"\n" +
 	"\fdisconnected\x18\x01 \x01(\bR\fdisconnected\x12\x18\n" +
 	"\acleaned\x18\x02 \x01(\bR\acleaned\x12\x12\n" +
@@ -2199,7 +2199,7 @@ const file_mqadmin_v1_session_proto_rawDesc = "" +
 	"\x12unknown_client_ids\x18\x03 \x03(\tR\x10unknownClientIds\x12\x16\n" +
 	"\x06failed\x18\x04 \x01(\x04R\x06failed\x123\n" +
 	"\bfailures\x18\x05 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\x12!\n" +
-	"\fdeleted_jobs\x18\x06 \x01(\x04R\vdeletedJobs\"\xbc\x01\n" +
+	"\fdeleted_jobs\x18\x06 \x01(\x04R\vdeletedJobs\"\xb6\x01\n" +
 	"\x17SubscribeSessionRequest\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x1e\n" +
 	"\n" +
@@ -2208,11 +2208,11 @@ const file_mqadmin_v1_session_proto_rawDesc = "" +
 	"\x05topic\x18\x03 \x01(\tR\x05topic\x12\x10\n" +
 	"\x03qos\x18\x04 \x01(\rR\x03qos\x12\x1d\n" +
 	"\n" +
-	"local_only\x18\x05 \x01(\bR\tlocalOnly\x12\x1d\n" +
-	"\adry_run\x18\x06 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"`\n" +
+	"local_only\x18\x05 \x01(\bR\tlocalOnly\x12\x17\n" +
+	"\adry_run\x18\x06 \x01(\bR\x06dryRun\"`\n" +
 	"\x18SubscribeSessionResponse\x12\x18\n" +
 	"\aexisted\x18\x01 \x01(\bR\aexisted\x12*\n" +
-	"\x06effect\x18\x02 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\xc4\x01\n" +
+	"\x06effect\x18\x02 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\xbe\x01\n" +
 	"\x19UnsubscribeSessionRequest\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x1e\n" +
 	"\n" +
@@ -2221,10 +2221,10 @@ const file_mqadmin_v1_session_proto_rawDesc = "" +
 	"\x05topic\x18\x03 \x01(\tR\x05topic\x12\x16\n" +
 	"\x06plugin\x18\x04 \x01(\bR\x06plugin\x12\x1d\n" +
 	"\n" +
-	"local_only\x18\x05 \x01(\bR\tlocalOnly\x12\x1d\n" +
-	"\adry_run\x18\x06 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"H\n" +
+	"local_only\x18\x05 \x01(\bR\tlocalOnly\x12\x17\n" +
+	"\adry_run\x18\x06 \x01(\bR\x06dryRun\"H\n" +
 	"\x1aUnsubscribeSessionResponse\x12*\n" +
-	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\xb2\x01\n" +
+	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\xac\x01\n" +
 	"\x19ReauthorizeSessionRequest\x12\x1a\n" +
 	"\busername\x18\x01 \x01(\tR\busername\x12\x1b\n" +
 	"\tclient_id\x18\x02 \x01(\tR\bclientId\x12\x1e\n" +
@@ -2232,8 +2232,8 @@ const file_mqadmin_v1_session_proto_rawDesc = "" +
 	"mountpoint\x18\x03 \x01(\tR\n" +
 	"mountpoint\x12\x1d\n" +
 	"\n" +
-	"local_only\x18\x04 \x01(\bR\tlocalOnly\x12\x1d\n" +
-	"\adry_run\x18\x05 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"u\n" +
+	"local_only\x18\x04 \x01(\bR\tlocalOnly\x12\x17\n" +
+	"\adry_run\x18\x05 \x01(\bR\x06dryRun\"u\n" +
 	"\x1aReauthorizeSessionResponse\x12\x18\n" +
 	"\aremoved\x18\x01 \x03(\tR\aremoved\x12\x1a\n" +
 	"\breplaced\x18\x02 \x03(\tR\breplaced\x12!\n" +

@@ -1108,15 +1108,15 @@ const file_mqadmin_v1_setting_proto_rawDesc = "" +
 	"\vunreachable\x18\x04 \x01(\bR\vunreachable\"\x81\x01\n" +
 	"\x13SetSettingsResponse\x125\n" +
 	"\x05nodes\x18\x01 \x03(\v2\x1f.mqadmin.v1.NodeSettingsChangedR\x05nodes\x123\n" +
-	"\bfailures\x18\x02 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\xad\x01\n" +
+	"\bfailures\x18\x02 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\xa7\x01\n" +
 	"\x14ResetSettingsRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x14\n" +
 	"\x05local\x18\x03 \x01(\bR\x05local\x12\x16\n" +
 	"\x06global\x18\x04 \x01(\bR\x06global\x12\x12\n" +
 	"\x04node\x18\x05 \x01(\tR\x04node\x12\x10\n" +
-	"\x03all\x18\x06 \x01(\bR\x03all\x12\x1d\n" +
-	"\adry_run\x18\a \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"\x83\x01\n" +
+	"\x03all\x18\x06 \x01(\bR\x03all\x12\x17\n" +
+	"\adry_run\x18\a \x01(\bR\x06dryRun\"\x83\x01\n" +
 	"\x15ResetSettingsResponse\x125\n" +
 	"\x05nodes\x18\x01 \x03(\v2\x1f.mqadmin.v1.NodeSettingsChangedR\x05nodes\x123\n" +
 	"\bfailures\x18\x02 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\xbc\x01\n" +

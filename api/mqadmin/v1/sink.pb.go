@@ -1293,7 +1293,7 @@ var File_mqadmin_v1_sink_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_sink_proto_rawDesc = "" +
 	"\n" +
 	"\x15mqadmin/v1/sink.proto\x12\n" +
-	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x16mqadmin/v1/group.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\"\xad\x06\n" +
+	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x16mqadmin/v1/group.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\"\x89\x06\n" +
 	"\fSinkSettings\x12\x17\n" +
 	"\x04type\x18\x01 \x01(\tH\x00R\x04type\x88\x01\x01\x12\x1a\n" +
 	"\x03url\x18\x02 \x01(\tB\x03\x80\x01\x01H\x01R\x03url\x88\x01\x01\x12\x1c\n" +
@@ -1306,15 +1306,15 @@ const file_mqadmin_v1_sink_proto_rawDesc = "" +
 	"\x06secret\x18\t \x01(\tB\x03\x80\x01\x01H\aR\x06secret\x88\x01\x01\x12\"\n" +
 	"\aheaders\x18\n" +
 	" \x01(\tB\x03\x80\x01\x01H\bR\aheaders\x88\x01\x01\x12\x17\n" +
-	"\x04body\x18\v \x01(\tH\tR\x04body\x88\x01\x01\x12\x1d\n" +
-	"\x04skip\x18\f \x01(\tB\x04\xe8\xc1\x18\x03H\n" +
-	"R\x04skip\x88\x01\x01\x12*\n" +
-	"\vkafka_topic\x18< \x01(\tB\x04\xe8\xc1\x18\x05H\vR\n" +
-	"kafkaTopic\x88\x01\x01\x12\x1b\n" +
-	"\x03key\x18= \x01(\tB\x04\xe8\xc1\x18\x05H\fR\x03key\x88\x01\x01\x123\n" +
-	"\x10max_record_bytes\x18> \x01(\x03B\x04\xe8\xc1\x18\x05H\rR\x0emaxRecordBytes\x88\x01\x01\x123\n" +
-	"\x10client_cert_file\x18? \x01(\tB\x04\xe8\xc1\x18\x05H\x0eR\x0eclientCertFile\x88\x01\x01\x121\n" +
-	"\x0fclient_key_file\x18@ \x01(\tB\x04\xe8\xc1\x18\x05H\x0fR\rclientKeyFile\x88\x01\x01B\a\n" +
+	"\x04body\x18\v \x01(\tH\tR\x04body\x88\x01\x01\x12\x17\n" +
+	"\x04skip\x18\f \x01(\tH\n" +
+	"R\x04skip\x88\x01\x01\x12$\n" +
+	"\vkafka_topic\x18< \x01(\tH\vR\n" +
+	"kafkaTopic\x88\x01\x01\x12\x15\n" +
+	"\x03key\x18= \x01(\tH\fR\x03key\x88\x01\x01\x12-\n" +
+	"\x10max_record_bytes\x18> \x01(\x03H\rR\x0emaxRecordBytes\x88\x01\x01\x12-\n" +
+	"\x10client_cert_file\x18? \x01(\tH\x0eR\x0eclientCertFile\x88\x01\x01\x12+\n" +
+	"\x0fclient_key_file\x18@ \x01(\tH\x0fR\rclientKeyFile\x88\x01\x01B\a\n" +
 	"\x05_typeB\x06\n" +
 	"\x04_urlB\n" +
 	"\n" +
@@ -1380,7 +1380,7 @@ const file_mqadmin_v1_sink_proto_rawDesc = "" +
 	"\x05group\x18\x05 \x01(\v2\x19.mqadmin.v1.GroupSettingsR\x05group\x12\x17\n" +
 	"\adry_run\x18\x06 \x01(\bR\x06dryRun\"=\n" +
 	"\x0fSetSinkResponse\x12*\n" +
-	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\xb0\x01\n" +
+	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\xaa\x01\n" +
 	"\x0fTestSinkRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -1388,8 +1388,8 @@ const file_mqadmin_v1_sink_proto_rawDesc = "" +
 	"mountpoint\x18\x03 \x01(\tR\n" +
 	"mountpoint\x12\x1d\n" +
 	"\n" +
-	"local_only\x18\x04 \x01(\bR\tlocalOnly\x124\n" +
-	"\x06sample\x18\x05 \x01(\v2\x16.mqadmin.v1.SinkSampleB\x04\xe8\xc1\x18\x03R\x06sample\"A\n" +
+	"local_only\x18\x04 \x01(\bR\tlocalOnly\x12.\n" +
+	"\x06sample\x18\x05 \x01(\v2\x16.mqadmin.v1.SinkSampleR\x06sample\"A\n" +
 	"\n" +
 	"SinkSample\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1d\n" +

@@ -492,9 +492,9 @@ const file_mqadmin_v1_tls_proto_rawDesc = "" +
 	"\fcertificates\x18\x01 \x03(\v2\x17.mqadmin.v1.CertificateR\fcertificates\x123\n" +
 	"\bfailures\x18\x02 \x03(\v2\x17.mqadmin.v1.FileFailureR\bfailures\x12,\n" +
 	"\x03now\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x03now\x12E\n" +
-	"\x10revocation_lists\x18\x04 \x03(\v2\x1a.mqadmin.v1.RevocationListR\x0frevocationLists\":\n" +
-	"\x19ReloadCertificatesRequest\x12\x1d\n" +
-	"\adry_run\x18\x01 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"}\n" +
+	"\x10revocation_lists\x18\x04 \x03(\v2\x1a.mqadmin.v1.RevocationListR\x0frevocationLists\"4\n" +
+	"\x19ReloadCertificatesRequest\x12\x17\n" +
+	"\adry_run\x18\x01 \x01(\bR\x06dryRun\"}\n" +
 	"\x1aReloadCertificatesResponse\x123\n" +
 	"\bfailures\x18\x01 \x03(\v2\x17.mqadmin.v1.FileFailureR\bfailures\x12*\n" +
 	"\x06effect\x18\x02 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect2\x8f\x02\n" +

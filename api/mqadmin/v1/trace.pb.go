@@ -1243,9 +1243,9 @@ const file_mqadmin_v1_trace_proto_rawDesc = "" +
 	"\x04node\x18\x04 \x01(\tR\x04node\x12\x15\n" +
 	"\x03qos\x18\x05 \x01(\rH\x00R\x03qos\x88\x01\x01\x12/\n" +
 	"\x05state\x18\x06 \x01(\x0e2\x19.mqadmin.v1.ReceiverStateR\x05stateB\x06\n" +
-	"\x04_qos\"2\n" +
-	"\x11StopTracesRequest\x12\x1d\n" +
-	"\adry_run\x18\x01 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\".\n" +
+	"\x04_qos\",\n" +
+	"\x11StopTracesRequest\x12\x17\n" +
+	"\adry_run\x18\x01 \x01(\bR\x06dryRun\".\n" +
 	"\x12StopTracesResponse\x12\x18\n" +
 	"\astopped\x18\x01 \x01(\rR\astopped*i\n" +
 	"\x0eTraceDirection\x12\x1f\n" +

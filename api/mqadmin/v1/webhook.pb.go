@@ -892,22 +892,22 @@ const file_mqadmin_v1_webhook_proto_rawDesc = "" +
 	"no_payload\x18\x04 \x01(\bR\tnoPayload\x12D\n" +
 	"\x10response_timeout\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\x0fresponseTimeout\"G\n" +
 	"\x14ShowWebhooksResponse\x12/\n" +
-	"\bwebhooks\x18\x01 \x03(\v2\x13.mqadmin.v1.WebhookR\bwebhooks\"\x90\x02\n" +
+	"\bwebhooks\x18\x01 \x03(\v2\x13.mqadmin.v1.WebhookR\bwebhooks\"\x8a\x02\n" +
 	"\x16RegisterWebhookRequest\x12\x12\n" +
 	"\x04hook\x18\x01 \x01(\tR\x04hook\x12\x1f\n" +
 	"\bendpoint\x18\x02 \x01(\tB\x03\x80\x01\x01R\bendpoint\x12*\n" +
 	"\x0ebase64_payload\x18\x03 \x01(\bH\x00R\rbase64Payload\x88\x01\x01\x12\x1d\n" +
 	"\n" +
 	"no_payload\x18\x04 \x01(\bR\tnoPayload\x12D\n" +
-	"\x10response_timeout\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\x0fresponseTimeout\x12\x1d\n" +
-	"\adry_run\x18\x06 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRunB\x11\n" +
+	"\x10response_timeout\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\x0fresponseTimeout\x12\x17\n" +
+	"\adry_run\x18\x06 \x01(\bR\x06dryRunB\x11\n" +
 	"\x0f_base64_payload\"E\n" +
 	"\x17RegisterWebhookResponse\x12*\n" +
-	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"n\n" +
+	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"h\n" +
 	"\x18DeregisterWebhookRequest\x12\x12\n" +
 	"\x04hook\x18\x01 \x01(\tR\x04hook\x12\x1f\n" +
-	"\bendpoint\x18\x02 \x01(\tB\x03\x80\x01\x01R\bendpoint\x12\x1d\n" +
-	"\adry_run\x18\x03 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"G\n" +
+	"\bendpoint\x18\x02 \x01(\tB\x03\x80\x01\x01R\bendpoint\x12\x17\n" +
+	"\adry_run\x18\x03 \x01(\bR\x06dryRun\"G\n" +
 	"\x19DeregisterWebhookResponse\x12*\n" +
 	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\x19\n" +
 	"\x17ShowWebhookCacheRequest\"l\n" +
@@ -917,17 +917,17 @@ const file_mqadmin_v1_webhook_proto_rawDesc = "" +
 	"\x04hook\x18\x03 \x01(\tR\x04hook\x12\x14\n" +
 	"\x05value\x18\x04 \x01(\x04R\x05value\"N\n" +
 	"\x18ShowWebhookCacheResponse\x122\n" +
-	"\x05stats\x18\x01 \x03(\v2\x1c.mqadmin.v1.WebhookCacheStatR\x05stats\">\n" +
-	"\x1dResetWebhookCacheStatsRequest\x12\x1d\n" +
-	"\adry_run\x18\x01 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"L\n" +
+	"\x05stats\x18\x01 \x03(\v2\x1c.mqadmin.v1.WebhookCacheStatR\x05stats\"8\n" +
+	"\x1dResetWebhookCacheStatsRequest\x12\x17\n" +
+	"\adry_run\x18\x01 \x01(\bR\x06dryRun\"L\n" +
 	"\x1eResetWebhookCacheStatsResponse\x12*\n" +
-	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\x89\x01\n" +
+	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\x83\x01\n" +
 	"\x18ClearWebhookCacheRequest\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x1b\n" +
 	"\tclient_id\x18\x02 \x01(\tR\bclientId\x12\x1d\n" +
 	"\n" +
-	"local_only\x18\x03 \x01(\bR\tlocalOnly\x12\x1d\n" +
-	"\adry_run\x18\x04 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"V\n" +
+	"local_only\x18\x03 \x01(\bR\tlocalOnly\x12\x17\n" +
+	"\adry_run\x18\x04 \x01(\bR\x06dryRun\"V\n" +
 	"\x10NodeWebhookCache\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\acleared\x18\x02 \x01(\x04R\acleared\x12\x14\n" +

@@ -10,7 +10,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/mqadmin/mqadmin/api/client"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
@@ -161,13 +160,7 @@ func fromStatus(st *status.Status, program string) *Failure {
 	case "DEADLINE_EXCEEDED":
 		f.Message, f.Hint = "timed out waiting for the broker; the operation may still be running", "allow more time, for example with --timeout 60s"
 	case "UNIMPLEMENTED":
-		switch {
-		case strings.Contains(f.Message, client.DryRunPrefix):
-			f.Message = "the broker's version is too old for a dry run of this command; nothing was changed"
-		case strings.HasPrefix(f.Message, "unknown service "+client.RevisionPrefix), strings.HasPrefix(f.Message, "unknown service "+client.Revision3Prefix),
-			strings.HasPrefix(f.Message, "unknown service "+client.Revision4Prefix), strings.HasPrefix(f.Message, "unknown service "+client.Revision5Prefix):
-			f.Message, f.Hint = "the broker runs an older version that does not support an argument of this command; nothing was changed", "upgrade all nodes first"
-		case strings.HasPrefix(f.Message, "unknown service "), strings.HasPrefix(f.Message, "unknown method "): // the texts of gRPC
+		if strings.HasPrefix(f.Message, "unknown service ") || strings.HasPrefix(f.Message, "unknown method ") { // the texts of gRPC
 			f.Message, f.Hint = "the broker's version is too old for this command", "upgrade the broker; to see its version, run: "+program+" node status"
 		}
 	case "UNAVAILABLE":

@@ -25,8 +25,7 @@ func SucceedingFactory(t testing.TB, onCall func(method string, req proto.Messag
 	t.Helper()
 	return connect(t, grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
 		path, _ := grpc.MethodFromServerStream(stream)
-		path = strings.NewReplacer("/"+client.RevisionPrefix, "/", "/"+client.Revision3Prefix, "/", "/"+client.Revision4Prefix, "/",
-			"/"+client.Revision5Prefix, "/").Replace(path)
+		path = strings.NewReplacer("/"+client.Revision5Prefix, "/", "/"+client.Revision6Prefix, "/").Replace(path)
 		found, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(strings.ReplaceAll(path[1:], "/", ".")))
 		method, ok := found.(protoreflect.MethodDescriptor)
 		if !ok {

@@ -20,7 +20,6 @@ import (
 type olderBroker struct {
 	pb.UnimplementedBanServiceServer
 	pb.UnimplementedClusterServiceServer
-	pb.UnimplementedMaintenanceServiceServer
 	calls atomic.Int32
 }
 
@@ -34,8 +33,8 @@ func (b *olderBroker) LeaveCluster(_ *pb.LeaveClusterRequest, stream grpc.Server
 	return stream.Send(&pb.LeaveClusterResponse{})
 }
 
-func (b *olderBroker) CordonNode(context.Context, *pb.CordonNodeRequest) (*pb.CordonNodeResponse, error) {
-	return &pb.CordonNodeResponse{}, nil
+func (b *olderBroker) ShowBans(context.Context, *pb.ShowBansRequest) (*pb.ShowBansResponse, error) {
+	return &pb.ShowBansResponse{}, nil
 }
 
 func startOlderBroker(t *testing.T) (b *olderBroker, socket string) {
@@ -53,13 +52,12 @@ func startOlderBroker(t *testing.T) (b *olderBroker, socket string) {
 	g := grpc.NewServer()
 	pb.RegisterBanServiceServer(g, b)
 	pb.RegisterClusterServiceServer(g, b)
-	pb.RegisterMaintenanceServiceServer(g, b)
 	go func() { _ = g.Serve(l) }() // ends with Stop
 	t.Cleanup(g.Stop)
 	return b, socket
 }
 
-func TestAnOlderBrokerRefusesADryRun(t *testing.T) {
+func TestAnOlderBrokerRefusesAChange(t *testing.T) {
 	b, socket := startOlderBroker(t)
 	dialed, err := Dial(t.Context(), Config{Socket: socket})
 	if err != nil {
@@ -72,22 +70,16 @@ func TestAnOlderBrokerRefusesADryRun(t *testing.T) {
 	}
 	defer plain.Close()
 	for name, conn := range map[string]grpc.ClientConnInterface{"Dial": dialed, "GuardDryRuns": GuardDryRuns(plain)} {
-		for _, c := range []struct {
-			dryRun bool
-			code   codes.Code
-			calls  int32
-		}{{true, codes.Unimplemented, 0}, {false, codes.OK, 2}} {
-			_, unaryErr := pb.NewBanServiceClient(conn).AddBan(t.Context(), &pb.AddBanRequest{DryRun: c.dryRun})
-			stream, err := pb.NewClusterServiceClient(conn).LeaveCluster(t.Context(), &pb.LeaveClusterRequest{DryRun: c.dryRun})
-			if err == nil {
-				_, err = stream.Recv()
-			}
-			if calls := b.calls.Swap(0); status.Code(unaryErr) != c.code || status.Code(err) != c.code || calls != c.calls {
-				t.Errorf("%s, dry run %t: the broker served %d calls; errors: %v, %v", name, c.dryRun, calls, unaryErr, err)
-			}
+		_, unaryErr := pb.NewBanServiceClient(conn).AddBan(t.Context(), &pb.AddBanRequest{DryRun: true})
+		stream, err := pb.NewClusterServiceClient(conn).LeaveCluster(t.Context(), &pb.LeaveClusterRequest{DryRun: true})
+		if err == nil {
+			_, err = stream.Recv()
 		}
-		if _, err := pb.NewMaintenanceServiceClient(conn).CordonNode(t.Context(), &pb.CordonNodeRequest{DryRun: true}); err != nil {
-			t.Errorf("%s: a call that has always had dry_run must keep its name: %v", name, err)
+		if calls := b.calls.Load(); status.Code(unaryErr) != codes.Unimplemented || status.Code(err) != codes.Unimplemented || calls != 0 {
+			t.Errorf("%s: the broker served %d calls; errors: %v, %v", name, calls, unaryErr, err)
+		}
+		if _, err := pb.NewBanServiceClient(conn).ShowBans(t.Context(), &pb.ShowBansRequest{}); err != nil {
+			t.Errorf("%s: a call that only reads must keep its name: %v", name, err)
 		}
 	}
 }

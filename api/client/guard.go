@@ -3,22 +3,14 @@ package client
 import (
 	"context"
 	"errors"
-	"fmt"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
-	"google.golang.org/protobuf/proto"
-
-	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 )
 
-// DryRunPrefix precedes the second name of each service, as in dryrun.mqadmin.v1.BanService. Only brokers that know the
-// guarded dry_run fields serve these names.
-const DryRunPrefix = "dryrun."
-
-// GuardDryRuns returns a connection whose dry runs an older broker refuses with the status Unimplemented. Without it, such a
-// broker would ignore the field dry_run and make the change. The same applies to fields with the option revision. The connections
-// of Dial are already guarded.
+// GuardDryRuns returns a connection on which a broker refuses a request with the status Unimplemented if it is too old to know all its
+// fields. Without it, a broker before release 0.9 would ignore a field such as dry_run or a selector, and make the change. The
+// connections of Dial are already guarded.
 func GuardDryRuns(conn grpc.ClientConnInterface) grpc.ClientConnInterface { return guardedConn{conn} }
 
 type guardedConn struct{ conn grpc.ClientConnInterface }
@@ -45,24 +37,8 @@ func guardStream(
 	return openGuarded(ctx, desc, method, func(method string) (grpc.ClientStream, error) { return open(ctx, desc, conn, method, opts...) })
 }
 
-// chooseMethod returns another name of the method if the request sets a field that an older broker would ignore.
-func chooseMethod(method string, req any) string {
-	m, ok := req.(proto.Message)
-	if !ok {
-		return method
-	}
-	if revision := findRevision(m.ProtoReflect()); revision > 0 {
-		return fmt.Sprintf("/r%d.%s", revision, method[1:])
-	}
-	field := m.ProtoReflect().Descriptor().Fields().ByName("dry_run")
-	if field == nil || !m.ProtoReflect().Has(field) || !proto.HasExtension(field.Options(), pb.E_Guarded) {
-		return method
-	}
-	return "/" + DryRunPrefix + method[1:]
-}
-
 // openGuarded opens a stream. A call with one request is opened when that request is sent, because the request decides the name
-// of the method. No upload has a guarded field.
+// of the method. An upload keeps its own name.
 func openGuarded(ctx context.Context, desc *grpc.StreamDesc, method string, open func(string) (grpc.ClientStream, error)) (grpc.ClientStream, error) {
 	if desc.ClientStreams {
 		return open(method)
