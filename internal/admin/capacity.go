@@ -32,8 +32,7 @@ func allClasses() []class { return []class{workers, viewers, operators, admins, 
 // classKey carries the class of the first caller when one member asks another.
 const classKey = "mqadmin-class"
 
-// classOf returns the class of an authorized caller. Members of older versions do not name a class,
-// and count as administrators.
+// classOf returns the class of an authorized caller. A member names the class of the caller that it acts for.
 func classOf(ctx context.Context, id Identity) class {
 	if named := class(incoming(ctx, classKey)); id.isNode() && slices.Contains(allClasses(), named) {
 		return named

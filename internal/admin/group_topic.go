@@ -17,7 +17,7 @@ import (
 // each message goes to exactly one of them. The backlog follows afterwards.
 
 func (v groupService) changeTopic(ctx context.Context, req *pb.SetGroupRequest) (*pb.SetGroupResponse, error) {
-	if proto.Size(req.GetSettings()) > 0 { // an older broker would apply them, and ignore the topic
+	if proto.Size(req.GetSettings()) > 0 {
 		return nil, invalidArgument("new_topic", "a new topic cannot be combined with settings; change them separately")
 	}
 	former, err := v.findDeclaration(ctx, req)

@@ -16,7 +16,7 @@ import (
 const previewKey = "mqadmin-preview"
 
 // WithPreview returns a context for calls that need only the first n bytes of each payload in a list, and
-// of each text in an event. Nodes of older versions ignore it.
+// of each text in an event.
 func WithPreview(ctx context.Context, n int) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, previewKey, strconv.Itoa(n))
 }

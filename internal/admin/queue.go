@@ -31,7 +31,7 @@ func (qs queueService) ShowQueue(req *pb.ShowQueueRequest, stream grpc.ServerStr
 	}
 	send := func(resp *pb.ShowQueueResponse) error {
 		for _, r := range resp.GetRows() {
-			if r.Position != nil { // here, because the owner may be an older node
+			if r.Position != nil { // a reader of JSON may round the number
 				r.PositionStr = new(strconv.FormatUint(r.GetPosition(), 10))
 			}
 		}

@@ -117,7 +117,7 @@ func (t *clusterTrace[Line]) follow(ctx context.Context, name string) {
 
 // traceOnNode returns nil when the member has ended the trace.
 func (t *clusterTrace[Line]) traceOnNode(ctx context.Context, name string) error {
-	first := true // that of an older version is not counted
+	first := true
 	return followStream(ctx, t.s, name, t.subject.openOn, func(e *Line) error {
 		t.subject.setNode(e, name)
 		if first {

@@ -10,11 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
-	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
-	"github.com/mqadmin/mqadmin/internal/observe/logging"
 	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
@@ -111,23 +108,4 @@ func TestOriginPropertiesReachSinksAndBridges(t *testing.T) {
 	bridged := maps.Clone(fromOven)
 	bridged["mqadmin-bridge"] = b.clusterName()
 	watcher.expectProperties("plant/1", bridged)
-}
-
-func TestOriginPropertiesWaitForTheUpgrade(t *testing.T) {
-	text := testConfig(t.TempDir()) + strings.Join(append(openACL(t), plantOrigins), "\n")
-	cfg, err := config.Parse("test.conf", []byte(text), config.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	b := runBroker(t, newBroker(t, logging.Options{}, Options{Config: cfg, FirstLevel: state.LevelV07}))
-	oven, watcher := enterOven(t, b), enter(t, b, "watcher", packet.Connect{CleanStart: true})
-	watcher.watch("#")
-	oven.publishForged("plant/1", nil, false)
-	watcher.expectProperties("plant/1", asPublished)
-	if _, notes := runAdmin(t, b, "", "set", "origin_properties=a", "--all"); !strings.Contains(notes, "cluster finalize") {
-		t.Errorf("set --all: %s", notes)
-	}
-	runAdmin(t, b, "", "cluster", "finalize", "--yes")
-	oven.publishForged("plant/2", nil, false)
-	watcher.expectProperties("plant/2", fromOven)
 }

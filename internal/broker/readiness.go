@@ -33,7 +33,7 @@ func (b *Broker) clientChecks() readiness.Checks {
 		},
 		{
 			Code: "starting", Text: "The node is still starting", Help: "Wait until it has opened its MQTT listeners.",
-			Fails: func() bool { return !b.isOpen.Load() && !b.members.Status.IsSeeking() },
+			Fails: func() bool { return !b.isOpen.Load() && !b.members.Status.IsSeeking() && !b.meta.AwaitsLevel() },
 		},
 		{
 			Code: "routes_loading", Text: "Routing tables are not loaded", Help: "Wait until the node has read the subscriptions.",
@@ -79,6 +79,7 @@ func (b *Broker) metadataChecks() readiness.Checks {
 				return st.Quorum && st.Provisional || b.meta.IsSlow() || !isSearching && !b.cluster.Failover.Phase().ServesOwnSessions()
 			},
 		},
+		{Code: "upgrading", Describe: levelWait{b}.describe, Fails: b.meta.AwaitsLevel},
 		{
 			Code: "journal_full", Text: "The limit of changes without a quorum is reached",
 			Help:  "Start the nodes that are down, or raise metadata.max_overlay_commands and restart this node.",
@@ -128,6 +129,10 @@ func (b *Broker) describeNewDisk() string {
 func (b *Broker) explainUnavailable() string {
 	if b.members.NewDisk.RefusesClients() {
 		return b.describeNewDisk()
+	}
+	if b.meta.AwaitsLevel() {
+		text, _ := levelWait{b}.describe()
+		return text
 	}
 	return ""
 }

@@ -2,14 +2,12 @@ package broker
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/config"
-	"github.com/mqadmin/mqadmin/internal/engine/listener"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -43,14 +41,7 @@ func (b *Broker) seek(ctx context.Context, serving func(string)) error {
 	if err != nil {
 		return err
 	}
-	b.awaitBridges(ctx)
-	switch err := b.startListeners(true); {
-	case errors.Is(err, listener.ErrClosed): // stopped at this very moment
-		return nil
-	case err != nil:
-		return err
-	}
-	return b.announceServing(serving)
+	return b.openAfterWait(ctx, serving)
 }
 
 // markIfUnused lets a stopping node that has nothing to lose search for a cluster, should its next start have seeds.

@@ -87,6 +87,8 @@ type System struct {
 	OnLink func(node message.NodeID, up bool)
 	// MaxProtocol is as in peer.Config.
 	MaxProtocol uint16
+	// MaxLevel is as in meta.Config.
+	MaxLevel uint32
 }
 
 // Tracer follows messages through the queues and the shared groups.

@@ -44,7 +44,7 @@ const (
 // A member that does not answer cannot prevent the start by itself, because it may be lost. If it returns with a release that is too
 // old, the handshake refuses it.
 func checkMemberVersions(b *Broker) error {
-	if b.meta.View().Level() >= state.LevelOfPreviousRelease {
+	if !b.meta.AwaitsLevel() {
 		return nil
 	}
 	others := slices.DeleteFunc(slices.Clone(b.meta.Members()), func(m *state.Member) bool { return m.ID == b.id.node })

@@ -9,13 +9,10 @@ import (
 	"testing"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
-	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
-	"github.com/mqadmin/mqadmin/internal/observe/logging"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
@@ -218,24 +215,6 @@ func TestWideFilterReachesNoOlderConnectionOfTheSession(t *testing.T) {
 	b.produce("p/eve", "open")
 	older.consume("open")
 	newer.consume("open")
-}
-
-func TestWideFiltersWaitForTheUpgrade(t *testing.T) {
-	cfg, err := config.Parse("test.conf", []byte(testConfig(t.TempDir())+"allow_wide_subscriptions = on\n"), config.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	b := ruledBroker{t: t, Broker: runBroker(t, newBroker(t, logging.Options{}, Options{Config: cfg, FirstLevel: state.LevelV07}))}
-	b.setRule("ann", "p/bob", "read")
-	ann, _ := b.join("ann", "ann", 60)
-	if got := ann.subscribe("p/#"); got != packet.NotAuthorized {
-		t.Errorf("SUBACK has %v", got)
-	}
-	if out := b.run("", "set allow_wide_subscriptions=on --all"); !strings.Contains(out, "cluster finalize") {
-		t.Errorf("set --all: %s", out)
-	}
-	b.run("", "cluster finalize --yes")
-	b.join("ann", "ann", 60, "p/#")
 }
 
 // topicChecker withholds the topic p/eve from the client picky, and does not answer for the client stuck until it is released.

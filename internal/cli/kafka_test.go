@@ -10,17 +10,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"golang.org/x/text/encoding/unicode"
 
-	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/test/kafkatest"
 )
 
-// TestSystemKafkaScript runs a script against two brokers that are each alone. The second has not finalized its upgrade.
+// TestSystemKafkaScript runs a script against two brokers that are each alone.
 func TestSystemKafkaScript(t *testing.T) {
 	t.Parallel()
 	kafkatest.RequireKcat(t)
 	kafka := kafkatest.New(t, kfake.SeedTopics(1, "readings"), kfake.BrokerConfigs(map[string]string{"message.max.bytes": "1000"}))
 	first, second := newRealNode(t, 1), newRealNode(t, 2)
-	second.firstLevel = state.LevelV07
 	first.start(t)
 	second.start(t)
 	testscript.Run(t, testscript.Params{

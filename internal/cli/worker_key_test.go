@@ -2,7 +2,6 @@ package cli
 
 import (
 	"path/filepath"
-	"regexp"
 	"testing"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
@@ -27,6 +26,5 @@ func TestWorkerScripts(t *testing.T) {
 	for _, n := range nodes {
 		n.start(t)
 	}
-	upgraded := "n2@" + regexp.MustCompile(`127\.0\.0\.1:\d+`).FindString(run(t, nodes[1], "cluster", "show", "--wide"))
-	scripts(t, nodes, map[string]string{"ADMIN": address, "CA": ca.File(t), "UPGRADED": upgraded}, []string{filepath.Join("testdata", "worker_key.txtar")})
+	scripts(t, nodes, map[string]string{"ADMIN": address, "CA": ca.File(t)}, []string{filepath.Join("testdata", "worker_key.txtar")})
 }

@@ -72,7 +72,7 @@ func (s *Console) loginOf(r *http.Request) (apikey.Login, bool) {
 	if len(parts) != 3 {
 		return apikey.Login{}, false
 	}
-	seconds, _, _ := strings.Cut(parts[1], "-") // cookies of older versions have no random text
+	seconds, _, _ := strings.Cut(parts[1], "-")
 	end, err := strconv.ParseInt(seconds, 10, 64)
 	if err != nil || time.Now().Unix() >= end {
 		return apikey.Login{}, false

@@ -10,15 +10,12 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/testing/protocmp"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 )
 
 // post sends a form with a valid token, and returns the status and either the target of the redirect or the page.
@@ -210,20 +207,9 @@ func TestListsOfAClientHaveFurtherPages(t *testing.T) {
 	}
 }
 
-// olderQueues is an API whose sessions are on a node that does not know the age of a message.
-type olderQueues struct{ *api }
-
-func (o olderQueues) ShowQueue(r *pb.ShowQueueRequest, s grpc.ServerStreamingServer[pb.ShowQueueResponse]) error {
-	if slices.Contains(r.GetFields(), "queued_at") {
-		return apierror.New(pb.ErrorReason_ERROR_REASON_UNKNOWN_FIELD, "no such field").ToStatus(codes.InvalidArgument, "no such field")
-	}
-	return o.api.ShowQueue(r, s)
-}
-
 func TestAgeOfQueuedMessages(t *testing.T) {
-	for want, a := range map[string]services{">3 min</time>": &api{id: "c1"}, "<td>waiting</td>": olderQueues{&api{id: "c1"}}} {
-		if _, page := enter(t, newConsole(a, keyRing(), 1), "guest").page("client?id=c1"); !strings.Contains(page, want) {
-			t.Errorf("the page lacks %s:\n%s", want, page)
-		}
+	const want = ">3 min</time>"
+	if _, page := enter(t, newConsole(&api{id: "c1"}, keyRing(), 1), "guest").page("client?id=c1"); !strings.Contains(page, want) {
+		t.Errorf("the page lacks %s:\n%s", want, page)
 	}
 }

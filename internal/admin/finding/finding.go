@@ -127,6 +127,7 @@ const (
 	NotReadyNoQuorum           Kind = "not_ready.no_quorum"
 	NotReadyCutOff             Kind = "not_ready.cut_off"
 	NotReadyMetadataBehind     Kind = "not_ready.metadata_behind"
+	NotReadyUpgrading          Kind = "not_ready.upgrading"
 	NotReadyJournalFull        Kind = "not_ready.journal_full"
 	NotReadyRestoring          Kind = "not_ready.restoring"
 	NotReadyMetadataUnwritable Kind = "not_ready.metadata_unwritable"

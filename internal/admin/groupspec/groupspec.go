@@ -158,7 +158,7 @@ func Format(s *pb.GroupSettings) *Text {
 		DeliveryLimit: strconv.FormatInt(s.GetDeliveryLimit(), 10), AckTimeout: duration(s.GetAckTimeout()),
 		MessageExpiry: duration(s.GetMessageExpiry()), Window: count(s.GetWindow()), Policy: s.GetPolicy(),
 		RetryDelay: duration(s.GetRetryDelay()), MaxRetryDelay: duration(s.GetMaxRetryDelay()),
-		// Older versions can read a manifest without these keys.
+		// A manifest omits these keys while they have their zero values.
 		OnReject: strings.TrimPrefix(s.GetOnReject(), endDead), Unconfirmed: strings.TrimPrefix(s.GetUnconfirmed(), endComplete),
 		DeadOverflow:        strings.TrimPrefix(s.GetDeadOverflow(), deadStop),
 		UnconfirmedOverflow: strings.TrimPrefix(s.GetUnconfirmedOverflow(), deadInherit),

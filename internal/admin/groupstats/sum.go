@@ -24,7 +24,7 @@ func Sum(parts []*pb.Group, isPartial bool) (groups []*pb.Group) {
 		}
 	}
 	for _, g := range groups {
-		g.Unfinished = CountBacklog(g) + g.GetInFlight() // not a sum of the parts, because older nodes do not report it
+		g.Unfinished = CountBacklog(g) + g.GetInFlight()
 		addForecast(g)
 		g.Verdict = judgeGroup(g, isPartial)
 	}

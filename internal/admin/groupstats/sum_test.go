@@ -6,7 +6,6 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 )
 
-// The nodes do not report the field, so it is also right while some of them run an older release.
 func TestUnfinishedCountsTheJobsOfAllNodes(t *testing.T) {
 	groups := Sum([]*pb.Group{
 		{Name: "billing", Topic: "jobs/#", Waiting: 1, Retrying: 20, Completed: 7},

@@ -51,7 +51,7 @@ func waitsForNode(p *pb.GroupPartition) bool {
 
 func isHeldWork(w *pb.Wait) bool { return w.GetKind() == string(waits.HeldWork) }
 
-// deriveHeldWait describes the held jobs of a node that reports no wait for them, because it is still starting or runs release 0.7.
+// deriveHeldWait describes the held jobs of a node that reports no wait for them, because it is still starting.
 func deriveHeldWait(g *pb.Group, p *pb.GroupPartition) []*pb.Wait {
 	if p.GetHeld() == 0 || slices.ContainsFunc(p.GetWaits(), isHeldWork) {
 		return nil

@@ -22,6 +22,8 @@ type Check struct {
 	Code string
 	// Text describes the condition, and Help tells the operator what to do.
 	Text, Help string
+	// Describe replaces Text and Help if they change over time. It may be nil.
+	Describe func() (text, help string)
 	// Fails is called for each health probe and each reading of the metrics. It must not wait for the disk or the network.
 	Fails func() bool
 }
@@ -32,9 +34,13 @@ type Checks []Check
 // FindReasons returns the checks that fail now.
 func (cs Checks) FindReasons() (reasons []*pb.NotReadyReason) {
 	for _, c := range cs {
-		if c.Fails() {
-			reasons = append(reasons, &pb.NotReadyReason{Code: c.Code, Text: c.Text, Help: c.Help})
+		if !c.Fails() {
+			continue
 		}
+		if c.Describe != nil {
+			c.Text, c.Help = c.Describe()
+		}
+		reasons = append(reasons, &pb.NotReadyReason{Code: c.Code, Text: c.Text, Help: c.Help})
 	}
 	return reasons
 }

@@ -145,7 +145,7 @@ func Reveal(s groupinfo.Sink) *pb.SinkSettings {
 		Body: &s.Body, CaFile: &s.CAFile, Timeout: durationpb.New(s.Timeout), Batch: new(int64(s.Batch)), Parallel: new(int64(s.Parallel)),
 		Skip: &s.Skip,
 	}
-	if s.Type == Kafka { // an older node would refuse the settings of another sink if they had these fields
+	if s.Type == Kafka {
 		settings.KafkaTopic, settings.Key, settings.MaxRecordBytes = &s.KafkaTopic, &s.Key, new(int64(s.MaxRecordBytes))
 		settings.ClientCertFile, settings.ClientKeyFile = &s.ClientCertFile, &s.ClientKeyFile
 	}

@@ -102,9 +102,6 @@ func (f *Factory) PrintEffect(done string, effect *pb.Effect, err error) error {
 		return f.Unchanged(done, status.Convert(err).Message())
 	case err != nil:
 		return err
-	case effect == nil: // the broker is too old to report its changes
-		f.SetChanged(true)
-		return f.Done(done)
 	}
 	f.NoteWarnings(effect.GetWarnings())
 	return f.Changed(done, effect.GetCounts())
@@ -128,7 +125,7 @@ func (f *Factory) NoteWarnings(warnings []string) {
 	}
 }
 
-// ConfirmEffect is Confirm with the numbers and warnings of a dry run. preview is nil if the broker is too old to report them.
+// ConfirmEffect is Confirm with the numbers and warnings of a dry run.
 func (f *Factory) ConfirmEffect(question string, preview *pb.Effect) error {
 	f.NoteWarnings(preview.GetWarnings())
 	if text := Counts(preview.GetCounts()).describe(true); text != "" {

@@ -19,22 +19,6 @@ func PartialFailures(failures []*pb.NodeFailure) error {
 	return Partial("the result is incomplete, because of errors on %s", strings.Join(list, ", "))
 }
 
-// nodeResult is the part of a response that belongs to one node.
-type nodeResult interface {
-	GetNode() string
-	GetError() string
-}
-
-// ListFailures returns the field failures of a response with a part for each node. Older brokers do not send that field.
-func ListFailures[N nodeResult](nodes []N) (failures []*pb.NodeFailure) {
-	for _, n := range nodes {
-		if n.GetError() != "" {
-			failures = append(failures, &pb.NodeFailure{Node: n.GetNode(), Message: n.GetError()})
-		}
-	}
-	return failures
-}
-
 // ReportFailures is PartialFailures for a result that the command has put together. It adds the field failures to --format api.
 func (f *Factory) ReportFailures(failures []*pb.NodeFailure) error {
 	list := []Message{}

@@ -58,5 +58,5 @@ func splitAdvice(p *pb.Problem) (advice, commandLine string) {
 	if before, found := strings.CutSuffix(p.GetHelp(), p.GetCommand()); found && p.GetCommand() != "" {
 		return strings.TrimSpace(before), p.GetCommand()
 	}
-	return output.SplitCommand(p.GetHelp()) // older brokers do not name the command
+	return output.SplitCommand(p.GetHelp()) // the help of a node that is not ready has its command in the text
 }

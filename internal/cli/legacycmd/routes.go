@@ -65,11 +65,11 @@ func newRouteList(f *command.Factory, noun, use string, one bool) *cobra.Command
 	return cmd
 }
 
-// showRoutes is routes with the declared groups that have no worker, if the broker can list them.
+// showRoutes is routes with the declared groups that have no worker.
 func showRoutes(ctx context.Context, f *command.Factory, o *list.Options, filters []*pb.Filter) error {
 	idle, err := findIdleGroups(ctx, f, filters)
 	if err == nil {
-		err = routes(ctx, f, o, filters, idle.isKnown)
+		err = routes(ctx, f, o, filters, true)
 	}
 	if err == nil {
 		idle.note(f)
@@ -95,8 +95,7 @@ func matching(topic string) *pb.Filter {
 }
 
 // matchingFilters returns the regular expression of all topic filters that match a
-// topic, with $share and a group in front or not. Every broker understands it, also
-// one that is older than this program.
+// topic, with $share and a group in front or not.
 func matchingFilters(topic string) string {
 	levels := strings.Split(topic, "/")
 	expr := ""

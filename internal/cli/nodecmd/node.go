@@ -82,11 +82,7 @@ func status(ctx context.Context, f *command.Factory) error {
 	return t.Close()
 }
 
-// listMemoryRows returns no rows for a broker that is too old to report its memory.
 func listMemoryRows(m *pb.NodeMemory) [][]any {
-	if m == nil {
-		return nil
-	}
 	return [][]any{
 		{"memory_budget", m.GetBudget()},
 		{"memory_used", m.GetUsed()},

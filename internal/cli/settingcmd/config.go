@@ -169,7 +169,7 @@ func configReset(ctx context.Context, f *command.Factory, o configOptions) error
 	if !all && !o.local {
 		noteShared(command.Unrecorded(ctx), f, client, o)
 	}
-	return changed(f, resp.GetNodes(), all, command.Tense(f.DryRun, "reset", "would be reset"))
+	return changed(f, resp, all, command.Tense(f.DryRun, "reset", "would be reset"))
 }
 
 // noteShared names the selected settings that stay, because they were set on every member.

@@ -95,12 +95,19 @@ func set(ctx context.Context, f *command.Factory, o setOptions) error {
 	if err != nil {
 		return err
 	}
-	return changed(f, resp.GetNodes(), o.all, command.Tense(f.DryRun, "set", "would be set"))
+	return changed(f, resp, o.all, command.Tense(f.DryRun, "set", "would be set"))
+}
+
+// changeResponse is the response of SetSettings or ResetSettings.
+type changeResponse interface {
+	GetNodes() []*pb.NodeSettingsChanged
+	GetFailures() []*pb.NodeFailure
 }
 
 // changed prints the results of changed settings: a sentence for each, as vmq-admin does, or for
 // several members a table.
-func changed(f *command.Factory, nodes []*pb.NodeSettingsChanged, all bool, verb string) error {
+func changed(f *command.Factory, resp changeResponse, all bool, verb string) error {
+	nodes := resp.GetNodes()
 	notes(f, nodes)
 	f.NoteChanges(command.Counts{"settings_changed": countChanged(nodes)})
 	if !all {
@@ -132,7 +139,7 @@ func changed(f *command.Factory, nodes []*pb.NodeSettingsChanged, all bool, verb
 	if err := t.Close(); err != nil {
 		return err
 	}
-	return command.PartialFailures(command.ListFailures(nodes))
+	return command.PartialFailures(resp.GetFailures())
 }
 
 // countChanged returns the number of settings that have changed on at least one node.

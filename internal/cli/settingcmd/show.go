@@ -72,7 +72,7 @@ func show(ctx context.Context, f *command.Factory, o showOptions) error {
 	if err := t.Close(); err != nil {
 		return err
 	}
-	return command.PartialFailures(command.ListFailures(resp.GetNodes()))
+	return command.PartialFailures(resp.GetFailures())
 }
 
 func newDescribe(f *command.Factory) *cobra.Command {

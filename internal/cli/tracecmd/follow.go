@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"math"
-	"strings"
 	"sync"
 	"time"
 
@@ -118,9 +117,9 @@ func (s stream[Line]) write(f *command.Factory, t *output.Table, line *Line) err
 	return t.Flush()
 }
 
-// formatOrigin returns the beginning of a line. Older brokers do not send the node.
+// formatOrigin returns the beginning of a line.
 func formatOrigin(at *timestamppb.Timestamp, node string) string {
-	return strings.TrimSpace(at.AsTime().UTC().Format("2006-01-02T15:04:05.000Z") + " " + output.Escape(node))
+	return at.AsTime().UTC().Format("2006-01-02T15:04:05.000Z") + " " + output.Escape(node)
 }
 
 func formatDetail(text string) string { return "    " + output.Escape(text) + "\n" }

@@ -91,10 +91,7 @@ var packetColumns = []string{"time", "direction", "client_id", "mountpoint", "co
 
 func (o *clientOptions) listPacketCells(e *pb.TraceClientResponse) []any {
 	cells := make([]any, len(packetColumns))
-	cells[0], cells[6] = e.GetTime().AsTime(), e.GetText()
-	if e.GetNode() != "" { // older brokers do not send it
-		cells[10] = e.GetNode()
-	}
+	cells[0], cells[6], cells[10] = e.GetTime().AsTime(), e.GetText(), e.GetNode()
 	if e.GetDirection() != pb.TraceDirection_TRACE_DIRECTION_UNSPECIFIED {
 		cells[1] = "sent"
 		if e.GetDirection() == pb.TraceDirection_TRACE_DIRECTION_RECEIVED {

@@ -85,7 +85,7 @@ func clearCache(ctx context.Context, f *command.Factory, o clearOptions) error {
 	if err != nil {
 		return err
 	}
-	failures, cleared := command.ListFailures(resp.GetNodes()), uint64(0)
+	failures, cleared := resp.GetFailures(), uint64(0)
 	for _, n := range resp.GetNodes() {
 		cleared += n.GetCleared()
 	}

@@ -40,7 +40,7 @@ type groupMembers struct {
 }
 
 // saveJob omits a job whose group would not exist after a restore. The waiting jobs of an undeclared group are listed under its
-// members, so that older versions can restore the file.
+// members.
 func (w *saver) saveJob(s *msgstore.Stored) error {
 	q := backupfile.Queued{Message: s.Message, Entry: encodeEntry(&s.Entry)}
 	if s.Entry.Job.IsHistory && !w.cut.view.Declaration(groupOf(q)).IsHistory() { // the history has been deleted

@@ -637,20 +637,6 @@ type BackupHeader struct {
 	MissingNodes  []string `protobuf:"bytes,5,rep,name=missing_nodes,json=missingNodes,proto3" json:"missing_nodes,omitempty"`
 	WithoutQuorum bool     `protobuf:"varint,6,opt,name=without_quorum,json=withoutQuorum,proto3" json:"without_quorum,omitempty"`
 	CopiedNodes   []string `protobuf:"bytes,7,rep,name=copied_nodes,json=copiedNodes,proto3" json:"copied_nodes,omitempty"`
-	// The cluster has deny rules, client id patterns, reserved sessions, declared groups or dead letters.
-	// The file then has format 2.
-	HasAccessLimits bool `protobuf:"varint,12,opt,name=has_access_limits,json=hasAccessLimits,proto3" json:"has_access_limits,omitempty"`
-	// A declared group has a setting for retries, which an older version would ignore. The file then has format 3.
-	HasRetries bool `protobuf:"varint,13,opt,name=has_retries,json=hasRetries,proto3" json:"has_retries,omitempty"`
-	// A rule denies only reading or only writing, or client_id_pattern is set. An older version would ignore
-	// that. The file then has format 4.
-	HasFineLimits bool `protobuf:"varint,14,opt,name=has_fine_limits,json=hasFineLimits,proto3" json:"has_fine_limits,omitempty"`
-	// A group has a sink, which an older version would omit. The file then has format 5.
-	HasSinks bool `protobuf:"varint,20,opt,name=has_sinks,json=hasSinks,proto3" json:"has_sinks,omitempty"`
-	// A user, setting or group needs release 0.6, as quotas and retired groups do. The file then has format 6.
-	NeedsV06 bool `protobuf:"varint,30,opt,name=needs_v06,json=needsV06,proto3" json:"needs_v06,omitempty"`
-	// An API key, setting or group needs release 0.8, as keys of workers and histories do. The file then has format 7.
-	NeedsV08      bool `protobuf:"varint,40,opt,name=needs_v08,json=needsV08,proto3" json:"needs_v08,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -732,48 +718,6 @@ func (x *BackupHeader) GetCopiedNodes() []string {
 		return x.CopiedNodes
 	}
 	return nil
-}
-
-func (x *BackupHeader) GetHasAccessLimits() bool {
-	if x != nil {
-		return x.HasAccessLimits
-	}
-	return false
-}
-
-func (x *BackupHeader) GetHasRetries() bool {
-	if x != nil {
-		return x.HasRetries
-	}
-	return false
-}
-
-func (x *BackupHeader) GetHasFineLimits() bool {
-	if x != nil {
-		return x.HasFineLimits
-	}
-	return false
-}
-
-func (x *BackupHeader) GetHasSinks() bool {
-	if x != nil {
-		return x.HasSinks
-	}
-	return false
-}
-
-func (x *BackupHeader) GetNeedsV06() bool {
-	if x != nil {
-		return x.NeedsV06
-	}
-	return false
-}
-
-func (x *BackupHeader) GetNeedsV08() bool {
-	if x != nil {
-		return x.NeedsV08
-	}
-	return false
 }
 
 type BackupSession struct {
@@ -1245,7 +1189,7 @@ const file_backup_proto_rawDesc = "" +
 	"\x05queue\x18\x05 \x01(\v2\x1d.mqadmin.cluster.v1.SessionIDH\x00R\x05queue\x12=\n" +
 	"\amessage\x18\x06 \x01(\v2!.mqadmin.cluster.v1.BackupMessageH\x00R\amessage\x12=\n" +
 	"\atrailer\x18\a \x01(\v2!.mqadmin.cluster.v1.BackupTrailerH\x00R\atrailerB\a\n" +
-	"\x05value\"\xad\x03\n" +
+	"\x05value\"\xf9\x01\n" +
 	"\fBackupHeader\x12\x18\n" +
 	"\acreated\x18\x01 \x01(\x03R\acreated\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\x06R\acluster\x12\x18\n" +
@@ -1253,14 +1197,7 @@ const file_backup_proto_rawDesc = "" +
 	"\x05nodes\x18\x04 \x03(\tR\x05nodes\x12#\n" +
 	"\rmissing_nodes\x18\x05 \x03(\tR\fmissingNodes\x12%\n" +
 	"\x0ewithout_quorum\x18\x06 \x01(\bR\rwithoutQuorum\x12!\n" +
-	"\fcopied_nodes\x18\a \x03(\tR\vcopiedNodes\x12*\n" +
-	"\x11has_access_limits\x18\f \x01(\bR\x0fhasAccessLimits\x12\x1f\n" +
-	"\vhas_retries\x18\r \x01(\bR\n" +
-	"hasRetries\x12&\n" +
-	"\x0fhas_fine_limits\x18\x0e \x01(\bR\rhasFineLimits\x12\x1b\n" +
-	"\thas_sinks\x18\x14 \x01(\bR\bhasSinks\x12\x1b\n" +
-	"\tneeds_v06\x18\x1e \x01(\bR\bneedsV06\x12\x1b\n" +
-	"\tneeds_v08\x18( \x01(\bR\bneedsV08\"\xca\x02\n" +
+	"\fcopied_nodes\x18\a \x03(\tR\vcopiedNodesJ\x04\b\f\x10\x0fJ\x04\b\x14\x10\x15J\x04\b\x1e\x10\x1fJ\x04\b(\x10)\"\xca\x02\n" +
 	"\rBackupSession\x12-\n" +
 	"\x02id\x18\x01 \x01(\v2\x1d.mqadmin.cluster.v1.SessionIDR\x02id\x12\x16\n" +
 	"\x06expiry\x18\x02 \x01(\rR\x06expiry\x12#\n" +

@@ -11,6 +11,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/local"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 )
 
 // Finalizer ends the period after an upgrade in which each node can go back to the previous release.
@@ -60,6 +61,15 @@ func (f *Finalizer) checkUpgraded(ctx context.Context, m *state.Member) error {
 			fmt.Sprintf("%s runs version %s; upgrade all nodes first", m.Name, resp.GetSelf().GetVersion()))
 	}
 	return nil
+}
+
+// checkOtherLevel refuses a join into a cluster in which this node could not serve its clients; see meta.Store.AwaitsLevel.
+func (j *Joiner) checkOtherLevel(other *clusterpb.DescribeResponse) error {
+	if other.GetLevel() >= j.node.Meta.MinLevel() {
+		return nil
+	}
+	return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH, fmt.Sprintf("the cluster of %s has the formats of a release before %s; "+
+		"first upgrade its members, and run there: mqadmin cluster finalize", other.GetSelf().GetName(), peer.PreviousRelease))
 }
 
 // checkKeepsLevel refuses a join that would finalize the upgrade of this node, because a node takes the level of the cluster that it

@@ -279,7 +279,7 @@ func (tn *testNode) join(t testing.TB, via *testNode) MergeResult {
 	if err != nil {
 		t.Fatal(err)
 	}
-	info, err := requestAdd(ctx, conn, state.Member{ID: tn.id, Name: fmt.Sprintf("n%d", tn.id), Address: tn.address(), Level: tn.store.cfg.level})
+	info, err := requestAdd(ctx, conn, state.Member{ID: tn.id, Name: fmt.Sprintf("n%d", tn.id), Address: tn.address(), Level: tn.store.cfg.MaxLevel})
 	if err != nil {
 		t.Fatal("add:", err)
 	}

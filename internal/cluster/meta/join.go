@@ -208,7 +208,7 @@ func (s *Store) commitJoin(info JoinInfo) error {
 		return err
 	}
 	o, _ := st.Origin(s.self())
-	s.reincarnate(o, max(st.Level(), state.LevelFirst), s.Stage().IsGivenUp()) // the cluster has no sequences of this node
+	s.reincarnate(o, s.Stage().IsGivenUp()) // the cluster has no sequences of this node
 	if err := s.removeFile(givenUpFile); err != nil {
 		return err
 	}

@@ -14,10 +14,10 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
-func older(c *Config) { c.level = state.LevelFirst }
+func older(c *Config) { c.MaxLevel = state.LevelFirst }
 
-// TestRollingUpgrade: during an upgrade, node by node, no node gets a command that it does not
-// know. Afterwards every node accepts the new commands, and no older node can join.
+// TestRollingUpgrade: during an upgrade, node by node, each upgraded node awaits the level.
+// It rises when the last node is upgraded, and then no older node can join.
 func TestRollingUpgrade(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := cluster(t, 3, older)
@@ -42,17 +42,10 @@ func TestRollingUpgrade(t *testing.T) {
 				}
 			}
 		}
-		for _, n := range nodes {
-			for _, o := range nodes {
-				if err := change(o, "10"); !errors.Is(err, state.ErrOldMember) {
-					t.Fatalf("node %d, not all upgraded: %v", o.id, err)
-				}
-				key := &state.Key{Hash: make([]byte, 32), Scope: "mgmt"}
-				if _, err := o.store.PutKey(t.Context(), key); err != nil {
-					t.Fatalf("node %d, a key without a name: %v", o.id, err)
-				}
-				if _, err := o.store.PutKey(t.Context(), &state.Key{Hash: key.GetHash(), Name: "n"}); !errors.Is(err, state.ErrOldMember) {
-					t.Fatalf("node %d, a key with a name: %v", o.id, err)
+		for i, n := range nodes {
+			for _, upgraded := range nodes[:i] {
+				if !upgraded.store.AwaitsLevel() {
+					t.Fatalf("node %d would serve although %d is not upgraded", upgraded.id, n.id)
 				}
 			}
 			n.stop()
@@ -63,7 +56,7 @@ func TestRollingUpgrade(t *testing.T) {
 			time.Sleep(2 * trimEvery) // the leader has compared the levels
 		}
 		for _, n := range nodes {
-			poll.Until(t, "the level is raised", func() bool { return n.store.View().Level() == state.LevelOfPreviousRelease })
+			poll.Until(t, "the level is raised", func() bool { return n.store.Level() == state.LevelOfPreviousRelease && !n.store.AwaitsLevel() })
 		}
 		if err := change(nodes[1], "20"); err != nil {
 			t.Fatal(err)
@@ -83,7 +76,7 @@ func TestRollingUpgrade(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, err = requestAdd(t.Context(), conn, state.Member{ID: 4, Name: "n4", Address: late.address(), Level: late.store.cfg.level})
+		_, err = requestAdd(t.Context(), conn, state.Member{ID: 4, Name: "n4", Address: late.address(), Level: late.store.cfg.MaxLevel})
 		if !errors.Is(err, state.ErrOldMember) {
 			t.Errorf("an older node joins: %v", err)
 		}
@@ -95,14 +88,14 @@ func TestRollingUpgrade(t *testing.T) {
 
 func TestLevelWaitsForFinalize(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		previous := func(c *Config) { c.level = state.LevelOfPreviousRelease }
+		previous := func(c *Config) { c.MaxLevel = state.LevelOfPreviousRelease }
 		nodes := cluster(t, 2, previous)
 		a, b := nodes[0], nodes[1]
 		restart := func(n *testNode, options ...func(*Config)) {
 			n.stop()
 			n.start(options...)
 			time.Sleep(time.Minute) // the leader compares the levels many times
-			if got := a.store.View().Level(); got != state.LevelOfPreviousRelease {
+			if got := a.store.View().Level(); got != state.LevelOfPreviousRelease || a.store.IsFinalized() {
 				t.Fatalf("the cluster has level %d", got)
 			}
 			expectJournalStart(t, n, journalStartV06)
@@ -114,7 +107,7 @@ func TestLevelWaitsForFinalize(t *testing.T) {
 			t.Errorf("after a member has gone back: %v", err)
 		}
 		restart(b)
-		if err := a.store.Finalize(t.Context()); err != nil || a.store.IsFinalizePending() || b.store.IsFinalizePending() {
+		if err := a.store.Finalize(t.Context()); err != nil || !a.store.IsFinalized() || !b.store.IsFinalized() || a.store.IsFinalizePending() {
 			t.Errorf("not all members have the new level: %v", err)
 		}
 		expectJournalStart(t, a, journalStartV06)

@@ -126,9 +126,9 @@ type Config struct {
 	OnFatal func(error)
 	// FirstLevel is the level of a cluster that this node creates, or 0 for the highest. With it, tests imitate an upgraded cluster.
 	FirstLevel uint32
-	// level is the highest level of commands that this version applies; trailingLogs is the number
-	// of entries that stay in the log behind a snapshot. Only tests change them.
-	level        uint32
+	// MaxLevel is the highest level that this node knows, or 0 for state.Level. With it, tests imitate an older release.
+	MaxLevel uint32
+	// trailingLogs is the number of entries that stay in the log behind a snapshot. Only tests change it.
 	trailingLogs uint64
 }
 

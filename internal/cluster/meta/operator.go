@@ -28,8 +28,7 @@ func (s *Store) DropKey(ctx context.Context, hash []byte, scope string) (existed
 	return s.revokeOne(ctx, &metapb.DropKey{Hash: hash, Scope: scope}, true)
 }
 
-// PutBan adds a ban, or replaces the one with the same target. It needs no quorum. It returns ErrOldMember if a member
-// does not know bans.
+// PutBan adds a ban, or replaces the one with the same target. It needs no quorum.
 func (s *Store) PutBan(ctx context.Context, b *ban.Ban) (existed bool, err error) {
 	return s.revokeOne(ctx, &metapb.PutBan{Ban: state.BanToPB(b)}, false)
 }

@@ -9,9 +9,8 @@ import (
 )
 
 // Provision changes users, ACL rules, bans, API keys and settings in one step, and returns the index of the change.
-// Unless it is a revocation, it needs a quorum. It returns state.ErrOldMember while a member does not know the command. It returns
-// state.ErrUserChanged if the condition of the command does not hold, and also if its outcome is unknown. The caller
-// then has to read the user again.
+// Unless it is a revocation, it needs a quorum. It returns state.ErrUserChanged if the condition of the command does not hold, and
+// also if its outcome is unknown. The caller then has to read the user again.
 func (s *Store) Provision(ctx context.Context, p *metapb.Provision) (index uint64, err error) {
 	o := newOp(p, Options{})
 	if s.View().IsRevocation(p) {

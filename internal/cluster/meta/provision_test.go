@@ -1,29 +1,15 @@
 package meta
 
 import (
-	"errors"
 	"testing"
 	"testing/synctest"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
-	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 func addAnn() *metapb.Provision {
 	return &metapb.Provision{PutAccounts: []*metapb.Account{{Name: "ann", Hash: "h"}}}
-}
-
-func TestProvisionIsRefusedWithOlderMembers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		nodes := cluster(t, 2, func(c *Config) { c.level = state.LevelAccounts - 1 })
-		nodes[0].stop()
-		nodes[0].start()
-		poll.Until(t, "it is back", func() bool { _, isCurrent := nodes[0].store.Accounts(); return isCurrent })
-		if _, err := nodes[0].store.Provision(t.Context(), addAnn()); !errors.Is(err, state.ErrOldMember) {
-			t.Fatal(err)
-		}
-	})
 }
 
 // A node that was down during a deletion never reports its old users as current.

@@ -178,7 +178,7 @@ func (s *Store) replaceFenced() {
 	st := s.committed()
 	o, _ := st.Origin(s.self())
 	s.log.Warn("the cluster declared this node down although the node is running; the node announces itself to the cluster again")
-	s.reincarnate(o, state.Level, false)
+	s.reincarnate(o, false)
 	if _, ok := st.Member(s.self()); ok {
 		s.enqueue(&metapb.NodeUp{Node: uint64(s.self())}, Options{WithoutQuorum: true})
 	}
@@ -186,10 +186,10 @@ func (s *Store) replaceFenced() {
 
 // reincarnate numbers the commands of this node anew, under an incarnation that its origin in the
 // committed state does not have yet.
-func (s *Store) reincarnate(o state.Origin, level uint32, onlyJournalled bool) {
+func (s *Store) reincarnate(o state.Origin, onlyJournalled bool) {
 	incarnation := max(s.proposer.status().incarnation, o.Incarnation, o.Fenced) + 1
 	s.cfg.OnIncarnation(incarnation)
-	s.proposer.reincarnate(incarnation, level, onlyJournalled)
+	s.proposer.reincarnate(incarnation, onlyJournalled)
 }
 
 // startLeaderSession starts the exchange with a leader.

@@ -134,7 +134,7 @@ func newStore(cfg Config) *Store {
 	cfg.MaxTombstones = cmp.Or(cfg.MaxTombstones, 1_000_000)
 	cfg.SnapshotBytes = cmp.Or(cfg.SnapshotBytes, 16<<20)
 	cfg.Incarnation = cmp.Or(cfg.Incarnation, 1)
-	cfg.level = cmp.Or(cfg.level, state.Level)
+	cfg.MaxLevel = cmp.Or(cfg.MaxLevel, state.Level)
 	cfg.trailingLogs = cmp.Or(cfg.trailingLogs, trailingLogs)
 	cfg.Disk = cmp.Or(cfg.Disk, SystemDisk())
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
@@ -193,9 +193,9 @@ func (s *Store) open() error {
 // proposeBootstrap proposes the random id and the first member of a new cluster.
 func (s *Store) proposeBootstrap() {
 	s.enqueue(&metapb.Bootstrap{
-		Cluster: rand.Uint64() | 1, Level: cmp.Or(s.cfg.FirstLevel, s.cfg.level),
+		Cluster: rand.Uint64() | 1, Level: cmp.Or(s.cfg.FirstLevel, s.cfg.MaxLevel),
 		Member: state.MemberToPB(&state.Member{
-			ID: s.cfg.NodeID, Name: s.cfg.Name, Address: s.cfg.Address, Version: s.cfg.Version, Level: s.cfg.level,
+			ID: s.cfg.NodeID, Name: s.cfg.Name, Address: s.cfg.Address, Version: s.cfg.Version, Level: s.cfg.MaxLevel,
 			Witness: s.cfg.IsWitness, Zone: s.cfg.Zone,
 		}),
 	}, Options{})

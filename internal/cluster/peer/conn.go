@@ -84,8 +84,7 @@ func (p *Port) closeConns(match func(*conn) bool) {
 }
 
 // Write sends the large requests of Raft and of replicas in parts. That takes fewer system calls than TLS, which makes one for each
-// record. Each part that the socket takes renews the deadline, which is the only progress that a node without a link, or one of
-// release 0.7, shows.
+// record. Each part that the socket takes renews the deadline, which is the only progress that a node without a link shows.
 func (c *conn) Write(b []byte) (n int, err error) {
 	const gatheredBytes = 128 << 10
 	c.progress.unanswered.Store(0)

@@ -10,12 +10,12 @@ import (
 
 const (
 	// PreviousRelease is the oldest release that can run in one cluster with this one.
-	PreviousRelease = "0.7.0"
+	PreviousRelease = "0.8.0"
 	// previousProtocol is the highest protocol version of PreviousRelease. All earlier releases have lower ones.
-	previousProtocol = 5
+	previousProtocol = 6
 	// currentProtocol is the highest protocol version of this release. Each release has its own, even if no frame has
 	// changed, so that the next one can tell it from PreviousRelease.
-	currentProtocol = 6
+	currentProtocol = 7
 	// upgradeAdvice is the remedy for a node that is older than PreviousRelease.
 	upgradeAdvice = "upgrade the older nodes to release " + PreviousRelease + " one at a time, or stop them all and upgrade them together"
 )

@@ -8,7 +8,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
@@ -153,19 +152,6 @@ func TestChangesOfARosterLeadToItsMembers(t *testing.T) {
 		}
 		if !ok || len(changes) > 1 || pool.All != len(members) || slices.ContainsFunc(members, isOutdated) {
 			t.Fatalf("step %d: the changes %+v (%v) lead to %d of %d members", step, changes, ok, pool.All, len(members))
-		}
-	}
-}
-
-// A node of release 0.7 would close the link at a compressed frame.
-func TestNotesAreCompressedOnlyInAFinalizedCluster(t *testing.T) {
-	w := newWorld(t, nil)
-	w.links.envelopes = make(chan envelope, 1)
-	for _, isFinalized := range []bool{false, true} {
-		w.meta.isUnfinalized.Store(!isFinalized)
-		w.SendNotes(other, []byte{1}, wake.Waker{}, func() {})
-		if got := (<-w.links.envelopes).MayCompress; got != isFinalized {
-			t.Errorf("MayCompress is %t, want %t", got, isFinalized)
 		}
 	}
 }

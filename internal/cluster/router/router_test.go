@@ -13,7 +13,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"go.uber.org/goleak"
 
-	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/cluster/membership/stage"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
@@ -108,7 +107,6 @@ type fakeMeta struct {
 	visible        func()        // not nil: called by WaitVisible
 	awaited        uint64        // last index given to WaitVisible
 	subscribeLimit int           // not 0: Subscribe fails after so many subscriptions
-	isUnfinalized  atomic.Bool   // the cluster has the level of the previous release
 }
 
 func (f *fakeMeta) Applied() uint64 { f.mu.Lock(); defer f.mu.Unlock(); return f.index }
@@ -128,10 +126,6 @@ func (f *fakeMeta) WaitVisible(_ context.Context, index uint64) error {
 }
 
 func (f *fakeMeta) Cluster() message.ClusterID { return 0 }
-
-func (f *fakeMeta) Supports(wanted feature.Feature) bool {
-	return !f.isUnfinalized.Load() || state.LevelOfFeature(wanted) <= state.LevelOfPreviousRelease
-}
 
 func (*fakeMeta) Member(id message.NodeID) (*state.Member, bool) {
 	return &state.Member{ID: id, Up: true}, true

@@ -15,7 +15,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
@@ -181,30 +180,10 @@ func TestIdleMemberPrecedesOneThatMayBeSlow(t *testing.T) {
 func TestMalformedNotesAreRefused(t *testing.T) {
 	withPair(t, func(c *testCluster, a, b *node) {
 		for _, notes := range [][]byte{
-			{99}, {noteSettled}, {noteStatus}, {noteRequest}, appendMember(nil, notePinReport, workKey, ""), appendMember(nil, noteCredit, workKey, "w"),
+			{99}, {noteSettled}, {noteStatus}, {noteRequest}, appendMember(nil, noteCredit, workKey, "w"),
 		} {
 			expectEqual(c.t, fmt.Sprintf("the error for %x", notes), a.ReceiveNotes(b.id, notes, wake.Waker{}), fields.ErrMalformed)
 		}
-	})
-}
-
-// A question follows each kind of pin note, which is encoded as in release 0.7.
-func TestPinNotesAreSkipped(t *testing.T) {
-	withPair(t, func(c *testCluster, a, b *node) {
-		id := ticket.ID{Run: 1 << 50, Time: 1 << 51}
-		var notes []byte
-		for kind, clientID := range map[uint64]string{5: "first", 6: "second"} {
-			notes = fields.AppendNumbers(appendMember(notes, kind, workKey, ""), 1<<63, 1<<62, 1<<61)
-			notes = appendMember(id.AppendBinary(notes), noteQuestion, workKey, clientID)
-		}
-		a.must(a.ReceiveNotes(b.id, notes, wake.Waker{}))
-		a.cfg.Txns.Do(func(*txn.Tx) {
-			for _, clientID := range []string{"first", "second"} {
-				if a.accounts[message.SessionID{ClientID: clientID}][workKey] == nil {
-					c.t.Errorf("the question about the member %q is lost", clientID)
-				}
-			}
-		})
 	})
 }
 

@@ -11,7 +11,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
-	"github.com/mqadmin/mqadmin/internal/engine/outbox"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
@@ -36,10 +35,8 @@ func CountStored(store disklist.Store, b *msgstore.Batch, k Key, accepted uint64
 
 // Summary is what a backup has to know about the snapshots of all nodes before it reads the jobs of one.
 type Summary struct {
-	HasDeadLetters bool
-	HasDelayed     bool
-	taken          Segments
-	settled        ticket.Set
+	taken   Segments
+	settled ticket.Set
 }
 
 func (s *Summary) addTaken(segment message.SessionID, seqs ticket.Spans) {
@@ -54,7 +51,7 @@ func (s *Summary) addTaken(segment message.SessionID, seqs ticket.Spans) {
 
 // AddQueue has to be called with each queue of a snapshot.
 func (s *Summary) AddQueue(sn *msgstore.Snapshot, q msgstore.SnapshotQueue) error {
-	switch t, _ := outbox.ParseName(q.ID); {
+	switch {
 	case q.ID.ClientID == nameIntake:
 		return sn.Notes(q.ID, func(_ uint64, r *fields.Reader) { s.settled = ticket.ReadSet(r) })
 	case strings.HasPrefix(q.ID.ClientID, prefixTaken):
@@ -62,38 +59,20 @@ func (s *Summary) AddQueue(sn *msgstore.Snapshot, q msgstore.SnapshotQueue) erro
 			r.Number() // the node
 			s.addTaken(message.SessionID{Mountpoint: q.ID.Mountpoint, ClientID: q.ID.ClientID[len(prefixTaken):]}, ticket.ReadSpans(r))
 		})
-	case t.Kind == outbox.ToGroups:
-		return sn.NewReader(q).Each(func(job msgstore.Stored) error {
-			s.HasDeadLetters = s.HasDeadLetters || job.Entry.Job.Death != nil
-			s.HasDelayed = s.HasDelayed || isDelayed(&job.Entry)
-			return nil
-		})
 	}
-	if k, _ := ParseSegment(q.ID); k == delayedKey() && q.Messages > 0 {
-		s.HasDelayed = true
-	}
-	s.HasDeadLetters = s.HasDeadLetters || q.Messages > 0 && strings.HasPrefix(q.ID.ClientID, prefixSegment+string(rune(classDead)))
 	return nil
 }
 
-// The flags of an encoded Summary.
-const (
-	summaryDeadLetters = 1 << iota
-	summaryDelayed
-)
-
 // AppendBinary appends the encoding that Merge reads.
 func (s *Summary) AppendBinary(b []byte) []byte {
-	flags := fields.Flag(s.HasDeadLetters)*summaryDeadLetters | fields.Flag(s.HasDelayed)*summaryDelayed
+	const flags = 0 // none is defined
 	return s.taken.AppendBinary(s.settled.AppendBinary(fields.AppendNumbers(b, flags)))
 }
 
 // Merge adds the encoded summary of another snapshot.
 func (s *Summary) Merge(encoded []byte) error {
 	r := &fields.Reader{Rest: encoded}
-	flags := r.Number()
-	s.HasDeadLetters = s.HasDeadLetters || flags&summaryDeadLetters != 0
-	s.HasDelayed = s.HasDelayed || flags&summaryDelayed != 0
+	r.Number() // the flags
 	for _, run := range ticket.ReadSet(r) {
 		for _, span := range run.Spans {
 			s.settled.AddSpan(run.Run, span)

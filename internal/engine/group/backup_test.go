@@ -25,7 +25,8 @@ func (n *node) restoreJobs(file uint64, jobs ...msgstore.Stored) {
 }
 
 // backUp returns the summary of some nodes, and the sorted payloads that a backup would have.
-func backUp(nodes ...*node) (all Summary, payloads []string) {
+func backUp(nodes ...*node) (payloads []string) {
+	var all Summary
 	var snapshots []*msgstore.Snapshot
 	for _, n := range nodes {
 		n.Save()
@@ -50,7 +51,7 @@ func backUp(nodes ...*node) (all Summary, payloads []string) {
 		}))
 	}
 	slices.Sort(payloads)
-	return all, payloads
+	return payloads
 }
 
 func TestBackupOmitsJobsThatAnotherNodeHasFinished(t *testing.T) {
@@ -64,30 +65,9 @@ func TestBackupOmitsJobsThatAnotherNodeHasFinished(t *testing.T) {
 		b.adopt(a)
 		w.expect("taken")
 		w.acknowledge("taken")
-		s, payloads := backUp(a, b)
+		payloads := backUp(a, b)
 		expectEqual(c.t, "the saved jobs", payloads, []string{"waiting 1", "waiting 2"})
-		expectEqual(c.t, "the flags", s.HasDeadLetters || s.HasDelayed, false)
 	})
-}
-
-func TestSummaryFindsDeadLettersAndDelayedMessages(t *testing.T) {
-	for _, isDead := range []bool{true, false} {
-		withPair(t, func(c *testCluster, a, b *node) {
-			if isDead {
-				a.addDead("job")
-			} else {
-				a.delay(0, time.Hour)
-			}
-			expectFlags := func(where string) {
-				s, _ := backUp(a, b)
-				expectEqual(c.t, "the flags "+where, []bool{s.HasDeadLetters, s.HasDelayed}, []bool{isDead, !isDead})
-			}
-			expectFlags("in a segment")
-			b.crash()
-			a.must(a.PassOn(c.t.Context(), b.id, false))
-			expectFlags("in an outbox")
-		})
-	}
 }
 
 func TestRestoreReplacesOnlyItsOwnJobs(t *testing.T) {

@@ -79,7 +79,7 @@ func TestSaveStoresTheJobsInMemory(t *testing.T) {
 		jobs, _, err := a.CountInReplica(a.store)
 		a.must(err)
 		expectEqual(c.t, "stored jobs", jobs, 0)
-		_, payloads := backUp(a)
+		payloads := backUp(a)
 		expectEqual(c.t, "saved jobs", payloads, []string{"2"})
 	})
 }

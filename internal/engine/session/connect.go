@@ -66,7 +66,7 @@ func (c *conn) acceptClient(p *packet.Connect, assigned string) bool {
 		assigned = c.client.ID.ClientID
 	}
 	c.applyModifiers(r.Modifiers)
-	c.client.AcceptsWideFilters = c.listener.Internal == nil && c.m.acceptsWideFilters(c.settings)
+	c.client.AcceptsWideFilters = c.listener.Internal == nil && c.settings.AllowWideSubscriptions
 	if res := c.authorizeWill(p.Will); !res.Allowed() {
 		return c.refuse(res.Because("will on " + p.Will.Topic + ": " + cmp.Or(res.Cause, res.Reason.String())))
 	}

@@ -18,6 +18,9 @@ func (m *Manager) Import(ctx context.Context, id message.SessionID, subs []messa
 	if id.IsBridge() {
 		return 0, ErrReservedID
 	}
+	if err := m.requireAvailable(); err != nil {
+		return 0, err
+	}
 	unlock, err := m.lockSession(ctx, id, nil)
 	if err != nil {
 		return 0, err

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"fmt"
 	"hash/maphash"
 	"net/netip"
 	"sync"
@@ -31,14 +32,28 @@ func checkReservedID(id message.SessionID) hook.Result {
 	return hook.Allow()
 }
 
-// checkAvailable denies every client while this node cannot judge logins.
+// explainUnavailable returns why this node serves no client at present, or "".
+func (m *Manager) explainUnavailable() string {
+	if m.cfg.ExplainUnavailable == nil {
+		return ""
+	}
+	return m.cfg.ExplainUnavailable()
+}
+
+// checkAvailable denies every client while this node serves none.
 func (m *Manager) checkAvailable() hook.Result {
-	if m.cfg.ExplainUnavailable != nil {
-		if cause := m.cfg.ExplainUnavailable(); cause != "" {
-			return hook.Deny(packet.ServerUnavailable, "").Because(cause)
-		}
+	if cause := m.explainUnavailable(); cause != "" {
+		return hook.Deny(packet.ServerUnavailable, "").Because(cause)
 	}
 	return hook.Allow()
+}
+
+// requireAvailable is checkAvailable for the calls that act for a client without a login.
+func (m *Manager) requireAvailable() error {
+	if cause := m.explainUnavailable(); cause != "" {
+		return fmt.Errorf("%w: %s", ErrNotReady, cause)
+	}
+	return nil
 }
 
 // checkBan denies a banned client.

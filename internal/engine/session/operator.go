@@ -26,6 +26,9 @@ func (m *Manager) PublishAs(ctx context.Context, id message.SessionID, p *packet
 	if err := checkRequestMessage(p, settings); err != nil || dryRun {
 		return err
 	}
+	if err := m.requireAvailable(); err != nil {
+		return err
+	}
 	m.awaitPublishPause(ctx, settings)
 	if ctx.Err() != nil {
 		return ctx.Err()

@@ -60,7 +60,8 @@ func TestListQueueOmitsLargeMessages(t *testing.T) {
 	if page[0].Message == nil || page[1].Message == nil {
 		t.Error("a small message was omitted")
 	}
-	want := message.Reference{ID: large.ID, Size: len(large.AppendBinary(nil))}
+	const splitMark = 2 // a body in parts begins with formatSplit, and has a second size of the payload
+	want := message.Reference{ID: large.ID, Size: len(large.AppendBinary(nil)) + splitMark}
 	if got := page[2]; got.Message != nil || got.Omitted != want || got.Entry.QoS != 2 || s.FindLoaded(large.ID) != nil {
 		t.Errorf("the large message was read, or has the reference %v instead of %v", got.Omitted, want)
 	}

@@ -2,6 +2,7 @@ package msgstore
 
 import (
 	"bytes"
+	"errors"
 	"math/rand/v2"
 	"testing"
 
@@ -9,10 +10,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
-	"github.com/mqadmin/mqadmin/internal/storage/writebuf"
 )
-
-func setSplitting(s *Store, isOn bool) { s.SplitPayloadsWhen(func() bool { return isOn }) }
 
 // largeMessage returns a message whose payload does not repeat.
 func largeMessage(seq uint64, size int) *message.Message {
@@ -34,11 +32,10 @@ func TestLargePayloadIsStoredInParts(t *testing.T) {
 		c, m := testConfig(vfs.NewMem()), largeMessage(7, size)
 		m.Properties, m.RetainedLonger = &message.Properties{ContentType: "image/png"}, 5
 		s := open(t, c)
-		setSplitting(s, true)
 		commit(t, s, func(b *Batch) { b.Enqueue(sid("a"), 1, m, Entry{}) })
 		closeStore(t, s)
 
-		s = open(t, c) // it reads and deletes parts although it may not write any
+		s = open(t, c)
 		commit(t, s, func(b *Batch) { b.Enqueue(sid("b"), 1, m, Entry{}) })
 		commit(t, s, func(b *Batch) { b.Dequeue(sid("a"), 1) })
 		expectRecords(t, s, 1+parts)
@@ -61,33 +58,42 @@ func TestLargePayloadIsStoredInParts(t *testing.T) {
 	}
 }
 
-// Release 0.7 has to be able to open the store until the upgrade is finalized.
-func TestPayloadIsWholeUntilPartsAreAllowed(t *testing.T) {
-	s, m := openMem(t), largeMessage(1, 2*partBytes)
-	setSplitting(s, false)
-	commitUnbuffered(t, s, func(b *Batch) { b.Enqueue(sid("a"), 1, m, Entry{}) })
-	if v, err := value(writebuf.Direct{Reader: s.in.db}, appendMessageKey(nil, m.ID)); !bytes.Equal(v, m.AppendBinary(nil)) {
-		t.Errorf("the body has %d bytes; error %v", len(v), err)
+// storeWhole gives the queue "a" a large message in one record, as the releases before 0.8 did.
+func storeWhole(t *testing.T, s *Store, seq uint64, m *message.Message) {
+	t.Helper()
+	commitUnbuffered(t, s, func(b *Batch) { b.Enqueue(sid("a"), seq, m, Entry{}) })
+	err := s.in.db.Set(appendMessageKey(nil, m.ID), m.AppendBinary(nil), nil)
+	for part := range len(m.Payload) / partBytes {
+		err = errors.Join(err, s.in.db.Delete(appendPartKey(nil, m.ID, part), nil))
 	}
-	setSplitting(s, true)
+	if err != nil {
+		t.Fatal(err)
+	}
+	expectRecords(t, s, 1)
+}
+
+func TestWholePayloadIsReadAndDeleted(t *testing.T) {
+	s, m := openMem(t), largeMessage(1, 2*partBytes)
+	storeWhole(t, s, 1, m)
+	if got := readFirst(t, s, "a"); !bytes.Equal(got.Payload, m.Payload) {
+		t.Error("the payload has changed")
+	}
 	commit(t, s, func(b *Batch) { b.Dequeue(sid("a"), 1) })
 	expectRecords(t, s, 0)
 }
 
 func TestMoveRewritesOnlyChangedParts(t *testing.T) {
-	s, seq := openMem(t), uint64(0)
+	s, seq := openMem(t), uint64(1)
+	storeWhole(t, s, seq, largeMessage(1, 3*partBytes))
 	for _, step := range []struct {
 		what                   string
-		isSplitting            bool
 		size, records, written int
 	}{
-		{"a whole message", false, 3 * partBytes, 1, 3 * partBytes},
-		{"is split", true, 3 * partBytes, 4, 3 * partBytes},
-		{"gets only another expiry", true, 3 * partBytes, 4, 0},
-		{"becomes shorter", true, 2 * partBytes, 3, 0},
-		{"is whole again", false, 2 * partBytes, 1, 2 * partBytes},
+		{"a whole message is split", 3 * partBytes, 4, 3 * partBytes},
+		{"gets only another expiry", 3 * partBytes, 4, 0},
+		{"becomes shorter", 2 * partBytes, 3, 0},
+		{"is whole again", partBytes, 1, partBytes},
 	} {
-		setSplitting(s, step.isSplitting)
 		seq++
 		m, before := largeMessage(1, step.size), s.n.written.Value()
 		m.Expires = int64(seq)
@@ -107,7 +113,6 @@ func TestMoveRewritesOnlyChangedParts(t *testing.T) {
 
 func TestNeighborsOfASplitMessageAreRead(t *testing.T) {
 	s, found := openMem(t), map[message.ID]*message.Message{}
-	setSplitting(s, true)
 	var list []message.Reference
 	commit(t, s, func(b *Batch) {
 		for seq := uint64(1); seq <= 2*minNeighbors; seq++ {
@@ -134,7 +139,6 @@ func TestMessageWithADamagedPartIsReportedAsLost(t *testing.T) {
 	fs := vfs.NewMem()
 	atomicfile.MkdirAll(fs, "store", 0o700)
 	s := open(t, testConfig(fs))
-	setSplitting(s, true)
 	damaged, intact := largeMessage(1, 3*partBytes), largeMessage(2, 3*partBytes)
 	const marker = 99
 	copy(damaged.Payload[partBytes:], randomMessage(marker).Payload)

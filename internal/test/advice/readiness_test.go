@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/admin/finding"
+	"github.com/mqadmin/mqadmin/internal/broker"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/faultfs"
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
@@ -38,6 +40,11 @@ func listReadinessRows() []row {
 			awaitStart()
 			s.expectGone()
 			s.cluster.Heal()
+		}},
+		{kind: finding.NotReadyUpgrading, way: "start", prepare: imitateOldRelease, run: func(s *site) {
+			awaitStart := s.upgradeFirstNodeAlone()
+			s.find().do("Upgrade and start "+s.n2.FullName(), func() { s.start(s.n2) })
+			awaitStart()
 		}},
 		{kind: finding.NotReadyListenerStopped, run: func(s *site) {
 			const listener = " address=127.0.0.1 port=18832"
@@ -161,4 +168,20 @@ func (s *site) damageTables(n *simulation.Node) {
 			s.check(n.DamageFile(path, faultfs.Truncate, rand.New(rand.NewPCG(1, 1))))
 		}
 	}
+}
+
+// imitateOldRelease lets the nodes form a cluster with the level of release 0.7.
+func imitateOldRelease(s *site) {
+	for _, n := range s.cluster.Nodes {
+		n.AdjustSystem = func(sys *broker.System) { sys.MaxLevel = state.LevelV07 }
+	}
+}
+
+// upgradeFirstNodeAlone stops and upgrades all nodes, but starts only n1.
+func (s *site) upgradeFirstNodeAlone() (awaitStart func()) {
+	for _, n := range s.cluster.Nodes {
+		n.Stop()
+		n.AdjustSystem = nil
+	}
+	return s.startInBackground(s.n1)
 }

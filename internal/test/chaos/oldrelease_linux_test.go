@@ -17,7 +17,7 @@ import (
 )
 
 // refusedRelease is the latest release from which no rolling upgrade is possible.
-const refusedRelease = "0.6.0"
+const refusedRelease = "0.7.0"
 
 var refusedBin = flag.String("refused-bin", "", "directory with the programs of "+refusedRelease+"; without it they are built from git")
 

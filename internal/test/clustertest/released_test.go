@@ -26,18 +26,17 @@ import (
 func TestReleasedData(t *testing.T) {
 	t.Parallel()
 	skipShort(t)
-	const currentFormat = 8
-	for format := 1; format <= currentFormat; format++ {
+	const lastFormat = 8
+	for format := 1; format <= lastFormat; format++ {
 		dir := t.TempDir()
 		if err := unpack(fmt.Sprintf("testdata/released/format-%d.tar.gz", format), dir); err != nil {
 			t.Fatal(err)
 		}
 		t.Run(fmt.Sprint("format ", format), func(t *testing.T) {
-			nodes := startArchivedCluster(t, dir)
+			nodes := newArchivedCluster(t, dir)
+			startTogether(t, nodes...)()
 			checkReleased(t, nodes, format, dir, true)
-			if format < currentFormat {
-				mustAdmin(t, nodes[1], "cluster", "finalize", "--must-change")
-			}
+			mustAdmin(t, nodes[1], "cluster", "finalize", "--must-change")
 		})
 		if format >= 3 {
 			t.Run(fmt.Sprint("backup ", format), func(t *testing.T) {
@@ -47,6 +46,43 @@ func TestReleasedData(t *testing.T) {
 				checkReleased(t, nodes, format, dir, false)
 			})
 		}
+	}
+}
+
+// TestReleasedDataWithALostMember upgrades two of three members from a release before the previous one. They serve nobody until the
+// third is removed, and then have its sessions from its second copy.
+func TestReleasedDataWithALostMember(t *testing.T) {
+	t.Parallel()
+	skipShort(t)
+	for _, format := range []int{4, 7} {
+		t.Run(fmt.Sprint("format ", format), func(t *testing.T) {
+			dir := t.TempDir()
+			if err := unpack(fmt.Sprintf("testdata/released/format-%d.tar.gz", format), dir); err != nil {
+				t.Fatal(err)
+			}
+			nodes := newArchivedCluster(t, dir)
+			first, second, lost := nodes[0], nodes[1], nodes[2]
+			awaitServing := startTogether(t, first, second)
+			await(t, func() error {
+				r := first.Admin(t.Context(), "cluster", "show", "--jq", ".members[].not_ready_reasons[]?.help")
+				if !strings.Contains(r.Stdout, "mqadmin cluster leave node="+lost.Name) {
+					return fmt.Errorf("the wait is not explained: %+v", r)
+				}
+				return nil
+			})
+			if r := first.Admin(t.Context(), "pub", "topic=a/1", "message=early"); r.Code == 0 || !strings.Contains(r.Stderr, "waits for "+lost.Name) {
+				t.Errorf("a publish is not refused: %+v", r)
+			}
+			await(t, func() error {
+				if r := first.Admin(t.Context(), "cluster", "leave", "node="+lost.Name, "--yes"); r.Code != 0 {
+					return fmt.Errorf("%+v", r) // the two may not have a leader yet
+				}
+				return nil
+			})
+			awaitServing()
+			checkReleasedQueues(t, []*clustertest.Node{first, second, first}, true)
+			checkReleasedRetained(t, second)
+		})
 	}
 }
 
@@ -223,9 +259,9 @@ func expectOutput(t *testing.T, n *clustertest.Node, want string, args ...string
 	}
 }
 
-// startArchivedCluster starts the nodes of the three data directories in dir together. Their former ports may be in use, so
+// newArchivedCluster returns the nodes of the three data directories in dir. Their former ports may be in use, so
 // they get new ones, and find each other through cluster.seeds.
-func startArchivedCluster(t *testing.T, dir string) []*clustertest.Node {
+func newArchivedCluster(t *testing.T, dir string) []*clustertest.Node {
 	t.Helper()
 	addresses, err := machine.FreeAddresses(3)
 	if err != nil {
@@ -243,17 +279,24 @@ func startArchivedCluster(t *testing.T, dir string) []*clustertest.Node {
 		t.Cleanup(n.Kill)
 		nodes = append(nodes, n)
 	}
+	return nodes
+}
+
+// startTogether starts nodes, and returns a function that waits until they serve.
+func startTogether(t *testing.T, nodes ...*clustertest.Node) (awaitServing func()) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*patience)
-	defer cancel()
 	var starts errgroup.Group
 	for _, n := range nodes {
 		starts.Go(func() error { return n.Start(ctx) })
 	}
-	if err := starts.Wait(); err != nil {
-		t.Fatal(err)
+	t.Cleanup(func() { cancel(); _ = starts.Wait() }) // a test that has failed early leaves no start behind
+	return func() {
+		t.Helper()
+		if err := starts.Wait(); err != nil {
+			t.Fatal(err)
+		}
+		awaitMembers(t, nodes...)
 	}
-	awaitMembers(t, nodes...)
-	return nodes
 }
 
 func unpack(archive, dir string) error {

@@ -183,7 +183,7 @@ func TestDelayedMessagesAreInBackups(t *testing.T) {
 		s.delay(s.a, numbered("a", 20), 5, 40)
 		s.delay(s.b, numbered("b", 20), 5, 40)
 		file, contents := mustSave(c, s.a, false)
-		if contents.GetDelayedMessages() != 40 || contents.GetMessages() != 0 || contents.GetFormat() != 3 {
+		if contents.GetDelayedMessages() != 40 || contents.GetMessages() != 0 {
 			t.Errorf("the backup has %v", contents)
 		}
 		s.a.Stop()

@@ -30,10 +30,7 @@ func TestBackupSkipsJobsTakenFromACopy(t *testing.T) {
 		worker.AckOnly = 5
 		mustResume(c, worker, survivor)
 		time.Sleep(time.Minute)
-		file, contents := mustSave(c, survivor, true)
-		if contents.GetFormat() != 1 {
-			c.T.Errorf("older versions cannot restore %v", contents)
-		}
+		file, _ := mustSave(c, survivor, true)
 		target := restoreIntoNew(c.T, file, pairWith())
 		late := connect(target, "late", 5, true, target.Nodes[0])
 		subscribe(target, late, "$share/g/t", 2)

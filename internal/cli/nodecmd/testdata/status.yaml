@@ -30,3 +30,27 @@
   Value: true
 - Status: started_at
   Value: "1970-01-01T00:00:00Z"
+- Status: memory_budget
+  Value: 0
+- Status: memory_used
+  Value: 0
+- Status: memory_queues
+  Value: 0
+- Status: memory_groups
+  Value: 0
+- Status: memory_spool
+  Value: 0
+- Status: memory_incoming
+  Value: 0
+- Status: memory_links
+  Value: 0
+- Status: memory_store
+  Value: 0
+- Status: memory_routes
+  Value: 0
+- Status: memory_retained
+  Value: 0
+- Status: memory_sessions
+  Value: 0
+- Status: memory_other
+  Value: 0

@@ -24,22 +24,9 @@ import (
 
 // These values are part of the format. Changing one needs a new format number.
 const (
-	magic  = "MQBACKUP"
-	format = 1
-	// FormatWithLimits has the same structure. Its number keeps a file with Header.HasAccessLimits from older versions, which
-	// would restore the permissions without their limits.
-	FormatWithLimits = 2
-	// FormatWithRetries keeps a file with Header.HasRetries from the versions that would restore its groups without those settings,
-	// or drop its delayed messages.
-	FormatWithRetries = 3
-	// FormatWithFineLimits keeps a file with Header.HasFineLimits from the versions that would ignore those limits.
-	FormatWithFineLimits = 4
-	// FormatWithSinks keeps a file with Header.HasSinks from the versions that would restore its groups without their sinks.
-	FormatWithSinks = 5
-	// FormatV06 keeps a file with Header.NeedsV06 from the versions that would ignore its quotas, or new options of its groups.
-	FormatV06 = 6
-	// FormatV08 keeps a file with Header.NeedsV08 from the versions that do not know keys of workers, Kafka sinks or histories.
-	FormatV08 = 7
+	magic = "MQBACKUP"
+	// All formats up to this one have the same structure. Each number keeps a file from the releases that would ignore a part of it.
+	format = 7
 	// window is the size of the zstd window in bytes.
 	window = 1 << 20
 	// maxRecord is the size limit of a record. A message may have 256 MiB, the limit of MQTT.
@@ -89,27 +76,9 @@ type Entry struct {
 	Job *clusterpb.BackupJob
 }
 
-func formatOf(h *Header) byte {
-	switch {
-	case h.GetNeedsV08():
-		return FormatV08
-	case h.GetNeedsV06():
-		return FormatV06
-	case h.GetHasSinks():
-		return FormatWithSinks
-	case h.GetHasFineLimits():
-		return FormatWithFineLimits
-	case h.GetHasRetries():
-		return FormatWithRetries
-	case h.GetHasAccessLimits():
-		return FormatWithLimits
-	}
-	return format
-}
-
-func newContents(h *Header) *pb.BackupContents {
+func newContents(h *Header, fileFormat byte) *pb.BackupContents {
 	return &pb.BackupContents{
-		Format: uint32(formatOf(h)), Created: timestamppb.New(time.UnixMilli(h.GetCreated())), Cluster: message.ClusterID(h.GetCluster()).String(),
+		Format: uint32(fileFormat), Created: timestamppb.New(time.UnixMilli(h.GetCreated())), Cluster: message.ClusterID(h.GetCluster()).String(),
 		Version: h.GetVersion(), Nodes: h.GetNodes(), MissingNodes: h.GetMissingNodes(), WithoutQuorum: h.GetWithoutQuorum(),
 		CopiedNodes: h.GetCopiedNodes(),
 	}

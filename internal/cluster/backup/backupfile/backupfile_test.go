@@ -113,7 +113,7 @@ func TestRoundTrip(t *testing.T) {
 		t.Error(d)
 	}
 	want := &pb.BackupContents{
-		Format: 1, Created: contents.GetCreated(), Cluster: "0000000000000009", Version: "1", Nodes: []string{"n1"}, MissingNodes: []string{"n2"},
+		Format: format, Created: contents.GetCreated(), Cluster: "0000000000000009", Version: "1", Nodes: []string{"n1"}, MissingNodes: []string{"n2"},
 		Sessions: 2, Subscriptions: 2, Messages: 3, PayloadBytes: 2*minShared + 1, OmittedMessages: 1, Retained: 1,
 		Users: 1, Rules: 1, Bans: 1, ApiKeys: 1, Settings: 1, FileBytes: uint64(len(file)),
 	}

@@ -50,6 +50,7 @@ func sectionOf(r *clusterpb.BackupRecord) section {
 // decoder checks the records of a file, counts them, and passes them to the visitor.
 type decoder struct {
 	visitor  Visitor
+	format   byte
 	contents *pb.BackupContents
 	section  section
 	sessions []string           // keys, in order
@@ -67,7 +68,7 @@ func (d *decoder) decode(r *clusterpb.BackupRecord) error {
 	d.section = next
 	switch v := r.GetValue().(type) {
 	case *clusterpb.BackupRecord_Header:
-		d.contents = newContents(v.Header)
+		d.contents = newContents(v.Header, d.format)
 	case *clusterpb.BackupRecord_Provision:
 		return d.decodeProvision(v.Provision)
 	case *clusterpb.BackupRecord_Retained:

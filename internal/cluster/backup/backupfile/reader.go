@@ -50,7 +50,7 @@ func Read(in io.Reader, v Visitor) (*pb.BackupContents, error) {
 		return nil, err
 	}
 	defer z.Close()
-	records, d := bufio.NewReader(z), decoder{visitor: v}
+	records, d := bufio.NewReader(z), decoder{format: file.format, visitor: v}
 	var buffer bytes.Buffer
 	for !d.hasEnded() {
 		record, err := readRecord(records, &buffer)
@@ -95,6 +95,7 @@ type summingReader struct {
 	in      *bufio.Reader
 	sum     hash.Hash
 	size    uint64
+	format  byte  // set by readFormat
 	failure error // of the underlying reader
 }
 
@@ -129,10 +130,11 @@ func (r *summingReader) readFormat() error {
 		return &InvalidError{"the backup file was converted to text, probably by a redirection in PowerShell, and cannot be read"}
 	case !bytes.HasPrefix(head, []byte(magic)):
 		return &InvalidError{`the file is not a backup from "mqadmin backup"`}
-	case head[len(magic)] < format || head[len(magic)] > FormatV08:
+	case head[len(magic)] == 0 || head[len(magic)] > format:
 		return &InvalidError{fmt.Sprintf("the backup file has format %d, but this version reads only formats up to %d; use a newer version",
-			head[len(magic)], FormatV08)}
+			head[len(magic)], format)}
 	}
+	r.format = head[len(magic)]
 	if _, err := io.CopyN(io.Discard, r, int64(len(head))); err != nil {
 		return r.explain(err)
 	}

@@ -40,8 +40,8 @@ func (w *summingWriter) Write(b []byte) (int, error) {
 
 // NewWriter writes the beginning of a file to out.
 func NewWriter(out io.Writer, h *Header) (*Writer, error) {
-	w := &Writer{file: &summingWriter{w: out, sum: sha256.New()}, contents: newContents(h)}
-	if _, err := w.file.Write(append([]byte(magic), formatOf(h))); err != nil {
+	w := &Writer{file: &summingWriter{w: out, sum: sha256.New()}, contents: newContents(h, format)}
+	if _, err := w.file.Write(append([]byte(magic), format)); err != nil {
 		return nil, err
 	}
 	var err error

@@ -6,7 +6,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
@@ -38,8 +37,8 @@ func TestDeclarations(t *testing.T) {
 		if step.overlayStamp != 0 {
 			c = overlayed(c, step.overlayStamp)
 		}
-		if LevelOf(c) != LevelSeals || c.GetProvision() != nil && s.IsRevocation(c.GetProvision()) {
-			t.Errorf("%s: has level %d, or counts as a revocation", step.name, LevelOf(c))
+		if c.GetProvision() != nil && s.IsRevocation(c.GetProvision()) {
+			t.Errorf("%s: counts as a revocation", step.name)
 		}
 		index++
 		s.TakeEvents()
@@ -53,49 +52,21 @@ func TestDeclarations(t *testing.T) {
 	}
 }
 
-func TestSettingsForRetriesNeedTheirLevel(t *testing.T) {
-	for _, g := range []*metapb.Group{{RetryDelay: 1}, {MaxRetryDelay: 1}, {RetriesRejected: true}, {BuriesUnconfirmed: true}} {
-		stored := DeclarationToPB(DeclarationFromPB(g))
-		put, provision := NewCommand(&metapb.PutGroup{Group: stored}), NewCommand(&metapb.Provision{PutGroups: []*metapb.Group{{}, stored}})
-		if LevelOf(put) != LevelRetries || LevelOf(provision) != LevelRetries {
-			t.Errorf("%v: the levels are %d and %d", g, LevelOf(put), LevelOf(provision))
-		}
+func TestSettingsForRetriesAreStored(t *testing.T) {
+	g := &metapb.Group{RetryDelay: 1, MaxRetryDelay: 2, RetriesRejected: true, BuriesUnconfirmed: true}
+	got := DeclarationToPB(DeclarationFromPB(g))
+	if got.GetRetryDelay() != 1 || got.GetMaxRetryDelay() != 2 || !got.GetRetriesRejected() || !got.GetBuriesUnconfirmed() {
+		t.Errorf("got %v, want %v", got, g)
 	}
 }
 
-func TestKafkaSinkNeedsItsLevel(t *testing.T) {
-	// The other settings belong to older features, which must not hide the newest one.
-	kafka := &metapb.Group{DropsOldUnconfirmed: true, DropsOldDead: true, Sink: &metapb.Sink{Type: groupinfo.KafkaSink, Skip: "a"}}
-	if got := FeatureOfGroup(kafka); got != feature.KafkaSinks {
-		t.Errorf("the feature is %q", got)
-	}
-	for _, op := range []proto.Message{
-		&metapb.PutGroup{Group: kafka}, &metapb.PutGroup{Former: kafka, Group: kafka}, &metapb.PutGroup{Former: kafka, Group: &metapb.Group{}},
-		&metapb.Provision{PutGroups: []*metapb.Group{kafka}},
-	} {
-		if got := LevelOf(NewCommand(op)); got != LevelV08 {
-			t.Errorf("%v has level %d", op, got)
-		}
-	}
-}
-
-func TestSinkNeedsItsLevelAndSurvivesSnapshots(t *testing.T) {
+func TestSinkSurvivesSnapshots(t *testing.T) {
 	d := groupinfo.NewDeclaration(groupinfo.Key{Name: "g", Filter: "t"})
-	plain := DeclarationToPB(&d)
 	d.Sink = groupinfo.Sink{
 		Type: "a", URL: "b", CAFile: "c", Timeout: groupinfo.FromMillis(1), Batch: 2, Parallel: 3, Table: "d", SQL: "e", Secret: "f", Headers: "g", Body: "h",
 		KafkaTopic: "i", Key: "j", MaxRecordBytes: 4, ClientCertFile: "k", ClientKeyFile: "l",
 	}
 	add := &metapb.PutGroup{Group: DeclarationToPB(&d)}
-	for _, op := range []proto.Message{
-		add,
-		&metapb.PutGroup{Former: add.GetGroup(), Group: plain},
-		&metapb.Provision{PutGroups: []*metapb.Group{add.GetGroup()}},
-	} {
-		if got := LevelOf(NewCommand(op)); got != LevelSinks {
-			t.Errorf("%v has level %d", op, got)
-		}
-	}
 	m := newMaker()
 	s, index := twoMembers(t, m)
 	s.level = Level

@@ -16,8 +16,7 @@ var (
 	// members that skip a command would diverge.
 	ErrUnknownCommand = errors.New("the cluster's metadata log contains an unknown command, because this node runs an older version " +
 		"than the node that wrote it")
-	// ErrOldMember: the level of the cluster is too low for the command, or the version of a node
-	// is too old for the cluster.
+	// ErrOldMember: the version of a node is too old for the level of the cluster, or for the level to which that should rise.
 	ErrOldMember = errors.New("a node runs a version that is too old for this; upgrade it first")
 	// ErrNoMember: no such node in the cluster.
 	ErrNoMember = errors.New("no such member")

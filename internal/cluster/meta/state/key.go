@@ -32,6 +32,3 @@ func (v *View) Key(hash []byte, scope string) (*Key, bool) { return v.keys.Get(k
 
 // Keys returns all API keys, ordered by hash and scope.
 func (v *View) Keys() []*Key { return v.keys.Values() }
-
-// IsWorkerKey reports whether a key needs feature.WorkerKeys.
-func IsWorkerKey(k *Key) bool { return len(k.GetGroups()) > 0 }

@@ -6,7 +6,6 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/cluster/account"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
-	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -57,8 +56,8 @@ func TestLimitsNeedTheirLevelAndOutlastNetsplits(t *testing.T) {
 	m.state.level = LevelSeals
 	m.apply(1, NewCommand(&metapb.Provision{PutAccounts: []*metapb.Account{{Name: "ann", Hash: "h"}}}))
 	for _, p := range []*metapb.Provision{rule(account.Deny), pattern("ann-*")} {
-		if LevelOf(NewCommand(p)) != LevelSeals || !m.View().IsRevocation(p) {
-			t.Errorf("%v must be a revocation of the new level", p)
+		if !m.View().IsRevocation(p) {
+			t.Errorf("%v must be a revocation", p)
 		}
 		m.apply(1, NewCommand(p))
 	}
@@ -73,32 +72,6 @@ func TestLimitsNeedTheirLevelAndOutlastNetsplits(t *testing.T) {
 	m.Restart()
 	if a := m.View().Accounts(); !a.HasDenyRules() || a.ClientID("ann") != "ann-*" {
 		t.Errorf("access %v, pattern %q", a.Access("ann", "a"), a.ClientID("ann"))
-	}
-}
-
-// A node that has the setting in its file sees no change in it, so the level has to refuse the cluster-wide value.
-func TestReserveSessionsNeedsItsLevel(t *testing.T) {
-	set := &metapb.ChangeSettings{Set: []*metapb.Setting{{Key: config.ReserveSessions, Value: "on"}}}
-	for _, c := range []*metapb.Command{NewCommand(set), NewCommand(&metapb.Provision{Settings: set})} {
-		if got := LevelOf(c); got != LevelSeals {
-			t.Errorf("%v has level %d", c, got)
-		}
-	}
-}
-
-func TestFineLimitsNeedTheirLevel(t *testing.T) {
-	set := &metapb.ChangeSettings{Set: []*metapb.Setting{{Key: config.ClientIDPattern, Value: "%u"}, {Key: config.ReserveSessions, Value: "on"}}}
-	commands := []*metapb.Command{NewCommand(set), NewCommand(&metapb.Provision{Settings: set})}
-	for _, a := range []account.Access{account.DenyRead, account.DenyWrite, account.Read | account.DenyWrite} {
-		commands = append(commands, NewCommand(&metapb.Provision{
-			Rules:     []*metapb.Rule{{Topic: "a", Access: uint32(a)}, {Topic: "b", Access: uint32(account.Deny)}},
-			PutGroups: []*metapb.Group{{RetryDelay: 1}},
-		}))
-	}
-	for _, c := range commands {
-		if got := LevelOf(c); got != LevelFineLimits {
-			t.Errorf("%v has level %d", c, got)
-		}
 	}
 }
 

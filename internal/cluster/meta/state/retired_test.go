@@ -14,8 +14,8 @@ func TestRetiredGroupIsDroppedOnlyWhileRetired(t *testing.T) {
 		s := New(nil)
 		put := &metapb.Command{Op: &metapb.Command_Provision{Provision: &metapb.Provision{PutGroups: []*metapb.Group{DeclarationToPB(stored)}}}}
 		s.provisionGroups(put)
-		if got := s.Declaration(active.Key); *got != *stored || (LevelOf(put) == LevelV06) != stored.IsRetired() {
-			t.Errorf("%+v was stored as %+v, at level %d", stored, got, LevelOf(put))
+		if got := s.Declaration(active.Key); *got != *stored {
+			t.Errorf("%+v was stored as %+v", stored, got)
 		}
 		s.provisionGroups(&metapb.Command{Op: &metapb.Command_Provision{Provision: &metapb.Provision{DropGroups: []*metapb.Group{DeclarationToPB(retired)}}}})
 		if isDropped := s.Declaration(active.Key) == nil; isDropped != stored.IsRetired() {

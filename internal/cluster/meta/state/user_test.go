@@ -33,9 +33,6 @@ func TestSessionUser(t *testing.T) {
 				n.User = &metapb.User{Name: user, Named: true}
 			}
 			c := &metapb.Command{Op: &metapb.Command_NoteUser{NoteUser: n}}
-			if LevelOf(c) != levelUser {
-				t.Fatal("members that do not know it would end")
-			}
 			if level < levelUser {
 				return
 			}

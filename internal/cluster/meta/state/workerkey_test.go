@@ -8,14 +8,9 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 )
 
-func TestWorkerKeyNeedsItsLevelAndSurvivesSnapshots(t *testing.T) {
+func TestWorkerKeySurvivesSnapshots(t *testing.T) {
 	key := &Key{Hash: make([]byte, 32), Scope: "mgmt", Role: "worker", Groups: []string{"billing", "mail"}}
 	put := NewCommand(&metapb.PutKey{Key: key})
-	for _, c := range []*metapb.Command{put, NewCommand(&metapb.Provision{PutKeys: []*Key{{}, key}})} {
-		if got := LevelOf(c); got != LevelV08 {
-			t.Errorf("%v has level %d", c, got)
-		}
-	}
 	m := newMaker()
 	s, index := twoMembers(t, m)
 	s.level = Level

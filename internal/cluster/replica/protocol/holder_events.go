@@ -31,7 +31,7 @@ type HolderView struct {
 	Record state.Replica
 	// IsMember: the primary is a member of the cluster.
 	IsMember bool
-	// SkipsMirror: this node has to serve without a majority, or the metadata is too old to record a takeover.
+	// SkipsMirror: this node has to serve without a majority.
 	SkipsMirror bool
 	// IsDiskFailing: this node's own store cannot be written.
 	IsDiskFailing bool

@@ -26,13 +26,13 @@ type PrimaryView struct {
 	IsCurrent bool
 	// HasPeers: the cluster has other members. CanAskHolder: the holder is one of them, and they have not given this node up.
 	HasPeers, CanAskHolder bool
-	// HasLegacyLevel: a release without the file in-step may have written the store last.
-	HasLegacyLevel bool
+	// MayLackInStep: a release without the file in-step may have written the store last.
+	MayLackInStep bool
 	// WantsReplica: the settings ask for a replica, and the node is not leaving.
 	WantsReplica bool
 	// MayGoAlone: the node has to answer batches even if it can reach neither the holder nor a majority.
 	MayGoAlone bool
-	// CanResume: all members know series of logs, and clients have not waited too long for the first answer of the holder.
+	// CanResume: clients have not waited too long for the first answer of the holder.
 	CanResume bool
 
 	Store msgstore.Lineage

@@ -186,7 +186,7 @@ func (s *primaryStep) isSupersededBy(t Takeover) bool {
 // that has just reported the takeover is sure to have the rest.
 func (s *primaryStep) precedes(t Takeover) bool {
 	isReported := s.v.Record.Fenced == 0 && s.v.Record.Log == t.Log
-	mayHaveBeenAlone := s.inStep.isDeleted || s.v.HasLegacyLevel
+	mayHaveBeenAlone := s.inStep.isDeleted || s.v.MayLackInStep
 	return isReported && !mayHaveBeenAlone && s.opening.Position < t.Position
 }
 
