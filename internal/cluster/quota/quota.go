@@ -74,7 +74,7 @@ func New(self message.NodeID, meta Metadata, peers Peers, s *Settings, r *metric
 	k := &Keeper{self: self, meta: meta, peers: peers}
 	k.rates.inUse = make(chan struct{}, 1)
 	k.settings.Store(s)
-	k.accounts.Store(&account.Table{})
+	k.accounts.Store(account.NewTable())
 	for resource := range account.NumResources {
 		k.exceeded[resource] = r.Counter("user_quota_exceeded",
 			"Clients that were refused, and messages that were delayed or refused, because of a quota of their user.",

@@ -2,6 +2,7 @@ package router
 
 import (
 	"cmp"
+	"iter"
 	"slices"
 
 	"github.com/mqadmin/mqadmin/internal/engine/group"
@@ -25,19 +26,23 @@ type ListedRoute struct {
 // routesFrom is that of a state.View, which has all routes except for those of shared groups.
 func (r *Router) EachRoute(routesFrom func(mountpoint, filter string, fn func(state.Route) bool), mountpoint, filter string, fn func(*ListedRoute) bool) {
 	r.tables.mu.RLock()
-	groups := r.tables.sortedGroups.Copy().Iter() // a copy takes the same time for any number of them
+	groups := r.tables.sortedGroups.Copy() // a copy takes the same time for any number of them
 	r.tables.mu.RUnlock()
-	defer groups.Release()
-	hasGroup, more := groups.Seek(&roster{key: group.Key{Mountpoint: mountpoint, Filter: filter}}), true
+	nextGroup, stop := iter.Pull(func(yield func(*roster) bool) {
+		groups.Ascend(&roster{key: group.Key{Mountpoint: mountpoint, Filter: filter}}, yield)
+	})
+	defer stop()
+	g, hasGroup := nextGroup()
+	more := true
 	list := func(l *ListedRoute) { more = more && (l.isEmpty() || fn(l)) }
 	listGroups := func(last *ListedRoute) { // up to the filter of last, or all
 		for more && hasGroup {
-			l := listGroup(groups.Item())
+			l := listGroup(g)
 			if last != nil && cmp.Or(cmp.Compare(l.Mountpoint, last.Mountpoint), cmp.Compare(l.Filter, last.Filter)) > 0 {
 				return
 			}
 			list(&l)
-			hasGroup = groups.Next()
+			g, hasGroup = nextGroup()
 		}
 	}
 	var current ListedRoute

@@ -5,11 +5,9 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/mqadmin/mqadmin/internal/engine/group"
-
-	"github.com/tidwall/btree"
-
+	"github.com/mqadmin/mqadmin/internal/base/sorted"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
@@ -30,7 +28,7 @@ type tables struct {
 	self         message.NodeID
 	mu           sync.RWMutex // taken after sessionsMu
 	byMountpoint map[string]*table
-	sortedGroups *btree.BTreeG[*roster] // those of all mountpoints, for lists; has its own lock
+	sortedGroups sorted.Set[*roster] // those of all mountpoints, for lists; has its own lock
 
 	sessionsMu    sync.Mutex                      // guards the fields below
 	presences     map[message.SessionID]*presence // sessions that are members of shared groups
@@ -42,7 +40,7 @@ type tables struct {
 
 func (t *tables) init(self message.NodeID) {
 	t.self = self
-	t.byMountpoint, t.sortedGroups = map[string]*table{}, btree.NewBTreeG((*roster).isBefore)
+	t.byMountpoint, t.sortedGroups = map[string]*table{}, sorted.NewLockedSet((*roster).isBefore)
 	t.presences, t.registrations = map[message.SessionID]*presence{}, map[message.SessionID]*registration{}
 }
 

@@ -81,7 +81,7 @@ func New(cfg Config) *Plugin {
 			"users may be out of date."),
 	}
 	p.revocations.usersAdded, p.revocations.rulesAdded = make(chan struct{}, 1), make(chan struct{}, 1)
-	p.rules.Store(newRuleSet(&account.Table{}))
+	p.rules.Store(newRuleSet(account.NewTable()))
 	return p
 }
 

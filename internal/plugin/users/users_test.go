@@ -31,7 +31,7 @@ type node struct {
 }
 
 func newNode(t *testing.T, isStale bool) *node {
-	n, registry := &node{table: &account.Table{}, isStale: isStale}, hook.New(hook.Options{})
+	n, registry := &node{table: account.NewTable(), isStale: isStale}, hook.New(hook.Options{})
 	n.plugin = New(Config{
 		Metadata: n, Sessions: n, OnHooksChanged: func() { registry.Refresh(Name) },
 		AllowStale:   func() bool { n.mu.Lock(); defer n.mu.Unlock(); return n.acceptsStale },

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/tidwall/btree"
+	"github.com/mqadmin/mqadmin/internal/base/sorted"
 )
 
 // index finds the buffered records. Most of them are only looked up by key and deleted, so they are sorted only when
@@ -18,7 +18,7 @@ type index struct {
 	// byKey has every record. A key that it lacks has not been written since the last flush, or has come and gone.
 	byKey map[string]*record
 	// Each record is either in sorted or in unsorted.
-	sorted   *btree.Map[string, sortedRecord]
+	sorted   sorted.Map[string, sortedRecord]
 	unsorted []*record
 	// deleted are the committed ranges that hide the keys in Pebble, but not those in byKey.
 	deleted keyRanges
@@ -86,7 +86,7 @@ const degree = 16
 func (x *index) keepOnly(kept []*record) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.byKey, x.sorted = make(map[string]*record, min(len(x.byKey), maxRecords)), btree.NewMap[string, sortedRecord](degree)
+	x.byKey, x.sorted = make(map[string]*record, min(len(x.byKey), maxRecords)), sorted.NewMapOfDegree[string, sortedRecord](degree)
 	x.unsorted, x.deleted = kept, nil
 	for i, r := range kept {
 		r.slot, r.wasKept = i, true
@@ -207,7 +207,7 @@ func (x *index) viewCommitted(lower, upper []byte, backwards bool) iter.Seq[entr
 	}
 }
 
-func walk(tree *btree.Map[string, sortedRecord], lower, upper []byte, backwards bool) iter.Seq2[string, sortedRecord] {
+func walk(tree sorted.Map[string, sortedRecord], lower, upper []byte, backwards bool) iter.Seq2[string, sortedRecord] {
 	return func(yield func(string, sortedRecord) bool) {
 		if backwards {
 			tree.Descend(string(upper), func(key string, s sortedRecord) bool {

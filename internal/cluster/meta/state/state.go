@@ -81,7 +81,7 @@ func New(payloads message.PayloadStore) *State {
 		bans:          sorted.NewMap[string, *ban.Ban](),
 		replicas:      sorted.NewMap[message.NodeID, Replica](),
 		declared:      sorted.NewMap[string, declared](),
-		accounts:      &account.Table{},
+		accounts:      account.NewTable(),
 	}}
 }
 
