@@ -4,13 +4,16 @@ GO      ?= go
 PREFIX  ?= /usr/local
 VERSION ?= $(shell scripts/version.sh)
 LDFLAGS := -s -w -X github.com/mqadmin/mqadmin/internal/base/version.Version=$(VERSION)
-BUILD   := $(GO) build -ldflags '$(LDFLAGS)'
+# The compiler takes less time if it collects less garbage. The limit keeps it within the memory of a small machine.
+COMPILE := GOGC=400 GOMEMLIMIT=1GiB
+BUILD   := $(COMPILE) $(GO) build -ldflags '$(LDFLAGS)'
 # Tools with large dependencies are modules of their own, which "go install" and "go get" do not see.
 MODULES := . scripts/browser scripts/image scripts/shape
 LINT    := $$($(GO) tool -n -modfile=scripts/tools/lint.mod golangci-lint)
 # These are the settings of the released programs. The tests, the linter and the generators use them too, and so share compiled packages.
 export CGO_ENABLED := 0
-export GOFLAGS += -trimpath -tags=grpcnotrace
+# The linker would remove the debugging information, so the compiler need not write it.
+export GOFLAGS += -trimpath -tags=grpcnotrace -gcflags=all=-dwarf=false
 # The time budget of make chaos and make soak.
 MINUTES ?= 20
 
