@@ -46,9 +46,8 @@ of each call lists the status codes and error reasons that are specific to that 
 reason, the reason has the same name as the code. General errors apply to every call: failed authentication, an insufficient role,
 an exceeded limit or a timeout.
 
-A gRPC server ignores the fields of a request that it does not know, and omits those of a response. That matters while the nodes
-[run different releases](upgrades.md#while-the-nodes-run-different-releases). The options guarded and revision mark the fields
-that [need a precaution](cli-output.md#the-contract-in-the-apis).
+A broker refuses a request with a field that it does not know. Older brokers ignore such a field, and
+[need a precaution](upgrades.md#programs-that-use-older-brokers).
 
 The REST API returns errors as JSON, with one exception. If the request line and the headers together
 exceed about 28 KB, the HTTP server responds with status 431 in plain text.
