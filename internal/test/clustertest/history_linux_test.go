@@ -84,8 +84,8 @@ func TestSystemHistoryGivesUpItsRoom(t *testing.T) {
 	const size, countHistory = 250_000, "group show name=history --jq .groups[].waiting"
 	p := startSmallPair(t, [2]int{450, 450}, "max_online_messages = auto", "max_offline_messages = auto")
 	p.run("group add name=history topic=# history=7d")
-	for _, n := range p.nodes { // together with the second copy, that is more than a disk holds
-		if accepted := p.fill(n, size, 700, oneTopic("readings")); accepted < 700 {
+	for _, n := range p.nodes { // each node gets about as much as its disk holds
+		if accepted := p.fill(n, size, 1200, oneTopic("readings")); accepted < 1200 {
 			t.Fatalf("%s has refused a message for the history alone, after %d", n.Name, accepted)
 		}
 	}
