@@ -6,9 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
-	"slices"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/mqadmin/mqadmin/internal/broker/setup"
@@ -43,7 +41,9 @@ func TestUpgradeFromARefusedRelease(t *testing.T) {
 	t.Log("an old node that starts later is refused")
 	r.stopToInstall(first, clustertest.Bin())
 	r.stopToInstall(second, old)
-	r.start(ctx, first)
+	started := make(chan error, 1)
+	go func() { started <- first.Start(ctx) }() // it serves only when the other member is upgraded too
+	r.awaitText(ctx, first, "waits for "+second.Name, "cluster", "show")
 	r.start(ctx, second)
 	r.awaitAdvice(ctx, "the log", second, first.Tail)
 	r.awaitAdvice(ctx, "the log of the old node", first, second.Tail)
@@ -57,29 +57,11 @@ func TestUpgradeFromARefusedRelease(t *testing.T) {
 	t.Log("all messages arrive once when the old node is upgraded too")
 	r.stopToInstall(second, clustertest.Bin())
 	r.start(ctx, second)
+	if err := <-started; err != nil {
+		t.Fatal(err)
+	}
 	r.whole(ctx)
 	r.awaitCopies(ctx)
-	r.receiveAll(ctx, loads)
-}
-
-// The metadata keeps its old level while a member never starts. The others serve its sessions from its second copy nevertheless.
-func TestUpgradeFromARefusedReleaseWithALostMember(t *testing.T) {
-	old := findRelease(t, refusedRelease, *refusedBin)
-	ctx, r := t.Context(), formPlainRing(t, 1, 3, old, spreadsJobs)
-	loads := r.queueOnEachNode(ctx)
-	r.awaitCopies(ctx)
-	for _, n := range slices.Backward(r.nodes) {
-		r.stopToInstall(n, clustertest.Bin())
-	}
-	var starting sync.WaitGroup
-	for _, n := range r.nodes[:2] {
-		starting.Go(func() {
-			if err := n.Start(ctx); err != nil {
-				t.Error(err)
-			}
-		})
-	}
-	starting.Wait()
 	r.receiveAll(ctx, loads)
 }
 
@@ -123,7 +105,7 @@ func TestUpgradeOfAClusterWithALaggingMember(t *testing.T) {
 	t.Log("an upgraded follower gives the cluster the formats of the former release, and can go back")
 	leader := r.leader(ctx)
 	follower := r.others(leader)[0]
-	addGroup := []string{"group", "add", "name=new", "topic=new/#", "unconfirmed=dead", "unconfirmed-overflow=drop_old"}
+	addGroup := []string{"group", "add", "name=new", "topic=new/#", "history=1h"}
 	r.awaitText(ctx, leader, "cluster finalize", addGroup...)
 	r.install(ctx, follower, clustertest.Bin())
 	mustRun(ctx, t, leader, addGroup...)
