@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"sync"
 
@@ -12,13 +13,32 @@ import (
 	"github.com/mqadmin/mqadmin/internal/legacy/formerlog"
 	"github.com/mqadmin/mqadmin/internal/legacy/upgrade"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/observe/logging"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// convertMetadataLogs converts the Raft logs of the first release.
+// convertMetadataLogs converts the Raft logs of the first release. That release could not open them afterwards, so the members are
+// checked first. Until then only their addresses are known.
 func convertMetadataLogs(b *Broker) error {
+	log := b.log.With("part", "raft")
 	return meta.ConvertLogs(b.id.dir, func(old, converted string) error {
-		return formerlog.Convert(b.sys.Disk.FS(), old, converted, b.log.With("part", "raft"))
+		check := func(former *formerlog.Log) error {
+			snaps, err := b.sys.Disk.OpenSnapshots(filepath.Dir(old), 1, logging.HCLog(log))
+			if err != nil {
+				return err
+			}
+			servers, err := former.ListServers(snaps)
+			if err != nil {
+				return err
+			}
+			var members []*state.Member
+			for _, s := range servers {
+				id, _ := message.ParseNodeID(string(s.ID)) // no node answers to an invalid id
+				members = append(members, &state.Member{ID: id, Name: string(s.Address), Address: string(s.Address)})
+			}
+			return checkMemberVersions(b, members)
+		}
+		return formerlog.Convert(b.sys.Disk.FS(), old, converted, check, log)
 	})
 }
 
@@ -43,11 +63,8 @@ const (
 //
 // A member that does not answer cannot prevent the start by itself, because it may be lost. If it returns with a release that is too
 // old, the handshake refuses it.
-func checkMemberVersions(b *Broker) error {
-	if !b.meta.AwaitsLevel() {
-		return nil
-	}
-	others := slices.DeleteFunc(slices.Clone(b.meta.Members()), func(m *state.Member) bool { return m.ID == b.id.node })
+func checkMemberVersions(b *Broker, members []*state.Member) error {
+	others := slices.DeleteFunc(slices.Clone(members), func(m *state.Member) bool { return m.ID == b.id.node })
 	releases := make([]memberRelease, len(others))
 	var asking sync.WaitGroup
 	for i, m := range others {

@@ -17,7 +17,8 @@ const convertBytes = 4 << 20
 
 // Convert copies the former log in the directory old, if there is one, to a new one at whole: it renames the
 // complete copy, and then removes the former log. After a crash at any step it can be called again.
-func Convert(fs vfs.FS, old, whole string, log *slog.Logger) error {
+// check gets the former log first, and can refuse the conversion before anything has changed.
+func Convert(fs vfs.FS, old, whole string, check func(*Log) error, log *slog.Logger) error {
 	info, err := fs.Stat(old)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
@@ -26,7 +27,7 @@ func Convert(fs vfs.FS, old, whole string, log *slog.Logger) error {
 		return err
 	}
 	if !atomicfile.Exists(fs, whole) {
-		if err := copyLog(fs, old, whole, log); err != nil {
+		if err := copyLog(fs, old, whole, check, log); err != nil {
 			return err
 		}
 	}
@@ -34,12 +35,15 @@ func Convert(fs vfs.FS, old, whole string, log *slog.Logger) error {
 }
 
 // copyLog makes the log at whole from the former one, if there is one.
-func copyLog(fs vfs.FS, old, whole string, log *slog.Logger) (err error) {
+func copyLog(fs vfs.FS, old, whole string, check func(*Log) error, log *slog.Logger) (err error) {
 	from, err := Open(old)
 	if err != nil || from == nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, from.Close()) }()
+	if err := check(from); err != nil {
+		return err
+	}
 	part := whole + ".new"
 	if err := fs.RemoveAll(part); err != nil {
 		return err

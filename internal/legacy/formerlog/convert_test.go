@@ -43,9 +43,9 @@ func TestConvertLog(t *testing.T) {
 				}
 				return nil
 			})
-			if done = formerlog.Convert(fs, old, converted, log) == nil; !done {
+			if done = formerlog.Convert(fs, old, converted, permit, log) == nil; !done {
 				interrupted++
-				if err := formerlog.Convert(vfs.Default, old, converted, log); err != nil {
+				if err := formerlog.Convert(vfs.Default, old, converted, permit, log); err != nil {
 					t.Fatalf("%s, interrupted after %d writes: %v", kind, limit, err)
 				}
 			}
@@ -65,6 +65,38 @@ func TestConvertLog(t *testing.T) {
 		}
 		if interrupted < 5 {
 			t.Errorf("%s: the start was interrupted %d times", kind, interrupted)
+		}
+	}
+}
+
+func permit(*formerlog.Log) error { return nil }
+
+func TestRefusedConversionChangesNothing(t *testing.T) {
+	dir, refusal := t.TempDir(), errors.New("a member is too old")
+	old := filepath.Join(dir, "log")
+	if err := os.CopyFS(old, os.DirFS(filepath.Join("testdata", "raft-wal"))); err != nil {
+		t.Fatal(err)
+	}
+	refuse := func(*formerlog.Log) error { return refusal }
+	err := formerlog.Convert(vfs.Default, old, filepath.Join(dir, "entries"), refuse, slog.New(slog.DiscardHandler))
+	if left, _ := filepath.Glob(filepath.Join(dir, "*")); !errors.Is(err, refusal) || len(left) != 1 || left[0] != old {
+		t.Errorf("error %v; the directory has %q", err, left)
+	}
+}
+
+func TestServersComeFromTheLatestConfiguration(t *testing.T) {
+	configure := func(id raft.ServerID) raft.Configuration { return raft.Configuration{Servers: []raft.Server{{ID: id}}} }
+	snaps := raft.NewInmemSnapshotStore()
+	_, transport := raft.NewInmemTransport("")
+	if _, err := snaps.Create(1, 10, 1, configure("snapshot"), 5, transport); err != nil {
+		t.Fatal(err)
+	}
+	for index, want := range map[uint64]raft.ServerID{3: "snapshot", 11: "log"} {
+		l := formerlog.Log{Entries: func(fn func(*raft.Log) error) error {
+			return fn(&raft.Log{Index: index, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(configure("log"))})
+		}}
+		if got, err := l.ListServers(snaps); err != nil || len(got) != 1 || got[0].ID != want {
+			t.Errorf("with an entry at %d: got %v and error %v, want the server of the %s", index, got, err, want)
 		}
 	}
 }

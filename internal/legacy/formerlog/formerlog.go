@@ -38,6 +38,25 @@ type Log struct {
 // Close closes the log's files.
 func (l *Log) Close() error { return l.db.Close() }
 
+// ListServers returns the latest configuration of Raft, which is in the log or else in the newest snapshot.
+func (l *Log) ListServers(snaps raft.SnapshotStore) (servers []raft.Server, err error) {
+	list, err := snaps.List()
+	if err != nil {
+		return nil, err
+	}
+	var known uint64
+	if len(list) > 0 {
+		servers, known = list[0].Configuration.Servers, list[0].Index
+	}
+	err = l.Entries(func(e *raft.Log) error {
+		if e.Type == raft.LogConfiguration && e.Index > known {
+			servers = raft.DecodeConfiguration(e.Data).Servers
+		}
+		return nil
+	})
+	return servers, err
+}
+
 // Open opens the log in a directory. It returns nil if there is none.
 func Open(dir string) (*Log, error) {
 	for name, open := range map[string]func(string, *bbolt.DB) (*Log, error){boltFile: openBolt, walFile: openWAL} {
