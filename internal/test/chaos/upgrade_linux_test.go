@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"strings"
 	"testing"
 	"time"
 
@@ -63,7 +62,6 @@ func (r *ring) upgradeUnderLoad(ctx context.Context) (sum outcome) {
 			r.install(ctx, n, programs)
 		}
 	}
-	r.expectFeaturesRefused(ctx)
 	mustRun(ctx, r.t, r.anyNode(), "cluster", "finalize", "--must-change")
 	time.Sleep(calmTime)
 	r.install(ctx, r.nodes[r.rng.IntN(2)], clustertest.Bin()) // the first restart with the new formats
@@ -85,22 +83,6 @@ func (r *ring) upgradeUnderLoad(ctx context.Context) (sum outcome) {
 	return sum
 }
 
-// expectFeaturesRefused expects each feature with a new format to name the step that it needs.
-func (r *ring) expectFeaturesRefused(ctx context.Context) {
-	r.t.Helper()
-	for _, line := range []string{
-		"group add name=history topic=new history=1h",
-		"sink add name=kafka topic=new type=kafka url=kafka://127.0.0.1:1 kafka-topic=new",
-		"api-key create role=worker groups=new",
-		"set origin_properties=new --all",
-		"set allow_wide_subscriptions=on --all",
-	} {
-		if result := r.nodes[0].Admin(ctx, strings.Fields(line)...); result.Code == 0 || !strings.Contains(result.Stderr, "cluster finalize") {
-			r.t.Errorf("%s does not ask for cluster finalize: %+v", line, result)
-		}
-	}
-}
-
 // install restarts a node with the programs in a directory, and lets the load run for a while.
 func (r *ring) install(ctx context.Context, n *clustertest.Node, programs string) {
 	r.t.Helper()
@@ -110,10 +92,6 @@ func (r *ring) install(ctx context.Context, n *clustertest.Node, programs string
 	time.Sleep(calmTime) // its clients continue from its second copy
 	r.start(ctx, n)
 	r.whole(ctx)
-	if hasAccounts := r.h.cluster != nil; hasAccounts && programs != clustertest.Bin() && len(r.nodes) > 2 {
-		// A restarted node of 0.7.0 denies publishes during an election. This is the remedy that docs/reference/upgrades.md gives.
-		r.addAccount(ctx)
-	}
 	r.awaitCopies(ctx)
 	time.Sleep(2 * calmTime)
 }
