@@ -31,20 +31,24 @@ func TestPermissionsApplyToTheTopicOfADelayedMessage(t *testing.T) {
 }
 
 func TestDelayDoesNotEvadeADenyRule(t *testing.T) {
-	b := serveRuledBroker(t, "delayed_publish = on")
-	b.setRule("eve", "#", "write")
-	b.setRule("eve", "$delayed/#", "write")
-	b.setRule("eve", "jobs", "deny")
-	b.producer.write(&packet.Publish{Topic: "$delayed/1/jobs", QoS: 1, PacketID: 1})
-	if ack, ok := b.producer.read().(*packet.Ack); !ok || ack.Reason != packet.NotAuthorized || b.groups.CountDelayed() != 0 {
-		t.Errorf("the publisher got %+v", ack)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		b := serveRuledBroker(t, "delayed_publish = on")
+		b.setRule("eve", "#", "write")
+		b.setRule("eve", "$delayed/#", "write")
+		b.setRule("eve", "jobs", "deny")
+		b.producer.write(&packet.Publish{Topic: "$delayed/1/jobs", QoS: 1, PacketID: 1})
+		if ack, ok := b.producer.read().(*packet.Ack); !ok || ack.Reason != packet.NotAuthorized || b.groups.CountDelayed() != 0 {
+			t.Errorf("the publisher got %+v", ack)
+		}
+	})
 }
 
 func TestEventOfADroppedDelayNamesTheSetting(t *testing.T) {
-	b := serveBroker(t, openACL(t)...)
-	enter(t, b, "oven", packet.Connect{CleanStart: true}).publish("$delayed/5/a")
-	if out, _ := runAdmin(t, b, "", "events", "type=publish_denied"); !strings.Contains(out, "delayed_publish = on") {
-		t.Errorf("mqadmin events prints %s", out)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		b := serveBroker(t, openACL(t)...)
+		enter(t, b, "oven", packet.Connect{CleanStart: true}).publish("$delayed/5/a")
+		if out, _ := runAdmin(t, b, "", "events", "type=publish_denied"); !strings.Contains(out, "delayed_publish = on") {
+			t.Errorf("mqadmin events prints %s", out)
+		}
+	})
 }

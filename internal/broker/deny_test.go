@@ -20,48 +20,52 @@ func (b ruledBroker) applyDenyRules() {
 }
 
 func TestNewDenyRuleAppliesToWaitingMessages(t *testing.T) {
-	for _, expiry := range []uint32{0, 60} {
-		b := serveRuledBroker(t)
-		b.setRule("", "#", "read")
-		own, _ := b.join("own", "ann", expiry, "#")
-		member, _ := b.join("member", "ann", expiry, "$share/g/#")
-		b.produce("open", "jobs", "jobs", "open")
-		b.setRule("ann", "jobs", "deny")
-		b.applyDenyRules()
-		own.consume("open", "open")
-		member.consume("open", "open")
-		poll.Until(t, "the denied jobs are dropped, as no member may read them", func() bool { return b.groups.Reports()[0].Dropped == 2 })
-		eve, _ := b.join("eve", "eve", expiry)
-		eve.write(&packet.Subscribe{PacketID: 1, Subscriptions: b.router.Subscriptions(message.SessionID{ClientID: "member"})})
-		eve.read() // SUBACK
-		b.produce("jobs", "jobs")
-		eve.consume("jobs", "jobs")
+	inVirtualTime(t, func(t *testing.T) {
+		for _, expiry := range []uint32{0, 60} {
+			b := serveRuledBroker(t)
+			b.setRule("", "#", "read")
+			own, _ := b.join("own", "ann", expiry, "#")
+			member, _ := b.join("member", "ann", expiry, "$share/g/#")
+			b.produce("open", "jobs", "jobs", "open")
+			b.setRule("ann", "jobs", "deny")
+			b.applyDenyRules()
+			own.consume("open", "open")
+			member.consume("open", "open")
+			poll.Until(t, "the denied jobs are dropped, as no member may read them", func() bool { return b.groups.Reports()[0].Dropped == 2 })
+			eve, _ := b.join("eve", "eve", expiry)
+			eve.write(&packet.Subscribe{PacketID: 1, Subscriptions: b.router.Subscriptions(message.SessionID{ClientID: "member"})})
+			eve.read() // SUBACK
+			b.produce("jobs", "jobs")
+			eve.consume("jobs", "jobs")
 
-		b.setRule("ann", "jobs", "read")
-		b.applyDenyRules()
-		b.produce("open", "jobs")
-		own.consume("open", "jobs")
-	}
+			b.setRule("ann", "jobs", "read")
+			b.applyDenyRules()
+			b.produce("open", "jobs")
+			own.consume("open", "jobs")
+		}
+	})
 }
 
 func TestDenyLineOverridesEarlierPlugin(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "acl")
-	if err := os.WriteFile(path, []byte("user ann\ntopic deny jobs\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	b := serveRuledBroker(t, "vmq_acl.acl_file = "+path)
-	b.setRule("", "#", "read")
-	ann, _ := b.join("ann", "ann", 0, "#")
-	if _, err := b.switchPlugin("vmq_acl", true, false); err != nil {
-		t.Fatal(err)
-	}
-	b.applyDenyRules()
-	b.produce("jobs", "open")
-	ann.consume("open")
-	ann.write(&packet.Subscribe{PacketID: 2, Subscriptions: []message.Subscription{{Filter: "jobs"}, {Filter: "open"}}})
-	if ack, ok := ann.read().(*packet.Suback); !ok || !ack.Reasons[0].Failed() || ack.Reasons[1].Failed() {
-		t.Errorf("got %+v, want only the first filter refused", ack)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "acl")
+		if err := os.WriteFile(path, []byte("user ann\ntopic deny jobs\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		b := serveRuledBroker(t, "vmq_acl.acl_file = "+path)
+		b.setRule("", "#", "read")
+		ann, _ := b.join("ann", "ann", 0, "#")
+		if _, err := b.switchPlugin("vmq_acl", true, false); err != nil {
+			t.Fatal(err)
+		}
+		b.applyDenyRules()
+		b.produce("jobs", "open")
+		ann.consume("open")
+		ann.write(&packet.Subscribe{PacketID: 2, Subscriptions: []message.Subscription{{Filter: "jobs"}, {Filter: "open"}}})
+		if ack, ok := ann.read().(*packet.Suback); !ok || !ack.Reasons[0].Failed() || ack.Reasons[1].Failed() {
+			t.Errorf("got %+v, want only the first filter refused", ack)
+		}
+	})
 }
 
 // isAccepted reports whether the broker acknowledges a message as a success.
@@ -112,23 +116,25 @@ func TestOneWayDenyRules(t *testing.T) {
 }
 
 func TestClientIDPatternAppliesToAllUsers(t *testing.T) {
-	b := serveBroker(t, "allow_anonymous = on", "client_id_pattern = %u:*")
-	runAdmin(t, b, "secret", "user", "add", "name=backend", "client-id=svc-*", "--password-stdin")
-	for _, c := range []struct {
-		user, id string
-		want     packet.Reason
-	}{
-		{"ann", "ann:1", packet.Success},
-		{"eve", "ann:1", packet.ClientIdentifierNotValid},
-		{"*", "ann:1", packet.ClientIdentifierNotValid},
-		{"", ":1", packet.ClientIdentifierNotValid},
-		{"backend", "svc-1", packet.Success},
-		{"backend", "backend:1", packet.ClientIdentifierNotValid},
-	} {
-		conn := dialClient(t, "tcp", addressOf(t, b, "listener.tcp.default"))
-		conn.write(&packet.Connect{Version: 5, ClientID: c.id, Username: c.user, HasUsername: c.user != "", ReceiveMaximum: 1})
-		if ack, ok := conn.read().(*packet.Connack); !ok || ack.Reason != c.want {
-			t.Errorf("%+v: got %+v", c, ack)
+	inVirtualTime(t, func(t *testing.T) {
+		b := serveBroker(t, "allow_anonymous = on", "client_id_pattern = %u:*")
+		runAdmin(t, b, "secret", "user", "add", "name=backend", "client-id=svc-*", "--password-stdin")
+		for _, c := range []struct {
+			user, id string
+			want     packet.Reason
+		}{
+			{"ann", "ann:1", packet.Success},
+			{"eve", "ann:1", packet.ClientIdentifierNotValid},
+			{"*", "ann:1", packet.ClientIdentifierNotValid},
+			{"", ":1", packet.ClientIdentifierNotValid},
+			{"backend", "svc-1", packet.Success},
+			{"backend", "backend:1", packet.ClientIdentifierNotValid},
+		} {
+			conn := dialClient(t, "tcp", addressOf(t, b, "listener.tcp.default"))
+			conn.write(&packet.Connect{Version: 5, ClientID: c.id, Username: c.user, HasUsername: c.user != "", ReceiveMaximum: 1})
+			if ack, ok := conn.read().(*packet.Connack); !ok || ack.Reason != c.want {
+				t.Errorf("%+v: got %+v", c, ack)
+			}
 		}
-	}
+	})
 }

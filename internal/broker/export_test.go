@@ -40,82 +40,83 @@ func openACL(t *testing.T) []string {
 
 // A client of each version watches $SYS, and cannot write there.
 func TestSysTopics(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow; not with -short")
-	}
 	for _, version := range []byte{4, 5} {
 		t.Run(fmt.Sprintf("MQTT %d", version), func(t *testing.T) {
-			b := serveBroker(t, append(openACL(t), "systree_interval = 100", "systree_qos = 1")...)
-			watcher := dialClient(t, "tcp", addressOf(t, b, "listener.tcp.default"))
-			if r := watcher.connect(version, "watcher", "", ""); r.Failed() {
-				t.Fatal(r)
-			}
-			watcher.watch("$SYS/#")
-			want := map[string]bool{}
-			for _, s := range metrics.Aggregate(b.metrics.Samples()) {
-				for _, v := range s.Flat() {
-					want["$SYS/"+b.name+"/"+strings.ReplaceAll(v.Name, "_", "/")] = true
+			inVirtualTime(t, func(t *testing.T) {
+				b := serveBroker(t, append(openACL(t), "systree_interval = 100", "systree_qos = 1")...)
+				watcher := dialClient(t, "tcp", addressOf(t, b, "listener.tcp.default"))
+				if r := watcher.connect(version, "watcher", "", ""); r.Failed() {
+					t.Fatal(r)
 				}
-			}
-			// One that may not publish there, and one with a filter without $.
-			other := dialClient(t, "tcp", addressOf(t, b, "listener.tcp.default"))
-			if r := other.connect(version, "other", "", ""); r.Failed() {
-				t.Fatal(r)
-			}
-			other.watch("#", "+/+/mqtt/#")
-			forged := "$SYS/" + b.name + "/forged"
-			other.write(&packet.Publish{Topic: forged, Payload: []byte("1"), QoS: 1, PacketID: 9})
-			if ack, ok := other.read().(*packet.Ack); !ok || ack.Kind != packet.TypePuback || version == 5 && ack.Reason != packet.NotAuthorized {
-				t.Errorf("PUBLISH to $SYS is answered with %+v", ack)
-			}
-			for len(want) > 0 {
-				p, ok := watcher.read().(*packet.Publish)
-				if !ok {
-					t.Fatalf("%T instead of PUBLISH; still missing %v", p, want)
+				watcher.watch("$SYS/#")
+				want := map[string]bool{}
+				for _, s := range metrics.Aggregate(b.metrics.Samples()) {
+					for _, v := range s.Flat() {
+						want["$SYS/"+b.name+"/"+strings.ReplaceAll(v.Name, "_", "/")] = true
+					}
 				}
-				if _, err := strconv.ParseInt(string(p.Payload), 10, 64); err != nil || p.Topic == forged {
-					t.Errorf("%s %q", p.Topic, p.Payload)
+				// One that may not publish there, and one with a filter without $.
+				other := dialClient(t, "tcp", addressOf(t, b, "listener.tcp.default"))
+				if r := other.connect(version, "other", "", ""); r.Failed() {
+					t.Fatal(r)
 				}
-				if p.QoS != 1 || p.Retain {
-					t.Errorf("%s: QoS %d, retain %v", p.Topic, p.QoS, p.Retain)
+				other.watch("#", "+/+/mqtt/#")
+				forged := "$SYS/" + b.name + "/forged"
+				other.write(&packet.Publish{Topic: forged, Payload: []byte("1"), QoS: 1, PacketID: 9})
+				if ack, ok := other.read().(*packet.Ack); !ok || ack.Kind != packet.TypePuback || version == 5 && ack.Reason != packet.NotAuthorized {
+					t.Errorf("PUBLISH to $SYS is answered with %+v", ack)
 				}
-				watcher.write(&packet.Ack{Kind: packet.TypePuback, PacketID: p.PacketID})
-				delete(want, p.Topic)
-			}
-			other.write(&packet.Pingreq{})
-			if p := other.read(); p == nil || fmt.Sprintf("%T", p) != "*packet.Pingresp" {
-				t.Errorf("a filter that begins with a wildcard got %#v", p)
-			}
+				for len(want) > 0 {
+					p, ok := watcher.read().(*packet.Publish)
+					if !ok {
+						t.Fatalf("%T instead of PUBLISH; still missing %v", p, want)
+					}
+					if _, err := strconv.ParseInt(string(p.Payload), 10, 64); err != nil || p.Topic == forged {
+						t.Errorf("%s %q", p.Topic, p.Payload)
+					}
+					if p.QoS != 1 || p.Retain {
+						t.Errorf("%s: QoS %d, retain %v", p.Topic, p.QoS, p.Retain)
+					}
+					watcher.write(&packet.Ack{Kind: packet.TypePuback, PacketID: p.PacketID})
+					delete(want, p.Topic)
+				}
+				other.write(&packet.Pingreq{})
+				if p := other.read(); p == nil || fmt.Sprintf("%T", p) != "*packet.Pingresp" {
+					t.Errorf("a filter that begins with a wildcard got %#v", p)
+				}
+			})
 		})
 	}
 }
 
 // A subscriber gets the retained values, or the next ones; other mountpoints get nothing.
 func TestSysTopicsSettings(t *testing.T) {
-	b := serveBroker(t, append(openACL(t), "systree_interval = 1h", "systree_retain = on", "systree_mountpoint = ops",
-		"listener.tcp.ops = 127.0.0.1:0", "listener.tcp.ops.mountpoint = ops")...)
-	topic := "$SYS/" + b.name + "/socket/open"
-	ops := dialClient(t, "tcp", addressOf(t, b, "listener.tcp.ops"))
-	if r := ops.connect(4, "ops", "", ""); r.Failed() {
-		t.Fatal(r)
-	}
-	ops.watch(topic)
-	if p, ok := ops.read().(*packet.Publish); !ok || p.Topic != topic {
-		t.Errorf("got %#v", p)
-	}
-	poll.Until(t, "retained values", func() bool {
-		_, ok := b.meta.View().Retained("ops", topic)
-		return ok
+	inVirtualTime(t, func(t *testing.T) {
+		b := serveBroker(t, append(openACL(t), "systree_interval = 1h", "systree_retain = on", "systree_mountpoint = ops",
+			"listener.tcp.ops = 127.0.0.1:0", "listener.tcp.ops.mountpoint = ops")...)
+		topic := "$SYS/" + b.name + "/socket/open"
+		ops := dialClient(t, "tcp", addressOf(t, b, "listener.tcp.ops"))
+		if r := ops.connect(4, "ops", "", ""); r.Failed() {
+			t.Fatal(r)
+		}
+		ops.watch(topic)
+		if p, ok := ops.read().(*packet.Publish); !ok || p.Topic != topic {
+			t.Errorf("got %#v", p)
+		}
+		poll.Until(t, "retained values", func() bool {
+			_, ok := b.meta.View().Retained("ops", topic)
+			return ok
+		})
+		common := dialClient(t, "tcp", addressOf(t, b, "listener.tcp.default"))
+		if r := common.connect(4, "common", "", ""); r.Failed() {
+			t.Fatal(r)
+		}
+		common.watch("$SYS/#")
+		common.write(&packet.Pingreq{})
+		if p := common.read(); fmt.Sprintf("%T", p) != "*packet.Pingresp" {
+			t.Errorf("another mountpoint: %#v", p)
+		}
 	})
-	common := dialClient(t, "tcp", addressOf(t, b, "listener.tcp.default"))
-	if r := common.connect(4, "common", "", ""); r.Failed() {
-		t.Fatal(r)
-	}
-	common.watch("$SYS/#")
-	common.write(&packet.Pingreq{})
-	if p := common.read(); fmt.Sprintf("%T", p) != "*packet.Pingresp" {
-		t.Errorf("another mountpoint: %#v", p)
-	}
 }
 
 // A line receiver stands for Graphite: it reads, goes away, and comes back.
@@ -160,9 +161,11 @@ func TestGraphite(t *testing.T) {
 
 // systree_interval = 0 turns $SYS topics off, as in VerneMQ, rather than publish all the time.
 func TestSystreeIntervalOff(t *testing.T) {
-	b := testBroker(t, t.TempDir(), "systree_interval = 0")
-	defer b.close()
-	if b.systreeSettings().Enabled {
-		t.Error("$SYS topics are published")
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		b := testBroker(t, t.TempDir(), "systree_interval = 0")
+		defer b.close()
+		if b.systreeSettings().Enabled {
+			t.Error("$SYS topics are published")
+		}
+	})
 }

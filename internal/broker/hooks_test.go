@@ -116,72 +116,74 @@ func enter(t *testing.T, b *Broker, id string, p packet.Connect) *client {
 
 // Every hook is called from where it belongs.
 func TestEveryHookIsCalled(t *testing.T) {
-	b := serveBroker(t, "allow_anonymous = off", "max_offline_messages = 1", "authentication_methods = METHOD")
-	r := &recorder{}
-	if err := b.hooks.Attach("recorder", r); err != nil {
-		t.Fatal(err)
-	}
-	want := func(lines ...string) {
-		t.Helper()
-		for _, line := range lines {
-			poll.Until(t, line, func() bool { return r.has(line) })
+	inVirtualTime(t, func(t *testing.T) {
+		b := serveBroker(t, "allow_anonymous = off", "max_offline_messages = 1", "authentication_methods = METHOD")
+		r := &recorder{}
+		if err := b.hooks.Attach("recorder", r); err != nil {
+			t.Fatal(err)
 		}
-	}
-	a := enter(t, b, "a", packet.Connect{CleanStart: true, Will: &packet.Will{Topic: "will", Payload: []byte("x")}, MaximumPacketSize: 200})
-	want("auth_on_register a", "on_register a", "on_client_wakeup a", "auth_on_publish a will")
-	a.subscribe("t/+")
-	want("auth_on_subscribe a t/+", "on_subscribe a t/+")
-	pub := enter(t, b, "pub", packet.Connect{CleanStart: true})
-	pub.publish("t/1")
-	want("auth_on_publish pub t/1", "on_publish pub t/1", "on_deliver a t/1")
-	pub.write(&packet.Publish{Topic: "t/large", Payload: make([]byte, 500)})
-	want("on_message_drop a t/large max_packet_size_exceeded")
-	if p, ok := a.read().(*packet.Publish); !ok || p.Topic != "t/1" {
-		t.Fatalf("%+v", p)
-	}
-	a.write(&packet.Ack{Kind: packet.TypePuback, PacketID: 1})
-	a.write(&packet.Unsubscribe{PacketID: 2, Filters: []string{"t/+"}})
-	want("on_unsubscribe a t/+", "on_topic_unsubscribed a t/+")
-	if _, ok := a.read().(*packet.Unsuback); !ok {
-		t.Fatal("no UNSUBACK")
-	}
-	a.subscribe("u/#")
-	a.nc.Close()
-	want("on_client_gone a", "on_topic_unsubscribed a u/#", "on_publish a will")
-
-	d := enter(t, b, "d", packet.Connect{SessionExpiry: 1, HasSessionExpiry: true})
-	d.subscribe("t/#")
-	d.write(&packet.Disconnect{})
-	want("on_client_offline d")
-	pub.publish("t/2")
-	want("on_offline_message d t/2")
-	pub.publish("t/3")
-	want("on_message_drop d t/3 queue_full", "on_session_expired d", "on_topic_unsubscribed d t/#")
-
-	// A clean start ends the existing session.
-	k := enter(t, b, "k", packet.Connect{SessionExpiry: 100, HasSessionExpiry: true})
-	k.subscribe("k/#")
-	k.write(&packet.Disconnect{})
-	want("on_client_offline k")
-	enter(t, b, "k", packet.Connect{CleanStart: true})
-	want("on_topic_unsubscribed k k/#")
-
-	enter(t, b, "s", packet.Connect{CleanStart: true, AuthMethod: "METHOD", HasAuthMethod: true})
-	want("on_auth s METHOD")
-
-	for p := hook.Point(0); ; p++ {
-		name := p.String()
-		if _, known := hook.ParsePoint(name); !known {
-			break
+		want := func(lines ...string) {
+			t.Helper()
+			for _, line := range lines {
+				poll.Until(t, line, func() bool { return r.has(line) })
+			}
 		}
-		called := false
-		r.mu.Lock()
-		for _, l := range r.log {
-			called = called || strings.HasPrefix(l, name+" ")
+		a := enter(t, b, "a", packet.Connect{CleanStart: true, Will: &packet.Will{Topic: "will", Payload: []byte("x")}, MaximumPacketSize: 200})
+		want("auth_on_register a", "on_register a", "on_client_wakeup a", "auth_on_publish a will")
+		a.subscribe("t/+")
+		want("auth_on_subscribe a t/+", "on_subscribe a t/+")
+		pub := enter(t, b, "pub", packet.Connect{CleanStart: true})
+		pub.publish("t/1")
+		want("auth_on_publish pub t/1", "on_publish pub t/1", "on_deliver a t/1")
+		pub.write(&packet.Publish{Topic: "t/large", Payload: make([]byte, 500)})
+		want("on_message_drop a t/large max_packet_size_exceeded")
+		if p, ok := a.read().(*packet.Publish); !ok || p.Topic != "t/1" {
+			t.Fatalf("%+v", p)
 		}
-		r.mu.Unlock()
-		if !called {
-			t.Errorf("%s was never called", name)
+		a.write(&packet.Ack{Kind: packet.TypePuback, PacketID: 1})
+		a.write(&packet.Unsubscribe{PacketID: 2, Filters: []string{"t/+"}})
+		want("on_unsubscribe a t/+", "on_topic_unsubscribed a t/+")
+		if _, ok := a.read().(*packet.Unsuback); !ok {
+			t.Fatal("no UNSUBACK")
 		}
-	}
+		a.subscribe("u/#")
+		a.nc.Close()
+		want("on_client_gone a", "on_topic_unsubscribed a u/#", "on_publish a will")
+
+		d := enter(t, b, "d", packet.Connect{SessionExpiry: 1, HasSessionExpiry: true})
+		d.subscribe("t/#")
+		d.write(&packet.Disconnect{})
+		want("on_client_offline d")
+		pub.publish("t/2")
+		want("on_offline_message d t/2")
+		pub.publish("t/3")
+		want("on_message_drop d t/3 queue_full", "on_session_expired d", "on_topic_unsubscribed d t/#")
+
+		// A clean start ends the existing session.
+		k := enter(t, b, "k", packet.Connect{SessionExpiry: 100, HasSessionExpiry: true})
+		k.subscribe("k/#")
+		k.write(&packet.Disconnect{})
+		want("on_client_offline k")
+		enter(t, b, "k", packet.Connect{CleanStart: true})
+		want("on_topic_unsubscribed k k/#")
+
+		enter(t, b, "s", packet.Connect{CleanStart: true, AuthMethod: "METHOD", HasAuthMethod: true})
+		want("on_auth s METHOD")
+
+		for p := hook.Point(0); ; p++ {
+			name := p.String()
+			if _, known := hook.ParsePoint(name); !known {
+				break
+			}
+			called := false
+			r.mu.Lock()
+			for _, l := range r.log {
+				called = called || strings.HasPrefix(l, name+" ")
+			}
+			r.mu.Unlock()
+			if !called {
+				t.Errorf("%s was never called", name)
+			}
+		}
+	})
 }

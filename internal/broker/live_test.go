@@ -328,106 +328,112 @@ func TestRuntimeSettingsAreSeenByTheirUsers(t *testing.T) {
 // A file that a plugin cannot use is refused with the reason; before, the rules of the
 // former one would have stayed in force while set reported success.
 func TestSetRefusesBrokenFiles(t *testing.T) {
-	dir := t.TempDir()
-	good, bad := filepath.Join(dir, "good"), filepath.Join(dir, "bad")
-	writeFile(t, good, "topic a")
-	writeFile(t, bad, "topic a\nnonsense")
-	b := testBroker(t, dir, "plugins.vmq_acl = on", "vmq_acl.acl_file = "+good)
-	defer b.close()
-	for path, want := range map[string]string{
-		bad:                        bad + ":2: expected a line that starts with topic, user or pattern",
-		filepath.Join(dir, "none"): "no such file",
-	} {
-		for _, try := range []bool{true, false} {
-			_, err := b.adminConfig(nil).Settings.Set(t.Context(), admin.SetRequest{Changes: []admin.Change{{Key: "vmq_acl.acl_file", Value: path}}, ValidateOnly: try})
-			if err == nil || !strings.Contains(err.Error(), want) || b.live.Config().String("vmq_acl.acl_file") != good {
-				t.Errorf("%s: %v", path, err)
+	inVirtualTime(t, func(t *testing.T) {
+		dir := t.TempDir()
+		good, bad := filepath.Join(dir, "good"), filepath.Join(dir, "bad")
+		writeFile(t, good, "topic a")
+		writeFile(t, bad, "topic a\nnonsense")
+		b := testBroker(t, dir, "plugins.vmq_acl = on", "vmq_acl.acl_file = "+good)
+		defer b.close()
+		for path, want := range map[string]string{
+			bad:                        bad + ":2: expected a line that starts with topic, user or pattern",
+			filepath.Join(dir, "none"): "no such file",
+		} {
+			for _, try := range []bool{true, false} {
+				_, err := b.adminConfig(nil).Settings.Set(t.Context(), admin.SetRequest{Changes: []admin.Change{{Key: "vmq_acl.acl_file", Value: path}}, ValidateOnly: try})
+				if err == nil || !strings.Contains(err.Error(), want) || b.live.Config().String("vmq_acl.acl_file") != good {
+					t.Errorf("%s: %v", path, err)
+				}
 			}
 		}
-	}
+	})
 }
 
 func TestSetIsAllOrNothing(t *testing.T) {
-	b := testBroker(t, t.TempDir(), "max_client_id_size = 50")
-	defer b.close()
-	api := b.adminConfig(nil).Settings
-	for _, tc := range []struct {
-		changes []admin.Change
-		reason  pb.ErrorReason
-		text    string
-	}{
-		{
-			[]admin.Change{{Key: "max_client_id_size", Value: "60"}, {Key: "max_message_rate", Value: "x"}},
-			pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "max_message_rate: expected an integer",
-		},
-		{[]admin.Change{{Key: "max_client_id_size", Value: "60"}, {Key: "nodename", Value: "a@b"}}, pb.ErrorReason_ERROR_REASON_SETTING_NEEDS_RESTART, "restart"},
-		{
-			[]admin.Change{{Key: "max_client_id_size", Value: "60"}, {Key: "max_client_id_sise", Value: "1"}},
-			pb.ErrorReason_ERROR_REASON_SETTING_UNKNOWN, "did you mean max_client_id_size",
-		},
-	} {
-		_, err := api.Set(t.Context(), admin.SetRequest{Changes: tc.changes})
-		e, ok := errors.AsType[*apierror.Error](err)
-		if !ok || e.Reason != tc.reason || !strings.Contains(err.Error(), tc.text) {
-			t.Errorf("%v", err)
+	inVirtualTime(t, func(t *testing.T) {
+		b := testBroker(t, t.TempDir(), "max_client_id_size = 50")
+		defer b.close()
+		api := b.adminConfig(nil).Settings
+		for _, tc := range []struct {
+			changes []admin.Change
+			reason  pb.ErrorReason
+			text    string
+		}{
+			{
+				[]admin.Change{{Key: "max_client_id_size", Value: "60"}, {Key: "max_message_rate", Value: "x"}},
+				pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "max_message_rate: expected an integer",
+			},
+			{[]admin.Change{{Key: "max_client_id_size", Value: "60"}, {Key: "nodename", Value: "a@b"}}, pb.ErrorReason_ERROR_REASON_SETTING_NEEDS_RESTART, "restart"},
+			{
+				[]admin.Change{{Key: "max_client_id_size", Value: "60"}, {Key: "max_client_id_sise", Value: "1"}},
+				pb.ErrorReason_ERROR_REASON_SETTING_UNKNOWN, "did you mean max_client_id_size",
+			},
+		} {
+			_, err := api.Set(t.Context(), admin.SetRequest{Changes: tc.changes})
+			e, ok := errors.AsType[*apierror.Error](err)
+			if !ok || e.Reason != tc.reason || !strings.Contains(err.Error(), tc.text) {
+				t.Errorf("%v", err)
+			}
 		}
-	}
-	validation := admin.SetRequest{Changes: []admin.Change{{Key: "max_client_id_size", Value: "60"}}, ValidateOnly: true}
-	if got, err := api.Set(t.Context(), validation); err != nil || got[0].Value != "60" || got[0].Former != "50" {
-		t.Error(got, err)
-	}
-	if n := b.settings.load().MaxClientIDSize; n != 50 {
-		t.Errorf("max_client_id_size is %d", n)
-	}
+		validation := admin.SetRequest{Changes: []admin.Change{{Key: "max_client_id_size", Value: "60"}}, ValidateOnly: true}
+		if got, err := api.Set(t.Context(), validation); err != nil || got[0].Value != "60" || got[0].Former != "50" {
+			t.Error(got, err)
+		}
+		if n := b.settings.load().MaxClientIDSize; n != 50 {
+			t.Errorf("max_client_id_size is %d", n)
+		}
+	})
 }
 
 // A value that was set stays when the file is read again. The scope of a reset decides which values
 // it removes.
 func TestResetByScope(t *testing.T) {
-	extra := "retry_interval = 30"
-	b := testBrokerWith(t, logging.Options{}, func() []string { return []string{extra, "topic_max_depth = 10"} }, t.TempDir())
-	defer b.close()
-	api := b.adminConfig(nil).Settings
-	set := func(key, value string, everywhere bool) {
-		t.Helper()
-		if _, err := api.Set(t.Context(), admin.SetRequest{Changes: []admin.Change{{Key: key, Value: value}}, Everywhere: everywhere}); err != nil {
-			t.Fatal(err)
+	inVirtualTime(t, func(t *testing.T) {
+		extra := "retry_interval = 30"
+		b := testBrokerWith(t, logging.Options{}, func() []string { return []string{extra, "topic_max_depth = 10"} }, t.TempDir())
+		defer b.close()
+		api := b.adminConfig(nil).Settings
+		set := func(key, value string, everywhere bool) {
+			t.Helper()
+			if _, err := api.Set(t.Context(), admin.SetRequest{Changes: []admin.Change{{Key: key, Value: value}}, Everywhere: everywhere}); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	set("retry_interval", "5", false)
-	set("max_message_rate", "5", true)
-	set("vmq_acl.acl_reload_interval", "5", false)
-	extra = "retry_interval = 40"
-	b.rereadFile()
-	origins := func() string {
-		list, err := api.List(t.Context(), []string{"retry_interval", "max_message_rate", "vmq_acl.acl_reload_interval"}, "")
-		if err != nil {
-			t.Fatal(err)
+		set("retry_interval", "5", false)
+		set("max_message_rate", "5", true)
+		set("vmq_acl.acl_reload_interval", "5", false)
+		extra = "retry_interval = 40"
+		b.rereadFile()
+		origins := func() string {
+			list, err := api.List(t.Context(), []string{"retry_interval", "max_message_rate", "vmq_acl.acl_reload_interval"}, "")
+			if err != nil {
+				t.Fatal(err)
+			}
+			var out []string
+			for _, s := range list {
+				out = append(out, s.Value+" "+s.Origin.String()[len("SETTING_ORIGIN_"):])
+			}
+			return strings.Join(out, ", ")
 		}
-		var out []string
-		for _, s := range list {
-			out = append(out, s.Value+" "+s.Origin.String()[len("SETTING_ORIGIN_"):])
+		for _, tc := range []struct {
+			reset admin.ResetRequest
+			want  string
+		}{
+			{admin.ResetRequest{Key: "topic_max_depth", Local: true, Global: true}, "5 SET, 5 SET_ALL, 5 SET"},
+			{admin.ResetRequest{Global: true}, "5 SET, 0 DEFAULT, 5 SET"},
+			{admin.ResetRequest{App: "vmq_acl", Local: true}, "5 SET, 0 DEFAULT, 10 DEFAULT"},
+			{admin.ResetRequest{Local: true, Global: true}, "40 FILE, 0 DEFAULT, 10 DEFAULT"},
+		} {
+			if _, err := api.Reset(t.Context(), tc.reset); err != nil || origins() != tc.want {
+				t.Errorf("%+v: %s, want %s (%v)", tc.reset, origins(), tc.want, err)
+			}
 		}
-		return strings.Join(out, ", ")
-	}
-	for _, tc := range []struct {
-		reset admin.ResetRequest
-		want  string
-	}{
-		{admin.ResetRequest{Key: "topic_max_depth", Local: true, Global: true}, "5 SET, 5 SET_ALL, 5 SET"},
-		{admin.ResetRequest{Global: true}, "5 SET, 0 DEFAULT, 5 SET"},
-		{admin.ResetRequest{App: "vmq_acl", Local: true}, "5 SET, 0 DEFAULT, 10 DEFAULT"},
-		{admin.ResetRequest{Local: true, Global: true}, "40 FILE, 0 DEFAULT, 10 DEFAULT"},
-	} {
-		if _, err := api.Reset(t.Context(), tc.reset); err != nil || origins() != tc.want {
-			t.Errorf("%+v: %s, want %s (%v)", tc.reset, origins(), tc.want, err)
+		for _, r := range []admin.ResetRequest{{App: "vmq_nothing"}, {Key: "nothing"}} {
+			if _, err := api.Reset(t.Context(), r); err == nil {
+				t.Errorf("%+v was accepted", r)
+			}
 		}
-	}
-	for _, r := range []admin.ResetRequest{{App: "vmq_nothing"}, {Key: "nothing"}} {
-		if _, err := api.Reset(t.Context(), r); err == nil {
-			t.Errorf("%+v was accepted", r)
-		}
-	}
+	})
 }
 
 func readFile(t *testing.T, path string) string {

@@ -42,48 +42,47 @@ func (c *container) setLimit(t *testing.T, mebibytes int) {
 }
 
 func TestBudgetFollowsTheMemoryLimit(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow; not with -short")
-	}
 	t.Parallel()
-	root, logFile := &container{dir: t.TempDir()}, filepath.Join(t.TempDir(), "log")
-	root.write(t, "proc/meminfo", "MemTotal: 16777216 kB\n")
-	root.setLimit(t, 1000)
-	serve := func(logs logging.Options, setting string) *Broker {
-		cfg, err := config.Parse("test.conf", []byte(testConfig(t.TempDir())+setting), config.Options{})
-		if err != nil {
-			t.Fatal(err)
+	inVirtualTime(t, func(t *testing.T) {
+		root, logFile := &container{dir: t.TempDir()}, filepath.Join(t.TempDir(), "log")
+		root.write(t, "proc/meminfo", "MemTotal: 16777216 kB\n")
+		root.setLimit(t, 1000)
+		serve := func(logs logging.Options, setting string) *Broker {
+			cfg, err := config.Parse("test.conf", []byte(testConfig(t.TempDir())+setting), config.Options{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			sys := chooseSystem(t)
+			sys.Root = root
+			return runBroker(t, newBroker(t, logs, Options{Config: cfg, System: sys}))
 		}
-		sys := operatingSystem()
-		sys.Root, sys.Heap = root, nil // the heap belongs to all tests
-		return runBroker(t, newBroker(t, logs, Options{Config: cfg, System: sys}))
-	}
-	b := serve(logging.Options{Console: "file", ConsoleFile: logging.File{Path: logFile, Keep: 1}}, "")
-	fixed := serve(logging.Options{}, "memory_budget = 300MB\n")
-	expect := func(logged string, mebibytes int64) {
-		t.Helper()
-		poll.Until(t, "the log has "+logged, func() bool {
-			text, _ := os.ReadFile(logFile)
-			return strings.Contains(string(text), logged)
-		})
-		want := mebibytes << 20
-		for name, got := range map[string]int64{
-			"budget": b.budget.Bytes(), "incoming packets": 32 * b.budget.Incoming.Limit(), "link buffer": 8 * int64(b.port.BufferSize()),
-			"retained messages": 8 * b.routing.Load().MaxRetainedMemory, "sessions": 4 * b.quotas.Settings().SessionMemory,
-		} {
-			if got != want {
-				t.Errorf("%s: the size is that for a budget of %d bytes, want %d", name, got, want)
+		b := serve(logging.Options{Console: "file", ConsoleFile: logging.File{Path: logFile, Keep: 1}}, "")
+		fixed := serve(logging.Options{}, "memory_budget = 300MB\n")
+		expect := func(logged string, mebibytes int64) {
+			t.Helper()
+			poll.Until(t, "the log has "+logged, func() bool {
+				text, _ := os.ReadFile(logFile)
+				return strings.Contains(string(text), logged)
+			})
+			want := mebibytes << 20
+			for name, got := range map[string]int64{
+				"budget": b.budget.Bytes(), "incoming packets": 32 * b.budget.Incoming.Limit(), "link buffer": 8 * int64(b.port.BufferSize()),
+				"retained messages": 8 * b.routing.Load().MaxRetainedMemory, "sessions": 4 * b.quotas.Settings().SessionMemory,
+			} {
+				if got != want {
+					t.Errorf("%s: the size is that for a budget of %d bytes, want %d", name, got, want)
+				}
 			}
 		}
-	}
-	root.setLimit(t, 250)
-	expect(fmt.Sprintf("from=%d to=%d", 800<<20, 200<<20), 200)
-	root.lacksFiles.Store(true)
-	expect("could not read the memory limit", 200)
-	root.setLimit(t, 500)
-	root.lacksFiles.Store(false)
-	expect(fmt.Sprintf("from=%d to=%d", 200<<20, 400<<20), 400)
-	if got := fixed.budget.Bytes(); got != 300<<20 {
-		t.Errorf("a budget that is set to 300MB has changed to %d bytes", got)
-	}
+		root.setLimit(t, 250)
+		expect(fmt.Sprintf("from=%d to=%d", 800<<20, 200<<20), 200)
+		root.lacksFiles.Store(true)
+		expect("could not read the memory limit", 200)
+		root.setLimit(t, 500)
+		root.lacksFiles.Store(false)
+		expect(fmt.Sprintf("from=%d to=%d", 200<<20, 400<<20), 400)
+		if got := fixed.budget.Bytes(); got != 300<<20 {
+			t.Errorf("a budget that is set to 300MB has changed to %d bytes", got)
+		}
+	})
 }

@@ -59,60 +59,68 @@ func TestUnreadableMessagesMakeRoom(t *testing.T) {
 }
 
 func TestUnreadableMessagesMakeRoomInBytes(t *testing.T) {
-	b := serveRuledBroker(t, "max_offline_bytes = 4KB")
-	b.leaveOffline("jobs", "open")
-	b.setRule("ann", "jobs", "write")
-	for range 4 {
-		b.producer.publishPayload("jobs", make([]byte, 1100), false)
-	}
-	b.produce("open")
-	b.awaitWaiting(4)
-	ann, _ := b.join("ann", "ann", 600)
-	ann.consume("open")
+	inVirtualTime(t, func(t *testing.T) {
+		b := serveRuledBroker(t, "max_offline_bytes = 4KB")
+		b.leaveOffline("jobs", "open")
+		b.setRule("ann", "jobs", "write")
+		for range 4 {
+			b.producer.publishPayload("jobs", make([]byte, 1100), false)
+		}
+		b.produce("open")
+		b.awaitWaiting(4)
+		ann, _ := b.join("ann", "ann", 600)
+		ann.consume("open")
+	})
 }
 
 func TestDeniedMessagesDoNotStopPublishers(t *testing.T) {
-	b := serveRuledBroker(t, "max_offline_messages = 3", "queue_overflow = refuse", "overflow_wait = 60s")
-	b.leaveOffline("jobs", "open")
-	b.produce(repeatTopic("jobs", 3)...)
-	b.setRule("ann", "jobs", "deny")
-	if !b.producer.isAccepted("open") {
-		t.Fatal("the message was refused")
-	}
-	b.produce(repeatTopic("jobs", 5)...)
-	ann, _ := b.join("ann", "ann", 600)
-	ann.consume("open")
+	inVirtualTime(t, func(t *testing.T) {
+		b := serveRuledBroker(t, "max_offline_messages = 3", "queue_overflow = refuse", "overflow_wait = 60s")
+		b.leaveOffline("jobs", "open")
+		b.produce(repeatTopic("jobs", 3)...)
+		b.setRule("ann", "jobs", "deny")
+		if !b.producer.isAccepted("open") {
+			t.Fatal("the message was refused")
+		}
+		b.produce(repeatTopic("jobs", 5)...)
+		ann, _ := b.join("ann", "ann", 600)
+		ann.consume("open")
+	})
 }
 
 // The connection leaves its permissions to the queue if that has blocked messages.
 func TestRemovedDenyRuleReachesOfflineQueue(t *testing.T) {
-	b := serveRuledBroker(t)
-	ann, _ := b.join("ann", "ann", 600, "jobs", "open")
-	b.setRule("ann", "jobs", "write")
-	b.produce("jobs")
-	b.setRule("ann", "late", "deny")
-	b.setRule("", "late", "readwrite")
-	b.applyDenyRules()
-	b.leave(ann)
-	if _, err := b.sessions.Subscribe(t.Context(), message.SessionID{ClientID: "ann"}, message.Subscription{Filter: "late", QoS: 1}); err != nil {
-		t.Fatal(err)
-	}
-	b.produce("late")
-	b.setRule("ann", "late", "read")
-	b.produce("late", "open")
-	ann, _ = b.join("ann", "ann", 600)
-	ann.consume("late", "open")
+	inVirtualTime(t, func(t *testing.T) {
+		b := serveRuledBroker(t)
+		ann, _ := b.join("ann", "ann", 600, "jobs", "open")
+		b.setRule("ann", "jobs", "write")
+		b.produce("jobs")
+		b.setRule("ann", "late", "deny")
+		b.setRule("", "late", "readwrite")
+		b.applyDenyRules()
+		b.leave(ann)
+		if _, err := b.sessions.Subscribe(t.Context(), message.SessionID{ClientID: "ann"}, message.Subscription{Filter: "late", QoS: 1}); err != nil {
+			t.Fatal(err)
+		}
+		b.produce("late")
+		b.setRule("ann", "late", "read")
+		b.produce("late", "open")
+		ann, _ = b.join("ann", "ann", 600)
+		ann.consume("late", "open")
+	})
 }
 
 func TestOfflineQueueKeepsWhatAnotherListenerAllows(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "acl")
-	writeFile(t, path, "user ann\ntopic deny jobs\n")
-	b := serveRuledBroker(t, "vmq_acl.acl_file = "+path, "listener.tcp.default.authz_plugins = [vmq_users]")
-	if _, err := b.switchPlugin("vmq_acl", true, false); err != nil {
-		t.Fatal(err)
-	}
-	b.leaveOffline("jobs")
-	b.produce("jobs")
-	ann, _ := b.join("ann", "ann", 600)
-	ann.consume("jobs")
+	inVirtualTime(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "acl")
+		writeFile(t, path, "user ann\ntopic deny jobs\n")
+		b := serveRuledBroker(t, "vmq_acl.acl_file = "+path, "listener.tcp.default.authz_plugins = [vmq_users]")
+		if _, err := b.switchPlugin("vmq_acl", true, false); err != nil {
+			t.Fatal(err)
+		}
+		b.leaveOffline("jobs")
+		b.produce("jobs")
+		ann, _ := b.join("ann", "ann", 600)
+		ann.consume("jobs")
+	})
 }

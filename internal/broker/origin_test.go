@@ -56,29 +56,33 @@ var (
 )
 
 func TestOriginPropertiesApplyToOpenConnections(t *testing.T) {
-	b := serveBroker(t, openACL(t)...)
-	oven, watcher := enterOven(t, b), enter(t, b, "watcher", packet.Connect{CleanStart: true})
-	watcher.watch("#")
-	runAdmin(t, b, "", "set", "origin_properties=plant/#", "--all")
-	oven.publishForged("office/1", []byte("21"), false)
-	watcher.expectProperties("office/1", asPublished)
-	oven.publishForged("plant/1", []byte("21"), true)
-	watcher.expectProperties("plant/1", fromOven)
+	inVirtualTime(t, func(t *testing.T) {
+		b := serveBroker(t, openACL(t)...)
+		oven, watcher := enterOven(t, b), enter(t, b, "watcher", packet.Connect{CleanStart: true})
+		watcher.watch("#")
+		runAdmin(t, b, "", "set", "origin_properties=plant/#", "--all")
+		oven.publishForged("office/1", []byte("21"), false)
+		watcher.expectProperties("office/1", asPublished)
+		oven.publishForged("plant/1", []byte("21"), true)
+		watcher.expectProperties("plant/1", fromOven)
 
-	late := enter(t, b, "late", packet.Connect{CleanStart: true})
-	late.watch("plant/#")
-	late.expectProperties("plant/1", fromOven)
+		late := enter(t, b, "late", packet.Connect{CleanStart: true})
+		late.watch("plant/#")
+		late.expectProperties("plant/1", fromOven)
+	})
 }
 
 func TestOriginPropertiesCostNoMessage(t *testing.T) {
-	b := serveBroker(t, append(openACL(t), plantOrigins, "max_message_size = 200")...)
-	roomy := enter(t, b, "roomy", packet.Connect{CleanStart: true})
-	narrow := enter(t, b, "narrow", packet.Connect{CleanStart: true, MaximumPacketSize: 200})
-	roomy.watch("plant/#")
-	narrow.watch("plant/#")
-	enterOven(t, b).publishForged("plant/1", make([]byte, 150), false)
-	roomy.expectProperties("plant/1", fromOven)
-	narrow.expectProperties("plant/1", map[string]string{"unit": "K"})
+	inVirtualTime(t, func(t *testing.T) {
+		b := serveBroker(t, append(openACL(t), plantOrigins, "max_message_size = 200")...)
+		roomy := enter(t, b, "roomy", packet.Connect{CleanStart: true})
+		narrow := enter(t, b, "narrow", packet.Connect{CleanStart: true, MaximumPacketSize: 200})
+		roomy.watch("plant/#")
+		narrow.watch("plant/#")
+		enterOven(t, b).publishForged("plant/1", make([]byte, 150), false)
+		roomy.expectProperties("plant/1", fromOven)
+		narrow.expectProperties("plant/1", map[string]string{"unit": "K"})
+	})
 }
 
 func TestOriginPropertiesReachSinksAndBridges(t *testing.T) {

@@ -40,42 +40,44 @@ func (strict) AuthOnPublish(context.Context, *hook.Publish) (*hook.PublishModifi
 // session reauthorize removes the subscriptions that the plugins now refuse and replaces those that
 // they change, in the routing too.
 func TestReauthorize(t *testing.T) {
-	b := serveBroker(t, "allow_anonymous = on")
-	if err := b.hooks.Attach("strict", strict{}); err != nil {
-		t.Fatal(err)
-	}
-	c := enter(t, b, "c", packet.Connect{CleanStart: true, Username: "bob", HasUsername: true})
-	for _, f := range []string{"secret", "common", "free"} {
-		c.subscribe(f)
-	}
-	id := message.SessionID{ClientID: "c"}
-	for _, tc := range []struct {
-		user              string
-		removed, replaced []string
-		left              []string
-	}{
-		{"bob", nil, nil, []string{"common", "free", "secret"}},
-		{"ann", []string{"secret"}, []string{"common"}, []string{"free", "of/ann"}},
-		{"ann", nil, nil, []string{"free", "of/ann"}},
-	} {
-		removed, replaced, err := b.sessions.Reauthorize(t.Context(), id, tc.user)
-		if err != nil {
+	inVirtualTime(t, func(t *testing.T) {
+		b := serveBroker(t, "allow_anonymous = on")
+		if err := b.hooks.Attach("strict", strict{}); err != nil {
 			t.Fatal(err)
 		}
-		var left []string
-		for _, s := range b.router.Subscriptions(id) {
-			left = append(left, s.Filter)
+		c := enter(t, b, "c", packet.Connect{CleanStart: true, Username: "bob", HasUsername: true})
+		for _, f := range []string{"secret", "common", "free"} {
+			c.subscribe(f)
 		}
-		slices.Sort(left)
-		if d := cmp.Diff([][]string{tc.removed, tc.replaced, tc.left}, [][]string{removed, replaced, left}); d != "" {
-			t.Errorf("as %s: %s", tc.user, d)
+		id := message.SessionID{ClientID: "c"}
+		for _, tc := range []struct {
+			user              string
+			removed, replaced []string
+			left              []string
+		}{
+			{"bob", nil, nil, []string{"common", "free", "secret"}},
+			{"ann", []string{"secret"}, []string{"common"}, []string{"free", "of/ann"}},
+			{"ann", nil, nil, []string{"free", "of/ann"}},
+		} {
+			removed, replaced, err := b.sessions.Reauthorize(t.Context(), id, tc.user)
+			if err != nil {
+				t.Fatal(err)
+			}
+			var left []string
+			for _, s := range b.router.Subscriptions(id) {
+				left = append(left, s.Filter)
+			}
+			slices.Sort(left)
+			if d := cmp.Diff([][]string{tc.removed, tc.replaced, tc.left}, [][]string{removed, replaced, left}); d != "" {
+				t.Errorf("as %s: %s", tc.user, d)
+			}
 		}
-	}
-	pub := enter(t, b, "pub", packet.Connect{CleanStart: true})
-	for _, topic := range []string{"secret", "common", "of/ann"} {
-		pub.publish(topic)
-	}
-	if p, ok := c.read().(*packet.Publish); !ok || p.Topic != "of/ann" {
-		t.Errorf("the client got %+v", p)
-	}
+		pub := enter(t, b, "pub", packet.Connect{CleanStart: true})
+		for _, topic := range []string{"secret", "common", "of/ann"} {
+			pub.publish(topic)
+		}
+		if p, ok := c.read().(*packet.Publish); !ok || p.Topic != "of/ann" {
+			t.Errorf("the client got %+v", p)
+		}
+	})
 }

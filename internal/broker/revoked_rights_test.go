@@ -82,130 +82,144 @@ func (c *client) hangUp() {
 }
 
 func TestRevokedRightWithholdsMessages(t *testing.T) {
-	b := serveRuledBroker(t)
-	clean, _ := b.join("clean", "ann", 0, "jobs", "open")
-	member, _ := b.join("member", "ann", 60, "$share/g/jobs", "open")
-	offline, _ := b.join("offline", "ann", 60, "jobs", "open")
-	offline.hangUp()
-	b.setRule("ann", "jobs", "write")
-	b.produce("jobs", "jobs", "open")
-	offline, _ = b.join("offline", "ann", 60)
-	for _, c := range []*client{clean, member, offline} {
-		c.consume("open")
-	}
-	b.setRule("ann", "jobs", "read")
-	for _, c := range []*client{clean, member, offline} {
-		c.consume("jobs", "jobs")
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		b := serveRuledBroker(t)
+		clean, _ := b.join("clean", "ann", 0, "jobs", "open")
+		member, _ := b.join("member", "ann", 60, "$share/g/jobs", "open")
+		offline, _ := b.join("offline", "ann", 60, "jobs", "open")
+		offline.hangUp()
+		b.setRule("ann", "jobs", "write")
+		b.produce("jobs", "jobs", "open")
+		offline, _ = b.join("offline", "ann", 60)
+		for _, c := range []*client{clean, member, offline} {
+			c.consume("open")
+		}
+		b.setRule("ann", "jobs", "read")
+		for _, c := range []*client{clean, member, offline} {
+			c.consume("jobs", "jobs")
+		}
+	})
 }
 
 func TestRevokedMemberLeavesItsJobsToTheGroup(t *testing.T) {
-	for _, expiry := range []uint32{0, 60} {
-		b := serveRuledBroker(t)
-		ann, _ := b.join("ann", "ann", expiry, "$share/g/jobs")
-		b.produce("jobs", "jobs", "jobs")
-		ann.read() // in flight
-		eve, _ := b.join("eve", "eve", expiry, "$share/g/jobs")
-		b.setRule("eve", "jobs", "write")
-		b.setRule("ann", "jobs", "write")
-		b.setRule("eve", "jobs", "readwrite")
-		b.produce("jobs", "jobs")
-		eve.consume("jobs", "jobs", "jobs", "jobs")
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		for _, expiry := range []uint32{0, 60} {
+			b := serveRuledBroker(t)
+			ann, _ := b.join("ann", "ann", expiry, "$share/g/jobs")
+			b.produce("jobs", "jobs", "jobs")
+			ann.read() // in flight
+			eve, _ := b.join("eve", "eve", expiry, "$share/g/jobs")
+			b.setRule("eve", "jobs", "write")
+			b.setRule("ann", "jobs", "write")
+			b.setRule("eve", "jobs", "readwrite")
+			b.produce("jobs", "jobs")
+			eve.consume("jobs", "jobs", "jobs", "jobs")
+		}
+	})
 }
 
 func TestUnsubscribingExposesNoMessages(t *testing.T) {
-	for _, next := range []string{"bob", "ann"} {
-		b := serveRuledBroker(t)
-		c, _ := b.join("c", "ann", 60, "jobs", "open")
-		b.produce("jobs", "jobs")
-		c.read()
-		if next == "ann" {
-			b.setRule("ann", "jobs", "write")
-		}
-		c.write(&packet.Unsubscribe{PacketID: 2, Filters: []string{"jobs"}})
-		c.read()
-		c.hangUp()
-		for range 2 {
-			c, _ = b.join("c", next, 60)
-			b.produce("open")
-			c.consume("open")
-			poll.Until(t, "the user is recorded", func() bool { s, _ := b.meta.Session(message.SessionID{ClientID: "c"}); return s.User != nil })
+	inVirtualTime(t, func(t *testing.T) {
+		for _, next := range []string{"bob", "ann"} {
+			b := serveRuledBroker(t)
+			c, _ := b.join("c", "ann", 60, "jobs", "open")
+			b.produce("jobs", "jobs")
+			c.read()
+			if next == "ann" {
+				b.setRule("ann", "jobs", "write")
+			}
+			c.write(&packet.Unsubscribe{PacketID: 2, Filters: []string{"jobs"}})
+			c.read()
 			c.hangUp()
+			for range 2 {
+				c, _ = b.join("c", next, 60)
+				b.produce("open")
+				c.consume("open")
+				poll.Until(t, "the user is recorded", func() bool { s, _ := b.meta.Session(message.SessionID{ClientID: "c"}); return s.User != nil })
+				c.hangUp()
+			}
+			b.setRule("ann", "jobs", "read")
+			c, _ = b.join("c", "ann", 60)
+			c.write(&packet.Subscribe{PacketID: 1, Subscriptions: []message.Subscription{{Filter: "jobs", QoS: 1}}})
+			c.consume("jobs", "jobs")
 		}
-		b.setRule("ann", "jobs", "read")
-		c, _ = b.join("c", "ann", 60)
-		c.write(&packet.Subscribe{PacketID: 1, Subscriptions: []message.Subscription{{Filter: "jobs", QoS: 1}}})
-		c.consume("jobs", "jobs")
-	}
+	})
 }
 
 func TestSuspensionEndsWithANewSession(t *testing.T) {
-	b := serveRuledBroker(t, "max_subscription_suspension = 1s")
-	c, _ := b.join("c", "ann", 60, "jobs")
-	b.setRule("ann", "jobs", "write")
-	b.produce("jobs")
-	if d, ok := c.read().(*packet.Disconnect); !ok || d.Reason != packet.NotAuthorized {
-		t.Fatalf("got %+v", d)
-	}
-	id := message.SessionID{ClientID: "c"}
-	if _, isPresent := b.join("c", "ann", 60); isPresent || b.router.CountSubscriptions(id) != 0 || b.queues.Get(id).Waiting() != 1 {
-		t.Errorf("session present %v, subscriptions %v, %d messages", isPresent, b.router.Subscriptions(id), b.queues.Get(id).Waiting())
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		b := serveRuledBroker(t, "max_subscription_suspension = 1s")
+		c, _ := b.join("c", "ann", 60, "jobs")
+		b.setRule("ann", "jobs", "write")
+		b.produce("jobs")
+		if d, ok := c.read().(*packet.Disconnect); !ok || d.Reason != packet.NotAuthorized {
+			t.Fatalf("got %+v", d)
+		}
+		id := message.SessionID{ClientID: "c"}
+		if _, isPresent := b.join("c", "ann", 60); isPresent || b.router.CountSubscriptions(id) != 0 || b.queues.Get(id).Waiting() != 1 {
+			t.Errorf("session present %v, subscriptions %v, %d messages", isPresent, b.router.Subscriptions(id), b.queues.Get(id).Waiting())
+		}
+	})
 }
 
 func TestResumingWithoutReauthorization(t *testing.T) {
-	b := serveRuledBroker(t, "reauthorize_on_resume = off")
-	id := message.SessionID{ClientID: "c"}
-	c, _ := b.join("c", "bob", 60)
-	if _, err := b.sessions.Subscribe(t.Context(), id, message.Subscription{Filter: "jobs", QoS: 1}); err != nil {
-		t.Fatal(err)
-	}
-	c.hangUp()
-	b.produce("jobs")
-	c, _ = b.join("c", "bob", 60)
-	c.consume("jobs")
+	inVirtualTime(t, func(t *testing.T) {
+		b := serveRuledBroker(t, "reauthorize_on_resume = off")
+		id := message.SessionID{ClientID: "c"}
+		c, _ := b.join("c", "bob", 60)
+		if _, err := b.sessions.Subscribe(t.Context(), id, message.Subscription{Filter: "jobs", QoS: 1}); err != nil {
+			t.Fatal(err)
+		}
+		c.hangUp()
+		b.produce("jobs")
+		c, _ = b.join("c", "bob", 60)
+		c.consume("jobs")
+	})
 }
 
 func TestWillNeedsCurrentRights(t *testing.T) {
-	b := serveRuledBroker(t)
-	watcher, _ := b.join("watcher", "eve", 0, "jobs", "open")
-	connect := func(id, user, topic string) *client {
-		return enter(t, b.Broker, id, packet.Connect{Username: user, HasUsername: true, Will: &packet.Will{Topic: topic, QoS: 1}})
-	}
-	revoked, allowed := connect("revoked", "ann", "jobs"), connect("allowed", "ann", "open")
-	connect("banned", "eve", "jobs")
-	b.setRule("ann", "jobs", "read")
-	revoked.nc.Close()
-	if _, err := b.bans.Add(t.Context(), ban.Ban{Target: ban.Target{Kind: ban.ByClient, Name: "banned"}}); err != nil {
-		t.Fatal(err)
-	}
-	for _, id := range []string{"revoked", "banned"} {
-		poll.Until(t, "the will is finished", func() bool { _, ok := b.meta.Will(message.SessionID{ClientID: id}); return !ok })
-	}
-	allowed.nc.Close()
-	watcher.consume("open")
+	inVirtualTime(t, func(t *testing.T) {
+		b := serveRuledBroker(t)
+		watcher, _ := b.join("watcher", "eve", 0, "jobs", "open")
+		connect := func(id, user, topic string) *client {
+			return enter(t, b.Broker, id, packet.Connect{Username: user, HasUsername: true, Will: &packet.Will{Topic: topic, QoS: 1}})
+		}
+		revoked, allowed := connect("revoked", "ann", "jobs"), connect("allowed", "ann", "open")
+		connect("banned", "eve", "jobs")
+		b.setRule("ann", "jobs", "read")
+		revoked.nc.Close()
+		if _, err := b.bans.Add(t.Context(), ban.Ban{Target: ban.Target{Kind: ban.ByClient, Name: "banned"}}); err != nil {
+			t.Fatal(err)
+		}
+		for _, id := range []string{"revoked", "banned"} {
+			poll.Until(t, "the will is finished", func() bool { _, ok := b.meta.Will(message.SessionID{ClientID: id}); return !ok })
+		}
+		allowed.nc.Close()
+		watcher.consume("open")
+	})
 }
 
 func TestDryRunsWarnOfConsequences(t *testing.T) {
-	b := serveRuledBroker(t)
-	runAdmin(t, b.Broker, "one", "user", "add", "ann", "--password-stdin")
-	offline, _ := b.join("offline", "ann", 60, "jobs", "$share/g/jobs")
-	offline.hangUp()
-	b.join("online", "ann", 0, "open")
-	b.join("other", "eve", 60, "jobs")
-	b.produce("jobs")
-	for command, want := range map[string]string{
-		"acl delete user=ann topic=jobs":                "lose the rule for a subscription: 1 (queued messages: 1)",
-		"acl add --all-clients topic=open access=write": "lose the rule for a subscription: 1 (queued messages: 0)",
-		"user delete ann":                               "keep collecting messages: 1 (queued messages: 1)",
-		"user passwd ann --password-stdin":              "with the old password: 1 ",
-		"ban add user=ann":                              "keep collecting messages: 1 (queued messages: 1)",
-		"ban add user=ann mountpoint=m":                 "in other mountpoints: 1 ",
-		"user import acl-file=-":                        "line 1 of the ACL file: the topic lines before the first user line apply to all clients",
-	} {
-		if _, stderr := runAdmin(t, b.Broker, "topic #", strings.Fields(command+" --dry-run")...); !strings.Contains(stderr, want) {
-			t.Errorf("%s: %q, want %q", command, stderr, want)
+	inVirtualTime(t, func(t *testing.T) {
+		b := serveRuledBroker(t)
+		runAdmin(t, b.Broker, "one", "user", "add", "ann", "--password-stdin")
+		offline, _ := b.join("offline", "ann", 60, "jobs", "$share/g/jobs")
+		offline.hangUp()
+		b.join("online", "ann", 0, "open")
+		b.join("other", "eve", 60, "jobs")
+		b.produce("jobs")
+		for command, want := range map[string]string{
+			"acl delete user=ann topic=jobs":                "lose the rule for a subscription: 1 (queued messages: 1)",
+			"acl add --all-clients topic=open access=write": "lose the rule for a subscription: 1 (queued messages: 0)",
+			"user delete ann":                               "keep collecting messages: 1 (queued messages: 1)",
+			"user passwd ann --password-stdin":              "with the old password: 1 ",
+			"ban add user=ann":                              "keep collecting messages: 1 (queued messages: 1)",
+			"ban add user=ann mountpoint=m":                 "in other mountpoints: 1 ",
+			"user import acl-file=-":                        "line 1 of the ACL file: the topic lines before the first user line apply to all clients",
+		} {
+			if _, stderr := runAdmin(t, b.Broker, "topic #", strings.Fields(command+" --dry-run")...); !strings.Contains(stderr, want) {
+				t.Errorf("%s: %q, want %q", command, stderr, want)
+			}
 		}
-	}
+	})
 }

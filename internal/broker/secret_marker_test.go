@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"os"
@@ -10,6 +11,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	"google.golang.org/grpc"
 
 	"github.com/mqadmin/mqadmin/internal/cli"
 	"github.com/mqadmin/mqadmin/internal/config"
@@ -57,8 +60,11 @@ func TestMistypedLinesShowNoSecret(t *testing.T) {
 // runAdmin returns both outputs of a command.
 func runAdmin(t *testing.T, b *Broker, input string, args ...string) (stdout, stderr string) {
 	var out, notes strings.Builder
-	cli.Run(t.Context(), append([]string{"mqadmin", "--socket", b.cfg.String("admin.socket")}, args...),
-		cli.System{In: strings.NewReader(input), Out: &out, Err: &notes, Getenv: func(string) string { return "" }})
+	sys := cli.System{In: strings.NewReader(input), Out: &out, Err: &notes, Getenv: func(string) string { return "" }}
+	if isVirtual(t) {
+		sys.Dial = func(context.Context) (grpc.ClientConnInterface, error) { return adminConn(t, b), nil }
+	}
+	cli.Run(t.Context(), append([]string{"mqadmin", "--socket", b.cfg.String("admin.socket")}, args...), sys)
 	return out.String(), notes.String()
 }
 
@@ -130,16 +136,18 @@ func expectNoMarkerOnPages(t *testing.T, base string) {
 }
 
 func TestExportWarnsOfSecretsOrOmitsThem(t *testing.T) {
-	b := serveBroker(t)
-	runAdmin(t, b, "", "set", "--all", "graphite_api_key="+secretMarker)
-	if stdout, stderr := runAdmin(t, b, "", "export"); !strings.Contains(stdout, secretMarker) || !strings.Contains(stderr, "graphite_api_key") {
-		t.Errorf("%s%s", stdout, stderr)
-	}
-	for _, format := range []string{"yaml", "json", "jsonl", "api"} {
-		file, stderr := runAdmin(t, b, "", "export", "--omit-secrets", "-o", format)
-		expectNoMarker(t, format, file)
-		if stdout, more := runAdmin(t, b, file, "apply", "-f", "-", "--prune", "--yes"); stdout+stderr+more != "Nothing changed\n" {
-			t.Errorf("%s: %s%s%s", format, stdout, stderr, more)
+	inVirtualTime(t, func(t *testing.T) {
+		b := serveBroker(t)
+		runAdmin(t, b, "", "set", "--all", "graphite_api_key="+secretMarker)
+		if stdout, stderr := runAdmin(t, b, "", "export"); !strings.Contains(stdout, secretMarker) || !strings.Contains(stderr, "graphite_api_key") {
+			t.Errorf("%s%s", stdout, stderr)
 		}
-	}
+		for _, format := range []string{"yaml", "json", "jsonl", "api"} {
+			file, stderr := runAdmin(t, b, "", "export", "--omit-secrets", "-o", format)
+			expectNoMarker(t, format, file)
+			if stdout, more := runAdmin(t, b, file, "apply", "-f", "-", "--prune", "--yes"); stdout+stderr+more != "Nothing changed\n" {
+				t.Errorf("%s: %s%s%s", format, stdout, stderr, more)
+			}
+		}
+	})
 }

@@ -54,66 +54,70 @@ func TestAdminCertificatesAreReadAgain(t *testing.T) {
 
 // A renewal that forgets the key leaves the former certificate in use. The list must show that one, and the failure.
 func TestCertificatesInUseAreListed(t *testing.T) {
-	a := certtest.NewCA()
-	cert, key := a.Issue("", certtest.Hosts("former")).Files(t)
-	b := testBroker(t, t.TempDir(), "admin.certfile = "+cert, "admin.keyfile = "+key)
-	defer b.close()
-	if _, err := b.adminTLS(); err != nil {
-		t.Fatal(err)
-	}
-	expect := func(when, name string, failures int) {
-		t.Helper()
-		list, failed, err := b.adminConfig(nil).Certificates.List(t.Context())
-		if err != nil || len(list) != 1 || list[0].GetSan()[0] != name || len(failed) != failures {
-			t.Errorf("%s: certificates %v, failures %v, %v", when, list, failed, err)
-		}
-	}
-	newCert, newKey := a.Issue("", certtest.Hosts("renewed")).Files(t)
-	for _, step := range []struct {
-		from, to, inUse string
-		failures        int
-	}{{newCert, cert, "former", 1}, {newKey, key, "renewed", 0}, {key, key + ".moved", "renewed", 1}} {
-		if err := os.Rename(step.from, step.to); err != nil {
+	inVirtualTime(t, func(t *testing.T) {
+		a := certtest.NewCA()
+		cert, key := a.Issue("", certtest.Hosts("former")).Files(t)
+		b := testBroker(t, t.TempDir(), "admin.certfile = "+cert, "admin.keyfile = "+key)
+		defer b.close()
+		if _, err := b.adminTLS(); err != nil {
 			t.Fatal(err)
 		}
-		if step.failures > 0 {
-			expect("before a reload of "+step.to, step.inUse, step.failures)
+		expect := func(when, name string, failures int) {
+			t.Helper()
+			list, failed, err := b.adminConfig(nil).Certificates.List(t.Context())
+			if err != nil || len(list) != 1 || list[0].GetSan()[0] != name || len(failed) != failures {
+				t.Errorf("%s: certificates %v, failures %v, %v", when, list, failed, err)
+			}
 		}
-		_ = b.reloadSecrets()
-		expect("after a reload of "+step.to, step.inUse, step.failures)
-	}
+		newCert, newKey := a.Issue("", certtest.Hosts("renewed")).Files(t)
+		for _, step := range []struct {
+			from, to, inUse string
+			failures        int
+		}{{newCert, cert, "former", 1}, {newKey, key, "renewed", 0}, {key, key + ".moved", "renewed", 1}} {
+			if err := os.Rename(step.from, step.to); err != nil {
+				t.Fatal(err)
+			}
+			if step.failures > 0 {
+				expect("before a reload of "+step.to, step.inUse, step.failures)
+			}
+			_ = b.reloadSecrets()
+			expect("after a reload of "+step.to, step.inUse, step.failures)
+		}
+	})
 }
 
 // listener.vmqs.*.crlfile: a node with a revoked certificate is refused as soon as the list has it.
 func TestRevokedNodesAreRefused(t *testing.T) {
-	a, dir := certtest.NewCA(), t.TempDir()
-	own := a.Issue("node")
-	cert, key := own.FilesIn(t, dir, "broker")
-	crl := filepath.Join(dir, "crl.pem")
-	list := func(revoked ...*certtest.Certificate) {
-		writeFile(t, crl, string(a.CRL(revoked...)))
-	}
-	list()
-	b := testBroker(t, t.TempDir())
-	defer b.close()
-	p, err := b.peerTLS(config.Listener{Type: "vmqs", Name: "a", TLS: &config.TLS{CertFile: cert, KeyFile: key, CAFile: a.File(t), CRLFile: crl}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	chains := [][]*x509.Certificate{{own.X509, a.X509}}
-	if err := p.Check(chains); err != nil {
-		t.Error(err)
-	}
-	list(own)
-	if err := b.reloadSecrets(); err != nil {
-		t.Fatal(err)
-	}
-	if err := p.Check(chains); err == nil || !strings.Contains(err.Error(), "revoked") {
-		t.Error(err)
-	}
-	if _, err := own.X509.Verify(x509.VerifyOptions{Roots: p.CA(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}); err != nil {
-		t.Error(err)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		a, dir := certtest.NewCA(), t.TempDir()
+		own := a.Issue("node")
+		cert, key := own.FilesIn(t, dir, "broker")
+		crl := filepath.Join(dir, "crl.pem")
+		list := func(revoked ...*certtest.Certificate) {
+			writeFile(t, crl, string(a.CRL(revoked...)))
+		}
+		list()
+		b := testBroker(t, t.TempDir())
+		defer b.close()
+		p, err := b.peerTLS(config.Listener{Type: "vmqs", Name: "a", TLS: &config.TLS{CertFile: cert, KeyFile: key, CAFile: a.File(t), CRLFile: crl}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		chains := [][]*x509.Certificate{{own.X509, a.X509}}
+		if err := p.Check(chains); err != nil {
+			t.Error(err)
+		}
+		list(own)
+		if err := b.reloadSecrets(); err != nil {
+			t.Fatal(err)
+		}
+		if err := p.Check(chains); err == nil || !strings.Contains(err.Error(), "revoked") {
+			t.Error(err)
+		}
+		if _, err := own.X509.Verify(x509.VerifyOptions{Roots: p.CA(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 func TestListenerSendsIntermediatesOfCAFile(t *testing.T) {

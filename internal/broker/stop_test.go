@@ -1,7 +1,7 @@
 package broker
 
 import (
-	"context"
+	"cmp"
 	"fmt"
 	"strings"
 	"testing"
@@ -44,7 +44,7 @@ func newBroker(t testing.TB, logs logging.Options, o Options) *Broker {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = log.Close() })
-	o.Logger = log
+	o.Logger, o.System = log, cmp.Or(o.System, chooseSystem(t))
 	b, err := New(o)
 	if err != nil {
 		t.Fatal(err)
@@ -61,37 +61,41 @@ func testConfig(dir string) string {
 // connect sends CONNECT and waits for its answer.
 func connect(t testing.TB, address, client string, clean bool) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	c, _, err := mqtttest.Join(ctx, address, &packet.Connect{Version: 4, ClientID: client, CleanStart: clean, KeepAlive: 60})
+	conn, err := dial(t, "tcp", address)
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { c.Close() })
+	t.Cleanup(func() { conn.Close() })
+	c := &mqtttest.Conn{Conn: conn, Timeout: time.Minute}
+	if _, err := c.Connect(&packet.Connect{Version: 4, ClientID: client, CleanStart: clean, KeepAlive: 60}); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // The ends of connections that a stop closes are registered in the cluster before the node has
 // stopped, so it need not be declared down first.
 func TestStopNotesTheEndsOfConnections(t *testing.T) {
-	dir := t.TempDir()
-	b := testBroker(t, dir)
-	running := runner.Start(t, b)
-	const clients = 20
-	for i := range clients {
-		connect(t, b.mqttAddresses(), fmt.Sprint("clean", i), true)
-		connect(t, b.mqttAddresses(), fmt.Sprint("kept", i), false)
-	}
-	if err := running.Stop(); err != nil {
-		t.Fatal(err)
-	}
-	again := testBroker(t, dir)
-	defer again.close()
-	for i := range clients {
-		if _, ok := again.meta.Session(message.SessionID{ClientID: fmt.Sprint("clean", i)}); ok {
-			t.Errorf("clean%d is still registered", i)
+	inVirtualTime(t, func(t *testing.T) {
+		dir := t.TempDir()
+		b := testBroker(t, dir)
+		running := runner.Start(t, b)
+		const clients = 20
+		for i := range clients {
+			connect(t, b.mqttAddresses(), fmt.Sprint("clean", i), true)
+			connect(t, b.mqttAddresses(), fmt.Sprint("kept", i), false)
 		}
-		if s, ok := again.meta.Session(message.SessionID{ClientID: fmt.Sprint("kept", i)}); !ok || s.IsConnected() {
-			t.Errorf("kept%d is registered as connected", i)
+		if err := running.Stop(); err != nil {
+			t.Fatal(err)
 		}
-	}
+		again := testBroker(t, dir)
+		defer again.close()
+		for i := range clients {
+			if _, ok := again.meta.Session(message.SessionID{ClientID: fmt.Sprint("clean", i)}); ok {
+				t.Errorf("clean%d is still registered", i)
+			}
+			if s, ok := again.meta.Session(message.SessionID{ClientID: fmt.Sprint("kept", i)}); !ok || s.IsConnected() {
+				t.Errorf("kept%d is registered as connected", i)
+			}
+		}
+	})
 }

@@ -87,73 +87,81 @@ func (b tokenBroker) wantSubscriptions(when string, want ...string) {
 
 // A session keeps only the subscriptions, and the queued messages, that its newest token allows.
 func TestNarrowerTokenOnResuming(t *testing.T) {
-	b := serveTokenBroker(t)
-	c, _ := b.resumeWithToken("a", "b")
-	b.subscribeAndLeave(c, "a", "b")
-	publisher := enter(t, b.Broker, "publisher", packet.Connect{Password: b.tokenFor("#"), HasPassword: true})
-	publisher.publish("a")
-	publisher.publish("b")
+	inVirtualTime(t, func(t *testing.T) {
+		b := serveTokenBroker(t)
+		c, _ := b.resumeWithToken("a", "b")
+		b.subscribeAndLeave(c, "a", "b")
+		publisher := enter(t, b.Broker, "publisher", packet.Connect{Password: b.tokenFor("#"), HasPassword: true})
+		publisher.publish("a")
+		publisher.publish("b")
 
-	c, ack := b.resumeWithToken("b")
-	if p, ok := c.read().(*packet.Publish); !ok || p.Topic != "b" || ack.SessionPresent {
-		t.Errorf("%+v, then %+v", ack, p)
-	}
-	b.wantSubscriptions("with fewer rights", "b")
-	if _, ack := b.resumeWithToken("b"); !ack.SessionPresent {
-		t.Errorf("with the same rights: %+v", ack)
-	}
-	b.resumeWithToken()
-	b.wantSubscriptions("without rights")
+		c, ack := b.resumeWithToken("b")
+		if p, ok := c.read().(*packet.Publish); !ok || p.Topic != "b" || ack.SessionPresent {
+			t.Errorf("%+v, then %+v", ack, p)
+		}
+		b.wantSubscriptions("with fewer rights", "b")
+		if _, ack := b.resumeWithToken("b"); !ack.SessionPresent {
+			t.Errorf("with the same rights: %+v", ack)
+		}
+		b.resumeWithToken()
+		b.wantSubscriptions("without rights")
+	})
 }
 
 func TestNarrowerTokenByAuth(t *testing.T) {
-	b := serveTokenBroker(t)
-	c, _ := b.resume(packet.Connect{HasAuthMethod: true, AuthMethod: "OAUTH2-JWT", AuthData: b.tokenFor("a", "b")})
-	c.subscribe("a")
-	c.subscribe("b")
-	c.write(&packet.Auth{Reason: packet.ReAuthenticate, Method: "OAUTH2-JWT", Data: b.tokenFor("b")})
-	if a, ok := c.read().(*packet.Auth); !ok || a.Reason != packet.Success {
-		t.Fatalf("%+v", a)
-	}
-	b.wantSubscriptions("after AUTH", "b")
+	inVirtualTime(t, func(t *testing.T) {
+		b := serveTokenBroker(t)
+		c, _ := b.resume(packet.Connect{HasAuthMethod: true, AuthMethod: "OAUTH2-JWT", AuthData: b.tokenFor("a", "b")})
+		c.subscribe("a")
+		c.subscribe("b")
+		c.write(&packet.Auth{Reason: packet.ReAuthenticate, Method: "OAUTH2-JWT", Data: b.tokenFor("b")})
+		if a, ok := c.read().(*packet.Auth); !ok || a.Reason != packet.Success {
+			t.Fatalf("%+v", a)
+		}
+		b.wantSubscriptions("after AUTH", "b")
+	})
 }
 
 func TestNarrowerTokenCannotShareSession(t *testing.T) {
-	b := serveTokenBroker(t, "allow_multiple_sessions = on")
-	c, _ := b.resumeWithToken("a", "b")
-	c.subscribe("a")
-	if _, ack := b.resumeWithToken("b"); ack.Reason != packet.NotAuthorized {
-		t.Errorf("%+v", ack)
-	}
-	b.wantSubscriptions("after the refusal", "a")
+	inVirtualTime(t, func(t *testing.T) {
+		b := serveTokenBroker(t, "allow_multiple_sessions = on")
+		c, _ := b.resumeWithToken("a", "b")
+		c.subscribe("a")
+		if _, ack := b.resumeWithToken("b"); ack.Reason != packet.NotAuthorized {
+			t.Errorf("%+v", ack)
+		}
+		b.wantSubscriptions("after the refusal", "a")
+	})
 }
 
 // The broker does not have the token of an offline client, so it postpones the decision to the next CONNECT.
 func TestReauthorizeOfflineBesideTokens(t *testing.T) {
-	acl := tempFile(t, "acl", "topic a\n")
-	b := serveTokenBroker(t, "plugins.vmq_acl = on", "vmq_acl.acl_file = "+acl,
-		"plugins.vmq_passwd = on", "vmq_passwd.password_file = "+passwordFile(t, "alice", "sesame"))
-	c, _ := b.resumeWithToken("b")
-	b.subscribeAndLeave(c, "a", "b")
-	if _, _, err := b.sessions.Reauthorize(t.Context(), devSession, "ann"); !errors.Is(err, hook.ErrUndecided) {
-		t.Errorf("a client with a token: %v", err)
-	}
-	if _, ack := b.resumeWithToken("b"); !ack.SessionPresent {
-		t.Errorf("%+v", ack)
-	}
-	b.wantSubscriptions("with the same token", "a", "b")
+	inVirtualTime(t, func(t *testing.T) {
+		acl := tempFile(t, "acl", "topic a\n")
+		b := serveTokenBroker(t, "plugins.vmq_acl = on", "vmq_acl.acl_file = "+acl,
+			"plugins.vmq_passwd = on", "vmq_passwd.password_file = "+passwordFile(t, "alice", "sesame"))
+		c, _ := b.resumeWithToken("b")
+		b.subscribeAndLeave(c, "a", "b")
+		if _, _, err := b.sessions.Reauthorize(t.Context(), devSession, "ann"); !errors.Is(err, hook.ErrUndecided) {
+			t.Errorf("a client with a token: %v", err)
+		}
+		if _, ack := b.resumeWithToken("b"); !ack.SessionPresent {
+			t.Errorf("%+v", ack)
+		}
+		b.wantSubscriptions("with the same token", "a", "b")
 
-	alice := packet.Connect{Username: "alice", HasUsername: true, Password: []byte("sesame"), HasPassword: true, CleanStart: true}
-	c, _ = b.resume(alice)
-	b.subscribeAndLeave(c, "a")
-	writeFile(t, acl, "topic other\n")
-	b.Reload()
-	if _, _, err := b.sessions.Reauthorize(t.Context(), devSession, "alice"); !errors.Is(err, hook.ErrUndecided) {
-		t.Errorf("a client with a password: %v", err)
-	}
-	alice.CleanStart = false
-	b.resume(alice)
-	b.wantSubscriptions("after the right was revoked")
+		alice := packet.Connect{Username: "alice", HasUsername: true, Password: []byte("sesame"), HasPassword: true, CleanStart: true}
+		c, _ = b.resume(alice)
+		b.subscribeAndLeave(c, "a")
+		writeFile(t, acl, "topic other\n")
+		b.Reload()
+		if _, _, err := b.sessions.Reauthorize(t.Context(), devSession, "alice"); !errors.Is(err, hook.ErrUndecided) {
+			t.Errorf("a client with a password: %v", err)
+		}
+		alice.CleanStart = false
+		b.resume(alice)
+		b.wantSubscriptions("after the right was revoked")
+	})
 }
 
 // A plugin that fails is no reason to remove subscriptions.

@@ -16,36 +16,38 @@ import (
 )
 
 func TestDeletionsReachConnectedClients(t *testing.T) {
-	b := serveBroker(t, "allow_anonymous = off", "plugins.vmq_acl = off")
-	service := b.users.newService()
-	must := func(_ *pb.ChangeReport, err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
+	inVirtualTime(t, func(t *testing.T) {
+		b := serveBroker(t, "allow_anonymous = off", "plugins.vmq_acl = off")
+		service := b.users.newService()
+		must := func(_ *pb.ChangeReport, err error) {
+			t.Helper()
+			if err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	clients := map[string]*client{}
-	for _, name := range []string{"ann", "bob"} {
-		must(service.AddUser(t.Context(), &pb.AddUserRequest{Name: name, Password: "secret"}))
-		must(service.AddRule(t.Context(), &pb.AddRuleRequest{User: name, Topic: "a/#", Access: "read"}))
-		c := dialClient(t, "tcp", addressOf(t, b, "listener.tcp.default"))
-		if c.connect(5, name, name, "secret").Failed() || c.subscribe("a/1").Failed() || !c.publish("a/1").Failed() {
-			t.Fatalf("%s does not have exactly the access of the rule", name)
+		clients := map[string]*client{}
+		for _, name := range []string{"ann", "bob"} {
+			must(service.AddUser(t.Context(), &pb.AddUserRequest{Name: name, Password: "secret"}))
+			must(service.AddRule(t.Context(), &pb.AddRuleRequest{User: name, Topic: "a/#", Access: "read"}))
+			c := dialClient(t, "tcp", addressOf(t, b, "listener.tcp.default"))
+			if c.connect(5, name, name, "secret").Failed() || c.subscribe("a/1").Failed() || !c.publish("a/1").Failed() {
+				t.Fatalf("%s does not have exactly the access of the rule", name)
+			}
+			clients[name] = c
 		}
-		clients[name] = c
-	}
 
-	must(service.DeleteRule(t.Context(), &pb.DeleteRuleRequest{User: "ann", Topic: "a/#"}))
-	must(service.DeleteUser(t.Context(), &pb.DeleteUserRequest{Name: "ann"}))
-	if d, ok := clients["ann"].read().(*packet.Disconnect); !ok || d.Reason != packet.AdministrativeAction {
-		t.Errorf("ann got %v", d)
-	}
-	if !dialClient(t, "tcp", addressOf(t, b, "listener.tcp.default")).connect(5, "ann", "ann", "secret").Failed() {
-		t.Error("ann can log in again")
-	}
-	if clients["bob"].subscribe("a/2").Failed() || len(b.router.Subscriptions(message.SessionID{ClientID: "bob"})) != 2 {
-		t.Error("bob is affected")
-	}
+		must(service.DeleteRule(t.Context(), &pb.DeleteRuleRequest{User: "ann", Topic: "a/#"}))
+		must(service.DeleteUser(t.Context(), &pb.DeleteUserRequest{Name: "ann"}))
+		if d, ok := clients["ann"].read().(*packet.Disconnect); !ok || d.Reason != packet.AdministrativeAction {
+			t.Errorf("ann got %v", d)
+		}
+		if !dialClient(t, "tcp", addressOf(t, b, "listener.tcp.default")).connect(5, "ann", "ann", "secret").Failed() {
+			t.Error("ann can log in again")
+		}
+		if clients["bob"].subscribe("a/2").Failed() || len(b.router.Subscriptions(message.SessionID{ClientID: "bob"})) != 2 {
+			t.Error("bob is affected")
+		}
+	})
 }
 
 // Files of a few megabytes with very short entries need more than the whole budget. They are invalid too, which only

@@ -67,7 +67,7 @@ type client struct {
 
 func dialClient(t *testing.T, network, address string) *client {
 	t.Helper()
-	nc, err := net.Dial(network, address)
+	nc, err := dial(t, network, address)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -184,44 +184,46 @@ func passwordFile(t *testing.T, user, password string) string {
 // Each listener asks its own plugins; allow_anonymous_override opens one of
 // them only.
 func TestListenersHaveTheirOwnChains(t *testing.T) {
-	acl := filepath.Join(t.TempDir(), "vmq.acl")
-	writeFile(t, acl, "topic open/#\n")
-	b := serveBroker(
-		t, "allow_anonymous = off", "plugins.vmq_passwd = on", "vmq_passwd.password_file = "+passwordFile(t, "alice", "secret"),
-		"plugins.vmq_acl = on", "vmq_acl.acl_file = "+acl,
-		"listener.tcp.own = 127.0.0.1:0", "listener.tcp.own.auth_plugins = [vmq_passwd]", "listener.tcp.own.authz_plugins = [vmq_passwd]",
-		"listener.tcp.free = 127.0.0.1:0", "listener.tcp.free.allow_anonymous_override = on",
-		"listener.tcp.other = 127.0.0.1:0", "listener.tcp.other.auth_plugins = [vmq_acl]",
-	)
-	dial := func(name string) *client { return dialClient(t, "tcp", addressOf(t, b, "listener.tcp."+name)) }
-	for _, c := range []struct {
-		listener, user, password string
-		want                     packet.Reason
-	}{
-		{"default", "", "", packet.NotAuthorized},
-		{"default", "alice", "secret", packet.Success},
-		{"default", "alice", "wrong", packet.BadUserNameOrPassword},
-		{"own", "alice", "secret", packet.Success},
-		{"own", "", "", packet.NotAuthorized},
-		{"free", "", "", packet.Success},
-		{"other", "alice", "secret", packet.NotAuthorized}, // vmq_acl admits no client
-	} {
-		if got := dial(c.listener).connect(5, "c-"+c.listener, c.user, c.password); got != c.want {
-			t.Errorf("%s as %q: %s, want %s", c.listener, c.user, got, c.want)
+	inVirtualTime(t, func(t *testing.T) {
+		acl := filepath.Join(t.TempDir(), "vmq.acl")
+		writeFile(t, acl, "topic open/#\n")
+		b := serveBroker(
+			t, "allow_anonymous = off", "plugins.vmq_passwd = on", "vmq_passwd.password_file = "+passwordFile(t, "alice", "secret"),
+			"plugins.vmq_acl = on", "vmq_acl.acl_file = "+acl,
+			"listener.tcp.own = 127.0.0.1:0", "listener.tcp.own.auth_plugins = [vmq_passwd]", "listener.tcp.own.authz_plugins = [vmq_passwd]",
+			"listener.tcp.free = 127.0.0.1:0", "listener.tcp.free.allow_anonymous_override = on",
+			"listener.tcp.other = 127.0.0.1:0", "listener.tcp.other.auth_plugins = [vmq_acl]",
+		)
+		dial := func(name string) *client { return dialClient(t, "tcp", addressOf(t, b, "listener.tcp."+name)) }
+		for _, c := range []struct {
+			listener, user, password string
+			want                     packet.Reason
+		}{
+			{"default", "", "", packet.NotAuthorized},
+			{"default", "alice", "secret", packet.Success},
+			{"default", "alice", "wrong", packet.BadUserNameOrPassword},
+			{"own", "alice", "secret", packet.Success},
+			{"own", "", "", packet.NotAuthorized},
+			{"free", "", "", packet.Success},
+			{"other", "alice", "secret", packet.NotAuthorized}, // vmq_acl admits no client
+		} {
+			if got := dial(c.listener).connect(5, "c-"+c.listener, c.user, c.password); got != c.want {
+				t.Errorf("%s as %q: %s, want %s", c.listener, c.user, got, c.want)
+			}
 		}
-	}
-	all, own := dial("default"), dial("own")
-	all.connect(5, "all", "alice", "secret")
-	own.connect(5, "own", "alice", "secret")
-	if r := all.publish("open/x"); r.Failed() {
-		t.Errorf("the ACL of all plugins refuses: %s", r)
-	}
-	if r := all.publish("closed/x"); !r.Failed() {
-		t.Error("the ACL of all plugins allows what it has no line for")
-	}
-	if r := own.publish("open/x"); r != packet.NotAuthorized { // vmq_passwd authorizes nothing
-		t.Errorf("a chain without the ACL: %s", r)
-	}
+		all, own := dial("default"), dial("own")
+		all.connect(5, "all", "alice", "secret")
+		own.connect(5, "own", "alice", "secret")
+		if r := all.publish("open/x"); r.Failed() {
+			t.Errorf("the ACL of all plugins refuses: %s", r)
+		}
+		if r := all.publish("closed/x"); !r.Failed() {
+			t.Error("the ACL of all plugins allows what it has no line for")
+		}
+		if r := own.publish("open/x"); r != packet.NotAuthorized { // vmq_passwd authorizes nothing
+			t.Errorf("a chain without the ACL: %s", r)
+		}
+	})
 }
 
 // Beyond the limit a client gets an answer. A silent one delays no other.
@@ -378,19 +380,21 @@ func TestForwardedFor(t *testing.T) {
 
 // A connection ends after the listener's max_connection_lifetime, with 0x98.
 func TestMaxConnectionLifetime(t *testing.T) {
-	b := serveBroker(t, "listener.tcp.short = 127.0.0.1:0", "listener.tcp.short.max_connection_lifetime = 50ms")
-	var c *client
-	poll.Until(t, "a login", func() bool { // on a busy machine, the lifetime can end before CONNACK
-		c = dialClient(t, "tcp", addressOf(t, b, "listener.tcp.short"))
-		_, err := c.nc.Connect(&packet.Connect{Version: 5, ClientID: "short", CleanStart: true})
-		return err == nil
+	inVirtualTime(t, func(t *testing.T) {
+		b := serveBroker(t, "listener.tcp.short = 127.0.0.1:0", "listener.tcp.short.max_connection_lifetime = 50ms")
+		var c *client
+		poll.Until(t, "a login", func() bool { // on a busy machine, the lifetime can end before CONNACK
+			c = dialClient(t, "tcp", addressOf(t, b, "listener.tcp.short"))
+			_, err := c.nc.Connect(&packet.Connect{Version: 5, ClientID: "short", CleanStart: true})
+			return err == nil
+		})
+		if d, ok := c.read().(*packet.Disconnect); !ok || d.Reason != packet.AdministrativeAction {
+			t.Errorf("%+v", d)
+		}
+		if p := c.read(); p != nil {
+			t.Errorf("after DISCONNECT: %v", p)
+		}
 	})
-	if d, ok := c.read().(*packet.Disconnect); !ok || d.Reason != packet.AdministrativeAction {
-		t.Errorf("%+v", d)
-	}
-	if p := c.read(); p != nil {
-		t.Errorf("after DISCONNECT: %v", p)
-	}
 }
 
 // Listeners that are suspended, resumed, stopped and started do not affect the sessions of others,

@@ -228,12 +228,14 @@ func TestWebhookProperties(t *testing.T) {
 
 // TestWebhooksOff: commands say how to turn the plugin on.
 func TestWebhooksOff(t *testing.T) {
-	b := serveBroker(t)
-	_, err := b.adminConfig(nil).Webhooks.List(t.Context())
-	if e, ok := errors.AsType[*apierror.Error](err); !ok || e.Reason != pb.ErrorReason_ERROR_REASON_PLUGIN_OFF {
-		t.Errorf("%v", err)
-	}
-	if n, err := b.adminConfig(nil).Webhooks.ClearCache(t.Context(), "", "", false); n != 0 || err != nil {
-		t.Errorf("%d, %v", n, err)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		b := serveBroker(t)
+		_, err := b.adminConfig(nil).Webhooks.List(t.Context())
+		if e, ok := errors.AsType[*apierror.Error](err); !ok || e.Reason != pb.ErrorReason_ERROR_REASON_PLUGIN_OFF {
+			t.Errorf("%v", err)
+		}
+		if n, err := b.adminConfig(nil).Webhooks.ClearCache(t.Context(), "", "", false); n != 0 || err != nil {
+			t.Errorf("%d, %v", n, err)
+		}
+	})
 }

@@ -59,17 +59,22 @@ func listRows() []row {
 }
 
 func TestAdvice(t *testing.T) {
+	runRows(t, slices.DeleteFunc(listRows(), func(r row) bool { return r.run == nil }), runOnSite)
+}
+
+// TestAdviceInRealTime is separate, so that the other rows can run at the lowest priority.
+func TestAdviceInRealTime(t *testing.T) {
+	runRows(t, slices.DeleteFunc(listRows(), func(r row) bool { return r.run != nil }), runOnHost)
+}
+
+func runRows(t *testing.T, rows []row, run func(*testing.T, row)) {
 	if testing.Short() {
 		t.Skip("it starts a cluster for each finding")
 	}
-	for _, r := range listRows() {
+	for _, r := range rows {
 		t.Run(strings.TrimSpace(string(r.kind)+" "+r.way), func(t *testing.T) {
 			t.Parallel()
-			if r.runReal != nil {
-				runOnHost(t, r)
-			} else {
-				runOnSite(t, r)
-			}
+			run(t, r)
 		})
 	}
 }
