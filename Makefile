@@ -9,6 +9,7 @@ COMPILE := GOGC=400 GOMEMLIMIT=1GiB
 BUILD   := $(COMPILE) $(GO) build -ldflags '$(LDFLAGS)'
 # Tools with large dependencies are modules of their own, which "go install" and "go get" do not see.
 MODULES := . scripts/browser scripts/image scripts/shape
+TEST_AREA = GO="$(GO)" scripts/test.sh $@ $(MODULES)
 LINT    := $$($(GO) tool -n -modfile=scripts/tools/lint.mod golangci-lint)
 # These are the settings of the released programs. The tests, the linter and the generators use them too, and so share compiled packages.
 export CGO_ENABLED := 0
@@ -18,7 +19,8 @@ export GOFLAGS += -trimpath -tags=grpcnotrace -gcflags=all=-dwarf=false
 MINUTES ?= 20
 
 .DEFAULT_GOAL := help
-.PHONY: help build demo test test-long test-system test-slow test-short race lint fmt proto generated released pictures man cross cross-tests fuzz nightly bench latency microbench chaos soak replay shrink sabotage check clean packages image release install
+.PHONY: help build demo test faults core simulations clusters commands console plugins sinks interop deploy tools test-slow
+.PHONY: race lint fmt proto generated released pictures man cross cross-tests fuzz nightly bench latency microbench chaos soak replay shrink sabotage check clean packages image release install
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  %-12s %s\n", $$1, $$2}' Makefile
@@ -36,19 +38,45 @@ demo: build ## Start a three-node cluster, check that no message is lost, and ke
 test: ## Run the unit tests, the command scripts and one real pair; TEST_FLAGS=-count=1 passes flags to go test
 	GO="$(GO)" scripts/test.sh short .
 
-test-long: ## Run the simulations, the other clusters and the slow tests
-	GO="$(GO)" scripts/test.sh long $(MODULES)
+faults: ## Open the released data, and run one test with real processes for each kind of fault
+	$(TEST_AREA)
 
-test-system: ## Run the tests that need root or other programs, such as mosquitto, Paho, databases and Chromium
-	GO="$(GO)" scripts/test.sh system $(MODULES)
+# scripts/areas.txt assigns each slow test to one of these targets, and docs/contributing.md says which change needs which.
+core: ## Run the slow tests of sessions, queues, storage, metadata and the broker
+	$(TEST_AREA)
 
-test-slow: ## Run test-long and test-system together, which is quicker than one after the other
-	GO="$(GO)" scripts/test.sh long+system $(MODULES)
+simulations: ## Run the simulated clusters
+	$(TEST_AREA)
 
-test-short: test
+clusters: ## Run the tests of real clusters, with their faults
+	$(TEST_AREA)
+
+commands: ## Run the slow tests of mqadmin, the admin API and the advice of doctor
+	$(TEST_AREA)
+
+console: ## Test the console in Chromium
+	$(TEST_AREA)
+
+plugins: ## Test logins, Lua and bridges against real servers
+	$(TEST_AREA)
+
+sinks: ## Test the sinks against their targets
+	$(TEST_AREA)
+
+interop: ## Test conformance, client libraries, workers, migration and the Go packages
+	$(TEST_AREA)
+
+deploy: ## Test the image, the packages, the chart, the playbook and the README
+	$(TEST_AREA)
+
+tools: ## Test the benchmarks and the other tools for contributors
+	$(TEST_AREA)
+
+test-slow: ## Run the tests of all these areas together, which is quicker than one after the other
+	GO="$(GO)" scripts/test.sh slow $(MODULES)
 
 race: ## Run the tests with the race detector; RACE=./internal/engine/queue selects packages
-	CGO_ENABLED=1 $(GO) test -race -tags pebblegozstd -vet=off -ldflags=-w $(RACE_FLAGS) $(or $(RACE),./...)
+	CGO_ENABLED=1 $(COMPILE) $(GO) test -exec 'env -u GOGC -u GOMEMLIMIT' -race -tags pebblegozstd -vet=off -ldflags=-w $(RACE_FLAGS) $(or $(RACE),./...)
 
 lint: ## Run the linters, including go vet and the check for plain conditions
 	$(GO) run ./scripts/plain internal/engine internal/cluster
@@ -95,8 +123,8 @@ install: build man ## Install the programs, man pages and completions under DEST
 cross: ## Compile for the other supported systems; CROSS=windows/amd64 selects one
 	@for t in $(or $(CROSS),linux/arm64 darwin/arm64 windows/amd64); do \
 		echo "build $$t"; \
-		GOOS=$${t%/*} GOARCH=$${t#*/} $(GO) build -o /dev/null ./cmd/broker && \
-		GOOS=$${t%/*} GOARCH=$${t#*/} $(GO) build -o /dev/null ./cmd/mqadmin || exit 1; \
+		GOOS=$${t%/*} GOARCH=$${t#*/} $(GO) build $(CROSS_FLAGS) -o /dev/null ./cmd/broker && \
+		GOOS=$${t%/*} GOARCH=$${t#*/} $(GO) build $(CROSS_FLAGS) -o /dev/null ./cmd/mqadmin || exit 1; \
 	done
 
 cross-tests: ## Check that the tests compile for macOS and Windows; CROSS selects the systems

@@ -6,6 +6,6 @@ cd "$(dirname "$0")/.."
 for arch in ${ARCHES:-amd64 arm64}; do
 	mkdir -p "$out/$arch"
 	module=github.com/mqadmin/mqadmin
-	GOOS=${OS:-linux} GOARCH=$arch CGO_ENABLED=0 "${GO:-go}" build -trimpath -tags grpcnotrace -ldflags "-s -w -X $module/internal/base/version.Version=$2" \
+	GOOS=${OS:-linux} GOARCH=$arch CGO_ENABLED=0 "${GO:-go}" build -trimpath -tags grpcnotrace -gcflags=all=-dwarf=false -ldflags "-s -w -X $module/internal/base/version.Version=$2" \
 		-o "$out/$arch/" ./cmd/broker ./cmd/mqadmin
 done

@@ -21,7 +21,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stage: [test, long, system, race, checks]
+        stage: [test, faults, race, checks, core, simulations, clusters, commands, console, plugins, sinks, interop, deploy, tools]
     steps:
       - uses: actions/checkout@v5
         with:
@@ -30,9 +30,20 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version: 1.26.x
-          cache: false # the tests run as root, which has its own caches
+          cache: false # it would share one cache among the stages, which compile different things
+      - uses: actions/cache@v4
+        with:
+          path: /var/tmp/ci-cache
+          key: ${{ matrix.stage }}-${{ hashFiles('**/*.sum') }}-${{ github.sha }}
+          restore-keys: |
+            ${{ matrix.stage }}-${{ hashFiles('**/*.sum') }}-
+            ${{ matrix.stage }}-
       # As root, the script installs the test servers, and tests can create network namespaces.
-      - run: sudo env "PATH=$PATH" .ci/run ${{ matrix.stage }}
+      - run: >-
+          sudo env "PATH=$PATH" XDG_CACHE_HOME=/var/tmp/ci-cache GOMODCACHE=/var/tmp/ci-cache/modules
+          .ci/run ${{ matrix.stage }}
+      - name: Let the runner save the cache
+        run: sudo chown -R "$USER" /var/tmp/ci-cache
 
   vulnerabilities:
     runs-on: ubuntu-latest

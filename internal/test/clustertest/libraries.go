@@ -10,7 +10,7 @@ import (
 )
 
 // envModules names a directory with node_modules; by default it is
-// mqadmin-interop in the user's cache directory, where .ci/run installs it.
+// mqadmin-interop in the user's cache directory, where ".ci/run interop" installs it.
 const envModules = "MQADMIN_NODE_MODULES"
 
 // debianModules has the modules of packages such as node-mqtt, for machines without access to npm.

@@ -58,7 +58,7 @@ func TestDisorder(t *testing.T) {
 
 func TestOnlyTheScheduleChangesAHistory(t *testing.T) {
 	if !IsExact() {
-		t.Skip("needs the overlay; make test-long applies it")
+		t.Skip("needs the overlay; make simulations applies it")
 	}
 	run := func(flags ...string) string {
 		outcome := Process{Test: "TestDisorder", Flags: flags}.Run()

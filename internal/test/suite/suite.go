@@ -16,7 +16,7 @@ var systemName = regexp.MustCompile(`^TestSystem[A-Z]`)
 func RequireSystemName(t testing.TB) {
 	t.Helper()
 	if _, isTest := t.(*testing.T); isTest && !systemName.MatchString(t.Name()) {
-		t.Fatalf("%s needs another program; name it TestSystemXxx, so that it runs in make test-system", t.Name())
+		t.Fatalf("%s needs another program; name it TestSystemXxx, so that make test leaves it to the slow tests", t.Name())
 	}
 }
 
