@@ -94,6 +94,7 @@ func encodeEntry(e *msgstore.Entry) backupfile.Entry {
 	if j := &e.Job; j.Since != 0 {
 		saved.Job = &clusterpb.BackupJob{Since: uint64(j.Since), Policy: j.Policy, Failures: uint32(j.Failures), Due: uint64(j.Due), WasRefused: j.WasRefused}
 		saved.Job.ReceivedAt, saved.Job.IsHistory = uint64(j.ReceivedAt), j.IsHistory
+		saved.Job.IsCopy = j.IsCopy
 		if d := j.Death; d != nil {
 			saved.Job.DeathError = d.Error
 			saved.Job.DeathReason = d.Reason
@@ -116,6 +117,7 @@ func (l *loader) decodeJob(saved *clusterpb.BackupJob) msgstore.Job {
 	}
 	j.Due, j.WasRefused = ticket.Time(saved.GetDue()), saved.GetWasRefused()
 	j.ReceivedAt, j.IsHistory = ticket.Time(saved.GetReceivedAt()), saved.GetIsHistory()
+	j.IsCopy = saved.GetIsCopy()
 	if j.Death != nil {
 		j.Death.Code, j.Death.Error = byte(saved.GetDeathCode()), saved.GetDeathError()
 	}

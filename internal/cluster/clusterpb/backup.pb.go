@@ -986,7 +986,9 @@ type BackupJob struct {
 	ReceivedAt uint64 `protobuf:"varint,10,opt,name=received_at,json=receivedAt,proto3" json:"received_at,omitempty"`
 	DeathError string `protobuf:"bytes,11,opt,name=death_error,json=deathError,proto3" json:"death_error,omitempty"`
 	// Set in a message of a history.
-	IsHistory     bool `protobuf:"varint,70,opt,name=is_history,json=isHistory,proto3" json:"is_history,omitempty"`
+	IsHistory bool `protobuf:"varint,70,opt,name=is_history,json=isHistory,proto3" json:"is_history,omitempty"`
+	// Set in a job that an operator has copied from a history.
+	IsCopy        bool `protobuf:"varint,71,opt,name=is_copy,json=isCopy,proto3" json:"is_copy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1101,6 +1103,13 @@ func (x *BackupJob) GetDeathError() string {
 func (x *BackupJob) GetIsHistory() bool {
 	if x != nil {
 		return x.IsHistory
+	}
+	return false
+}
+
+func (x *BackupJob) GetIsCopy() bool {
+	if x != nil {
+		return x.IsCopy
 	}
 	return false
 }
@@ -1221,7 +1230,7 @@ const file_backup_proto_rawDesc = "" +
 	"\x06filter\x18\a \x01(\tR\x06filter\x12/\n" +
 	"\x03job\x18\b \x01(\v2\x1d.mqadmin.cluster.v1.BackupJobR\x03job\x12'\n" +
 	"\x0fwithout_session\x18\t \x01(\bR\x0ewithoutSessionB\x06\n" +
-	"\x04body\"\xed\x02\n" +
+	"\x04body\"\x86\x03\n" +
 	"\tBackupJob\x12\x14\n" +
 	"\x05since\x18\x01 \x01(\x04R\x05since\x12\x16\n" +
 	"\x06policy\x18\x02 \x01(\tR\x06policy\x12\x1a\n" +
@@ -1241,7 +1250,8 @@ const file_backup_proto_rawDesc = "" +
 	"\vdeath_error\x18\v \x01(\tR\n" +
 	"deathError\x12\x1d\n" +
 	"\n" +
-	"is_history\x18F \x01(\bR\tisHistory\":\n" +
+	"is_history\x18F \x01(\bR\tisHistory\x12\x17\n" +
+	"\ais_copy\x18G \x01(\bR\x06isCopy\":\n" +
 	"\rBackupTrailer\x12)\n" +
 	"\x10omitted_messages\x18\x01 \x01(\x04R\x0fomittedMessages*\xf2\x01\n" +
 	"\fSnapshotStep\x12\x1d\n" +
