@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -112,10 +113,17 @@ func formatUserProperties(j *pb.GroupJob) string {
 	return joinUserProperties(j.GetProperties())
 }
 
+// joinUserProperties quotes a text that has a separator, so that a publisher cannot imitate a property of the broker.
 func joinUserProperties(p *pb.MessageProperties) string {
+	quote := func(text, separators string) string {
+		if strings.ContainsAny(text, separators) {
+			return strconv.Quote(text)
+		}
+		return text
+	}
 	var pairs []string
 	for _, u := range p.GetUserProperties() {
-		pairs = append(pairs, u.GetName()+"="+u.GetValue())
+		pairs = append(pairs, quote(u.GetName(), `",=`)+"="+quote(u.GetValue(), `",`))
 	}
 	return strings.Join(pairs, ", ")
 }
