@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/textfile"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
@@ -133,9 +134,7 @@ func newAdd(f *command.Factory) *cobra.Command {
 
 func create(ctx context.Context, f *command.Factory, o createOptions) error {
 	req := &pb.CreateApiKeyRequest{Secret: o.secret, Scope: o.scope, KeyRole: o.role, Name: o.name}
-	if o.groups != "" {
-		req.Groups = strings.Split(o.groups, ",")
-	}
+	req.Groups = textfile.SplitList(o.groups)
 	if !o.expiresAt.IsZero() {
 		req.ExpiresAt = timestamppb.New(o.expiresAt)
 	}
