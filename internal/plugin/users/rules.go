@@ -14,7 +14,7 @@ import (
 type ruleSet struct {
 	table  *account.Table
 	forAll func() authfile.Matcher
-	// byUser has an authfile.Matcher for each user with rules. Other names are not stored, as clients choose them.
+	// byUser has a func() authfile.Matcher for each user with rules. Other names are not stored, as clients choose them.
 	byUser sync.Map
 	// denying is the oldest set with the same deny rules, so that other changes do not affect queues. It is nil without deny rules.
 	denying *ruleSet
@@ -70,15 +70,15 @@ func (s *ruleSet) allows(c *hook.Client, write bool, name string) bool {
 
 // findMatcher returns the rules of a user, if there are any.
 func (s *ruleSet) findMatcher(user string) (authfile.Matcher, bool) {
-	v, _ := s.byUser.Load(user)
-	m, ok := v.(authfile.Matcher)
-	if !ok && user != "" {
-		if rules := s.table.RulesOf(user); len(rules) > 0 {
-			m, ok = newMatcher(rules), true
-			s.byUser.Store(user, m)
+	prepare, ok := s.byUser.Load(user)
+	if !ok {
+		if user == "" || !s.table.HasRulesOf(user) {
+			return authfile.Matcher{}, false
 		}
+		// After a change, all connections of the user arrive here together.
+		prepare, _ = s.byUser.LoadOrStore(user, sync.OnceValue(func() authfile.Matcher { return newMatcher(s.table.RulesOf(user)) }))
 	}
-	return m, ok
+	return prepare.(func() authfile.Matcher)(), true
 }
 
 // FindRule returns a rule that lets the client publish to the topic or, without write, subscribe to it. It prefers
