@@ -52,7 +52,8 @@ func jwtSettings() []Setting {
 		{Key: "issuer", Form: list, Doc: "The accepted issuers (claim iss). By default, any token with a valid signature is accepted."},
 		{
 			Key: "audience", Form: list,
-			Doc: "The accepted audiences (claim aud). A token must contain at least one of the accepted audiences. By default, any audience is accepted.",
+			Doc: "The accepted audiences (claim aud). A token must contain at least one of the accepted audiences. " +
+				"Without the setting, a token must not have an audience.",
 		},
 		{
 			Key: "audience_claim", Default: "aud",

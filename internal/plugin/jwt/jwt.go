@@ -40,7 +40,7 @@ type Settings struct {
 	Source         Source
 	Interval       time.Duration // how often the files are read again; 0 is never
 
-	Issuers, Audiences string // one of each must be the token's; empty is any
+	Issuers, Audiences string // one of each must be the token's; empty is any issuer, and no audience
 	AudienceClaim      string // the claim that has the audience
 	Types              string // values of the header typ; empty is any but those of other kinds of tokens
 	Leeway             time.Duration

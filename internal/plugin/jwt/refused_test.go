@@ -207,3 +207,25 @@ func TestRequiredTypeAndAudienceClaim(t *testing.T) {
 		}
 	}
 }
+
+// RFC 7519 requires a recipient to refuse a token whose audience it is not.
+func TestAudienceIsRefusedUnlessConfigured(t *testing.T) {
+	for _, c := range []struct {
+		audienceClaim, claim string
+		value                any
+		isAllowed            bool
+	}{
+		{"aud", "name", "wiki", true},
+		{"aud", "aud", "wiki", false},
+		{"aud", "aud", []string{"wiki", "shop"}, false},
+		{"aud", "aud", 7, false},
+		{"client_id", "client_id", "wiki", false},
+		{"client_id", "aud", "wiki", false},
+	} {
+		p := newPlugin(t, files{"s": secret}, func(s *Settings) { s.SecretFile, s.AudienceClaim = "s", c.audienceClaim })
+		_, _, res := connect(t, p, sign(t, "HS256", "", []byte(secret), map[string]any{"sub": "ann", c.claim: c.value}))
+		if res.Allowed() != c.isAllowed {
+			t.Errorf("%+v: %+v", c, res)
+		}
+	}
+}

@@ -220,6 +220,10 @@ func (r *rules) checkClaims(claims jwtlib.MapClaims) *refusal {
 	}
 	value, _ := claim(claims, r.AudienceClaim)
 	audience, _ := jwtlib.MapClaims{"aud": value}.GetAudience()
+	if hasAudience := claims["aud"] != nil || value != nil; hasAudience && len(r.audiences) == 0 { // RFC 7519, section 4.1.3
+		return refuse("the token is for the audience %.200q, but vmq_jwt.audience is not set: set it if such tokens are meant for this broker",
+			strings.Join(audience, ","))
+	}
 	if len(r.audiences) > 0 && !slices.ContainsFunc(audience, func(a string) bool { return slices.Contains(r.audiences, a) }) {
 		return refuse("the token is for the audience %.200q, but vmq_jwt.audience is %s (vmq_jwt.audience_claim is %s)",
 			strings.Join(audience, ","), r.Audiences, r.AudienceClaim)
