@@ -10,8 +10,7 @@ import (
 // defaultRetryDelay makes the default number of attempts last for almost two hours.
 const defaultRetryDelay = time.Second
 
-// FillDefaults makes d keep the jobs that may not have been done, except where the given settings say otherwise. The cluster must
-// support feature.UnconfirmedOverflow.
+// FillDefaults makes d keep the jobs that may not have been done, except where the given settings say otherwise.
 //
 // former is the declaration that an entry of a manifest replaces, or nil. If it has an omitted setting turned off, that setting stays
 // off, because the exports of releases before 0.7 omit it.

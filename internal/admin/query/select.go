@@ -48,8 +48,7 @@ func (e *Engine) SelectSessions(ctx context.Context, limits Limits, filters []*p
 	return errors.Join(failed, err)
 }
 
-// RequireValues returns the filters together with the condition that each negated field has a value. The condition is
-// an ordinary filter, so that older nodes apply it too.
+// RequireValues returns the filters together with the condition that each negated field has a value.
 func RequireValues(filters []*pb.Filter) []*pb.Filter {
 	out := slices.Clone(filters)
 	for _, f := range filters {

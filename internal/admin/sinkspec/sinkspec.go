@@ -24,7 +24,7 @@ import (
 const (
 	Postgres = "postgres"
 	HTTP     = "http"
-	Kafka    = groupinfo.KafkaSink
+	Kafka    = "kafka"
 )
 
 // defaultMaxRecordBytes fits the default limit of every version of Kafka.

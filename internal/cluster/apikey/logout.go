@@ -9,7 +9,7 @@ import (
 
 // A login to the console is a signed cookie that no member stores. To end it early, all members must
 // remember it until it would have expired. These records are stored like keys, in a scope that opens
-// nothing, so they are replicated and survive restarts, also on members of older versions.
+// nothing, so they are replicated and survive restarts.
 const (
 	logoutScope = "logout"
 	// maxLogouts limits the records of one key, because every holder of a key can add them.

@@ -9,7 +9,7 @@ const queuePrefix = "$queue/"
 func HasQueuePrefix(filter string) bool { return strings.HasPrefix(filter, queuePrefix) }
 
 // ExpandQueue turns "$queue/FILTER" into "$share/$queue/FILTER". Filters are expanded where they enter the broker, so
-// that stored data and older nodes see only the standard form. Any other filter is returned unchanged, and so is one
+// that stored data has only the standard form. Any other filter is returned unchanged, and so is one
 // whose expansion would be too long or lack the inner filter.
 func ExpandQueue(filter string) string {
 	if !HasQueuePrefix(filter) || filter == queuePrefix || len(sharePrefix)+len(filter) > MaxLength {

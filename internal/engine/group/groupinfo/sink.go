@@ -42,9 +42,6 @@ type Sink struct {
 	ClientCertFile, ClientKeyFile string
 }
 
-// KafkaSink is the only Type that the core knows, because it needs a feature level of its own.
-const KafkaSink = "kafka"
-
 // IsSink reports whether the broker delivers the jobs of the group itself. Such a group has no other members.
 func (d *Declaration) IsSink() bool { return d != nil && d.Sink.Type != "" }
 
