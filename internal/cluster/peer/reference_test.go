@@ -37,6 +37,7 @@ func (p *payloadPair) start(t *testing.T) {
 	p.one = startPort(t, p.fabric, 1, func(c *testConfig) { c.Receiver, c.BufferSize = newInbox(), 20*largeSize })
 	p.two = startPort(t, p.fabric, 2, func(c *testConfig) {
 		c.ReadMessage = func(id message.ID) *message.Message {
+			time.Sleep(time.Millisecond) // an answer must not reach the sender before offer has sent all its envelopes
 			if !p.stores {
 				return nil
 			}
