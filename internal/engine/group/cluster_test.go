@@ -96,6 +96,11 @@ func (c *testCluster) addNode() *node {
 }
 
 func (n *node) start() {
+	n.open()
+	n.run()
+}
+
+func (n *node) open() {
 	txns, registry, log, s := txn.New(n.store), metrics.New(), slog.New(n.log), surroundings{n: n, c: n.c}
 	queues, err := queue.New(queue.Config{Store: n.store, Txns: txns, Metrics: registry})
 	n.must(err)
@@ -109,6 +114,10 @@ func (n *node) start() {
 	queues.SetGroups(m)
 	outboxes.SetGroups(m)
 	n.Manager = m
+}
+
+func (n *node) run() {
+	m, outboxes, queues := n.Manager, n.cfg.Outboxes, n.cfg.Queues
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { m.Run(ctx) })
@@ -127,11 +136,13 @@ func (n *node) crash() {
 	rest()
 }
 
-// restart leaves the stored jobs held.
+// restart leaves the stored jobs held. The node has its links before it runs, so no result depends on which comes first.
 func (n *node) restart() {
 	n.crash()
-	n.start()
+	n.open()
 	n.set(func(c *conditions) { c.isCutOff = false })
+	n.run()
+	rest()
 }
 
 func (n *node) releaseHeld() {
