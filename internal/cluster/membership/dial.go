@@ -23,7 +23,7 @@ const dialBackTimeout = 5 * time.Second
 
 // dialMember connects to a node at the address that it announces.
 func dialMember(ctx context.Context, n *local.Node, m *clusterpb.Member) (*grpc.ClientConn, error) {
-	ctx, cancel := context.WithTimeout(ctx, dialBackTimeout)
+	ctx, cancel := context.WithTimeout(ctx, n.Port.StretchLimit(dialBackTimeout))
 	defer cancel()
 	conn, remote, err := n.Port.DialAddress(ctx, m.GetAddress())
 	switch {

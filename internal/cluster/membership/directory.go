@@ -58,7 +58,7 @@ func (d *Directory) showMember(m *state.Member, hasDiverged bool) *pb.Member {
 		shown.Address = known
 	}
 	shown.Since = timestamp(link.Since)
-	shown.Running = link.IsUp || hasDiverged && d.separation.nodes.isAnswering(m.ID)
+	shown.Running = link.IsUp || hasDiverged && d.separation.nodes.isAnswering(m.ID, d.node.Port)
 	d.cfg.Failover.DescribeCopy(m.ID, shown)
 	if !shown.GetRunning() {
 		shown.LinkProblem = d.links.explainLink(m)

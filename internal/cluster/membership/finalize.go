@@ -49,7 +49,7 @@ func (f *Finalizer) checkUpgraded(ctx context.Context, m *state.Member) error {
 	if m.ID == f.node.Self {
 		return nil
 	}
-	asking, cancel := context.WithTimeout(ctx, versionTimeout)
+	asking, cancel := context.WithTimeout(ctx, f.node.Port.StretchLimit(versionTimeout))
 	defer cancel()
 	resp, err := f.node.ClientOf(m.ID).Describe(asking, &clusterpb.DescribeRequest{})
 	switch {

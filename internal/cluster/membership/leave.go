@@ -79,7 +79,7 @@ func (l *Leaver) leaveRemote(ctx context.Context, target *state.Member, req *pb.
 		return nil
 	}
 	// A removed node closes its cluster port before it can answer, and this node may apply the removal later.
-	ctx, cancel := context.WithTimeout(ctx, removalTimeout)
+	ctx, cancel := context.WithTimeout(ctx, l.node.Port.StretchLimit(removalTimeout))
 	defer cancel()
 	if cadence.Await(ctx, removalTimeout/100, func() bool { _, ok := l.node.Meta.Member(target.ID); return !ok }) {
 		return nil

@@ -31,7 +31,7 @@ func (a *admission) listOnlyNewcomers() []*state.Member {
 
 // removeAbsentNewcomers locks the turn of the only node that can admit, so no newcomer returns between its answer and its removal.
 func (a *admission) removeAbsentNewcomers() {
-	ctx, cancel := context.WithTimeout(a.node.Context(), dialBackTimeout)
+	ctx, cancel := context.WithTimeout(a.node.Context(), a.node.Port.StretchLimit(dialBackTimeout))
 	defer cancel()
 	if err := a.turn.Acquire(ctx, 1); err != nil {
 		return

@@ -76,7 +76,7 @@ func (d *NewDisk) OnMistaken(dialer peer.Identity) {
 
 // askForConflict asks a node for its members. After an error, that node's next attempt to connect repeats the question.
 func (d *NewDisk) askForConflict(address string) {
-	ctx, cancel := context.WithTimeout(d.node.Context(), dialBackTimeout)
+	ctx, cancel := context.WithTimeout(d.node.Context(), d.node.Port.StretchLimit(dialBackTimeout))
 	defer cancel()
 	conn, _, err := d.node.Port.DialAddress(ctx, address)
 	if err != nil {

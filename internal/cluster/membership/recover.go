@@ -122,7 +122,7 @@ func notNeeded(format string, args ...any) error {
 // probeMembers connects to every member, because a link may have failed just now. later is a
 // member of a later generation than this node, if there is one.
 func (r *Recovery) probeMembers(ctx context.Context, members []*state.Member) (up map[message.NodeID]bool, later string) {
-	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
+	ctx, cancel := context.WithTimeout(ctx, r.node.Port.StretchLimit(reachTimeout))
 	defer cancel()
 	_, own := r.node.Meta.View().Cluster()
 	up = map[message.NodeID]bool{r.node.Self: true}
@@ -186,7 +186,7 @@ func (r *Recovery) startRecovery(ctx context.Context, req *pb.LeaveClusterReques
 // awaitRecovery reports whether another node has completed a recovery. The call to that node ends with their link, which is down until
 // this node has joined the new generation.
 func (r *Recovery) awaitRecovery(ctx context.Context, before message.Generation) bool {
-	joining, cancel := context.WithTimeout(ctx, followTimeout)
+	joining, cancel := context.WithTimeout(ctx, r.node.Port.StretchLimit(followTimeout))
 	defer cancel()
 	hasJoined := func() bool {
 		_, now := r.node.Meta.View().Cluster()

@@ -140,7 +140,7 @@ func (s *Seeker) askSeed(ctx context.Context, address string) seedAnswer {
 		return seedAnswer{address: address, err: dialCause(err)}
 	}
 	defer conn.Close()
-	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, s.node.Port.StretchLimit(describeTimeout))
 	defer cancel()
 	is, err := clusterpb.NewClusterServiceClient(conn).Describe(ctx, &clusterpb.DescribeRequest{})
 	if err != nil {

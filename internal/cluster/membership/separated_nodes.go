@@ -56,10 +56,10 @@ func (s *separatedNodes) recordAnswer(id message.NodeID) {
 }
 
 // isAnswering reports whether a node has answered the last question. There is no link to it that could show that it runs.
-func (s *separatedNodes) isAnswering(id message.NodeID) bool {
+func (s *separatedNodes) isAnswering(id message.NodeID, port *peer.Port) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return time.Since(s.answeredAt[id]) < separatedAgain+separatedTimeout
+	return time.Since(s.answeredAt[id]) < separatedAgain+port.StretchLimit(separatedTimeout)
 }
 
 // add stores a node and reports whether it is new, has restarted or is of another kind.

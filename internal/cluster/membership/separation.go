@@ -108,7 +108,7 @@ func (s *separation) listCandidates() (out []peer.Member) {
 
 // queryStanding asks a node for the standing of this one, if it is reachable.
 func (s *separation) queryStanding(m peer.Member) {
-	ctx, cancel := context.WithTimeout(s.node.Context(), separatedTimeout)
+	ctx, cancel := context.WithTimeout(s.node.Context(), s.node.Port.StretchLimit(separatedTimeout))
 	defer cancel()
 	asked := s.node.Port.Identity().Generation
 	conn, remote, err := s.node.Port.DialAddress(ctx, m.Address)

@@ -94,6 +94,7 @@ func (p *Port) acceptHandshake(raw net.Conn) *conn {
 	if err != nil {
 		return p.refuseConn(raw, refusalReason(err, false), err, Identity{})
 	}
+	p.roundTrip.record(time.Since(began) / 2) // one for TLS, and at most one for the hello
 	own, l := p.Identity(), p.link(h.id.Node)
 	mayBeNewLeader := l == nil && Kind(h.kind) == KindRaft && p.cfg.MayLackMembers != nil && p.cfg.MayLackMembers()
 	st := checkDialer(own, p.versions, h, l != nil || mayBeNewLeader)

@@ -92,6 +92,7 @@ func (p *Port) dialAs(ctx context.Context, with proofs, own hello, address strin
 	ctx, cancel := context.WithTimeout(ctx, p.cfg.HandshakeTimeout)
 	defer cancel()
 	defer context.AfterFunc(p.ctx, cancel)()
+	began := time.Now()
 	raw, err := p.cfg.Dial(ctx, address)
 	if err != nil {
 		return nil, err
@@ -110,6 +111,7 @@ func (p *Port) dialAs(ctx context.Context, with proofs, own hello, address strin
 		}
 		return nil, err
 	}
+	p.roundTrip.record(time.Since(began) / 3) // TCP, TLS and the hello
 	if c := p.newConn(t, below, s, Kind(own.kind), own.id, peer, true); c != nil {
 		return c, nil
 	}

@@ -34,6 +34,7 @@ type Port struct {
 	server, client *tls.Config
 	versions       versionRange
 	handshakes     *handshakeLimiter
+	roundTrip      roundTrip
 	// start is a random id of this process. A new start value tells receivers that the sender has
 	// restarted.
 	start        uint64
