@@ -178,3 +178,10 @@ func (l *changeLog) isShort() bool {
 	defer l.mu.Unlock()
 	return l.isKeeping && len(l.entries) <= maxRequestEntries
 }
+
+// countWaiting returns the size of the entries that the holder has not accepted.
+func (l *changeLog) countWaiting() int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.waitingBytes
+}

@@ -2,6 +2,8 @@ package replica
 
 import (
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"pgregory.net/rapid"
 
@@ -66,4 +68,33 @@ func TestMovesEndWithAnEvenSpread(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestNextHolderIsStuckWhenItComesNoCloser(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var l lag
+		for i, c := range []struct {
+			bytes   int64
+			isStuck bool
+		}{{900, false}, {950, false}, {800, false}, {800, false}, {850, true}, {100, false}} {
+			if got := l.isStuck(c.bytes, 2*time.Minute); got != c.isStuck {
+				t.Errorf("minute %d: stuck = %t", i, got)
+			}
+			time.Sleep(time.Minute)
+		}
+	})
+}
+
+func TestRejectedCandidateIsTriedAfterTheOthers(t *testing.T) {
+	var p placement
+	list := []candidate{{id: 2, isSameZone: true}, {id: 3}, {id: 4}}
+	var tried []message.NodeID
+	for range 3 {
+		next, _ := p.findNextHolder(list, state.Replica{Node: 1, Holder: 2})
+		p.reject(next)
+		tried = append(tried, next)
+	}
+	if tried[0] == tried[1] || tried[2] != tried[0] {
+		t.Errorf("the order of the attempts is %v", tried)
+	}
 }

@@ -20,6 +20,10 @@ type placement struct {
 	zoneLimit backoff.Limit
 	// failure is that of the holder, and nextFailure that of the next holder.
 	failure, nextFailure failure
+	// nextLag is that of the next holder.
+	nextLag lag
+	// rejected are the candidates to which a move has failed, or that have had no room. They are tried again after all others.
+	rejected []message.NodeID
 	// moveAt is the earliest time for a move, after a pause of movePause. It is zero until a better holder is seen.
 	moveAt    time.Time
 	movePause time.Duration
