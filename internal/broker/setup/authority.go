@@ -11,7 +11,9 @@ import (
 	"encoding/pem"
 	"fmt"
 	"net"
+	"os"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -23,6 +25,20 @@ const (
 	maxCommonName = 64
 )
 
+// authorityPrefix begins the name of each CA that this package creates.
+const authorityPrefix = "mqadmin CA "
+
+// HasOwnCertificate reports whether a file begins with a certificate of such a CA. It is false for a file that cannot be read.
+func HasOwnCertificate(file string) bool {
+	text, _ := os.ReadFile(file)
+	block, _ := pem.Decode(text)
+	if block == nil {
+		return false
+	}
+	c, err := x509.ParseCertificate(block.Bytes)
+	return err == nil && strings.HasPrefix(c.Issuer.CommonName, authorityPrefix)
+}
+
 // authority is a certificate authority (CA) that can sign.
 type authority struct {
 	chain []*x509.Certificate // its own certificate first
@@ -32,7 +48,7 @@ type authority struct {
 // newAuthority creates a root CA, and returns the contents of its files too.
 func newAuthority() (*authority, keyPair, error) {
 	// The random part distinguishes the CAs of several clusters in one trust store.
-	template := newTemplate("mqadmin CA "+rand.Text()[:8], authorityLifetime)
+	template := newTemplate(authorityPrefix+rand.Text()[:8], authorityLifetime)
 	template.IsCA, template.MaxPathLenZero = true, true
 	template.KeyUsage = x509.KeyUsageCertSign | x509.KeyUsageCRLSign
 	key, keyPEM, err := newKey()
