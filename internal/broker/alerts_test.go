@@ -119,6 +119,9 @@ func listAlertCases(t *testing.T) []alertCase {
 				l.awaitMetric("mqtt_publish_error")
 			},
 		},
+		{name: "silent partner", alerts: "BrokerWithoutMajority JobsWaitForOperator SecondCopyMissing", cause: (*alertLab).strandJob, settings: []string{
+			"allow_publish_during_netsplit = on", "allow_register_during_netsplit = on",
+		}},
 		{name: "witness down", alerts: "BrokerWithoutMajority NoNodeAcceptsClients NodeNotReady WitnessUnreachable", cause: func(l *alertLab) {
 			l.stopPeer(l.addPeer("cluster.role = witness"))
 		}},
@@ -335,6 +338,20 @@ func (l *alertLab) losePeer() *client {
 	other := l.addPeer()
 	defer l.stopPeer(other)
 	return l.queueMessages(other, 0)
+}
+
+// strandJob adds a second node, which falls silent while it has a QoS 2 job.
+func (l *alertLab) strandJob() {
+	other := l.addPeer()
+	l.check(other.meta.PutGroup(l.t.Context(), nil, new(groupinfo.NewDeclaration(groupinfo.Key{Name: "g", Filter: "jobs"}))))
+	poll.Until(l.t, "the second copy", other.replica.IsCurrent)
+	publisher := enter(l.t, other, "publisher", packet.Connect{CleanStart: true})
+	publisher.write(&packet.Publish{QoS: 2, PacketID: 1, Topic: "jobs"})
+	publisher.read()
+	other.port.SetIsolated(true)
+	l.t.Cleanup(func() { other.port.SetIsolated(false) })
+	l.awaitMetric("cluster_stranded_jobs")
+	poll.Until(l.t, "the loss of the majority", func() bool { return !l.meta.Status().NetsplitSince.IsZero() })
 }
 
 func (l *alertLab) addPeer(settings ...string) *Broker {

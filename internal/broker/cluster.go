@@ -18,6 +18,11 @@ func (s liveSettings) RegistersAlone() bool { return s.b.settings.load().AllowRe
 // ReassignAfter implements cluster.Settings.
 func (s liveSettings) ReassignAfter() time.Duration { return s.b.reassignAfter() }
 
+// HasChosenReassignAfter implements cluster.Settings.
+func (s liveSettings) HasChosenReassignAfter() bool {
+	return s.b.live.Config().IsSet("message_store.reassign_after")
+}
+
 // clusterProcess implements membership.Process.
 type clusterProcess struct{ b *Broker }
 

@@ -76,7 +76,8 @@ func (b *Broker) metadataChecks() readiness.Checks {
 			Fails: func() bool {
 				st := b.meta.Status()
 				isSearching := !st.Quorum && st.NetsplitSince.IsZero() // for at most netsplit_grace
-				return st.Quorum && st.Provisional || b.meta.IsSlow() || !isSearching && !b.cluster.Failover.Phase().ServesOwnSessions()
+				isCatchingUp := !isSearching && !b.cluster.Failover.Phase().ServesOwnSessions() && !b.replica.AwaitsHolder()
+				return st.Quorum && st.Provisional || b.meta.IsSlow() || isCatchingUp
 			},
 		},
 		{Code: "upgrading", Describe: levelWait{b}.describe, Fails: b.meta.AwaitsLevel},
@@ -116,8 +117,9 @@ func (b *Broker) storeChecks() readiness.Checks {
 		},
 		{
 			Code: "copy_missing", Text: "Messages wait for the second copy", Help: "Check the node that holds the copy, and message_store.without_copy.",
-			Fails: func() bool { return !b.replica.AcceptsMessages() },
+			Fails: func() bool { return !b.replica.AcceptsMessages() && !b.replica.AwaitsHolder() },
 		},
+		{Code: "partner_missing", Describe: holderWait{b}.describe, Fails: b.replica.AwaitsHolder},
 	}
 }
 
@@ -132,6 +134,10 @@ func (b *Broker) explainUnavailable() string {
 	}
 	if b.meta.AwaitsLevel() {
 		text, _ := levelWait{b}.describe()
+		return text
+	}
+	if b.replica.AwaitsHolder() {
+		text, _ := holderWait{b}.describe()
 		return text
 	}
 	return ""

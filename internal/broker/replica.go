@@ -8,8 +8,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/reach"
 	"github.com/mqadmin/mqadmin/internal/cluster/replica"
 	"github.com/mqadmin/mqadmin/internal/cluster/standin"
-	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // ErrCopyUsed is the ErrReopen of a node that continues from its second copy, because other nodes have used that copy.
@@ -57,31 +55,9 @@ func (h replicaHost) OnDiverged(holder string)   { h.b.fail(h.b.divergedStoreErr
 
 func (h replicaHost) OnTakeover(replica.Takeover) { h.b.cluster.Failover.OnTakeover() }
 
-func (h replicaHost) RescueTail(tail replica.LostTail) (replica.Rescued, error) {
-	return h.b.standIns.RescueTail(tail)
-}
+func (h replicaHost) RescueTail(tail replica.LostTail) error { return h.b.standIns.RescueTail(tail) }
 
 func (h replicaHost) ConfirmRescue() error { return h.b.standIns.ConfirmRescue() }
-
-func (h replicaHost) MergeRescued(r replica.Rescued) error {
-	if err := standin.MergeInbound(h.b.queues, r.Inbound); err != nil {
-		return err
-	}
-	return h.b.groups.MergeRescuedCounts(r.Counts)
-}
-
-func (h replicaHost) DescribeSegments() ([]byte, error) {
-	held, err := h.b.groups.DescribeHeld()
-	return held.AppendBinary(nil), err
-}
-
-func (h replicaHost) FindTakenTwice(node message.NodeID, dir string, segments []byte) ([]byte, error) {
-	return h.b.standIns.FindTakenTwice(node, dir, segments)
-}
-
-func (h replicaHost) DeleteTakenTwice(jobs []byte, added msgstore.Positions) error {
-	return h.b.groups.DeleteTakenTwice(jobs, added)
-}
 
 func (b *Broker) replicaSettings() replica.Settings {
 	cfg, session := b.live.Config(), b.settings.load()
@@ -102,8 +78,10 @@ func (b *Broker) replicaSettings() replica.Settings {
 	return s
 }
 
-// wasWiped reports whether the message store has had a replica, although this is the first start with this metadata.
-func (b *Broker) wasWiped() bool { return b.id.incarnation == 1 && b.store.Lineage().Copied != 0 }
+// wasWiped reports whether the message store has had a replica, and has not been used with the present metadata.
+func (b *Broker) wasWiped() bool {
+	return b.id.incarnation == 1 && b.store.Lineage().Copied != 0 || b.replica.HasCrashedUnderOtherID()
+}
 
 func (b *Broker) reassignAfter() time.Duration {
 	return b.live.Config().Duration("message_store.reassign_after")

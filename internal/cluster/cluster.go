@@ -87,7 +87,7 @@ func New(cfg Config) *Cluster {
 	})
 	c.ctx = c.node.Context()
 	c.Failover = failover.New(failover.Config{
-		Node: c.node, Txns: cfg.Txns, Outboxes: cfg.Outboxes, Groups: cfg.Groups, Primary: cfg.Replicas, StandIns: cfg.StandIns,
+		Node: c.node, Txns: cfg.Txns, Queues: cfg.Queues, Outboxes: cfg.Outboxes, Groups: cfg.Groups, Primary: cfg.Replicas, StandIns: cfg.StandIns,
 		Sessions: failoverSessions{c}, Remnants: cfg.Remnants, Settings: cfg.Settings, Stalls: cfg.Stalls,
 		StoreID: cfg.StoreID, WasWiped: cfg.WasWiped, Grace: cfg.DownAfter, Metrics: cfg.Metrics,
 	})

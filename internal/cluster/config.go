@@ -85,8 +85,6 @@ type Settings interface {
 
 // Replicas maintains the replica of this node's message store. Implemented by replica.Primary.
 type Replicas interface {
-	// ExpectsInbound reports whether the holder can be reached, and may have inbound packet identifiers that the store lacks.
-	ExpectsInbound() bool
 	failover.Primary
 	membership.Replica
 	// IsRecovering reports whether the store is about to be replaced, and answers no batch until then.

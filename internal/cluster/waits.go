@@ -27,6 +27,8 @@ func (c *Cluster) findWaits(k waits.Kind) (list waits.List) {
 		return c.Failover.ListTakeovers()
 	case waits.DispatchedJobs:
 		return c.Failover.ListDispatched()
+	case waits.DoubtfulJobs:
+		return c.Failover.ListDoubtful()
 	case waits.TopicOrder:
 		return c.Failover.ListOrderWaits()
 	case waits.TopicGrant:
@@ -45,9 +47,20 @@ func (c *Cluster) findWaits(k waits.Kind) (list waits.List) {
 func (c *Cluster) registerWaitMetrics() {
 	for _, k := range waits.ListKinds() {
 		c.cfg.Metrics.Gauge("cluster_waits", "Other nodes for which work on this node waits. The kind is held_work, takeover, dispatched_jobs, "+
-			"topic_order, topic_grant, message_order, moved_queue or spool. The command mqadmin doctor explains each wait.",
+			"doubtful_jobs, topic_order, topic_grant, message_order, moved_queue or spool. The command mqadmin doctor explains each wait.",
 			func() int64 { return int64(len(c.findWaits(k))) }, metrics.Label{Name: "kind", Value: string(k)})
 	}
+	c.cfg.Metrics.Gauge("cluster_stranded_jobs", "Jobs that wait for an unreachable node without a time limit, because only that node "+
+		"knows whether they were done. Start that node, or run mqadmin node release-held if you know that it is off.", c.countStrandedJobs)
+}
+
+func (c *Cluster) countStrandedJobs() (n int64) {
+	for _, w := range c.ListWaits() {
+		if w.NeedsProof && len(w.Groups) > 0 {
+			n += w.Count
+		}
+	}
+	return n
 }
 
 // ListWaits returns the work on this node that waits for other nodes. It must be called outside of a transaction.

@@ -45,7 +45,8 @@ func clusterSettings() []Setting {
 			Key: "cluster.startup_wait", Type: TypeDuration, Default: "3s",
 			Doc: "How long a node that starts waits for a majority of its cluster before it opens its listeners. " +
 				"If both nodes of a pair can return with new addresses, set it above the time for which DNS caches their names. " +
-				"Otherwise each serves clients alone until it finds the other.",
+				"Otherwise each serves clients alone until it finds the other. A node without data that has a distributed_cookie waits for this " +
+				"time too, in case it is a member that has lost its disk.",
 		},
 		{
 			Key: "netsplit_grace", Type: TypeDuration, Default: "3s",
@@ -233,12 +234,13 @@ func storeSettings() []Setting {
 			Key: "message_store.reassign_after", Type: TypeDuration, Default: "10m", Runtime: true,
 			Doc: "How long a node with a second copy may be down before its offline sessions move to other nodes, which puts their " +
 				"messages on two disks again. A client that reconnects gets its messages immediately. " +
-				"If the node may still be serving clients behind a network cut, its bridges and the jobs of its shared groups wait for this time too. " +
-				"So do the old jobs and QoS 2 messages of a node that may serve alone, and starts while the holder of its copy is down.",
+				"If the node may still be serving clients behind a network cut, its bridges and its QoS 1 jobs wait for this time too. " +
+				"Its jobs of QoS 0 and 2 wait until it returns, or for mqadmin node release-held. If you set this time, even to its default, " +
+				"it releases those jobs too, and lets a node serve that has started without the holder of its copy. Jobs can then be done twice.",
 		},
 		{
 			Key: "message_store.reassign_on_reconnect", Type: TypeFlag, Default: on, Runtime: true,
-			Doc: "Whether the jobs of a silent node are taken over as soon as one of its durable workers reconnects to another node. " +
+			Doc: "Whether the QoS 1 jobs of a silent node are taken over as soon as one of its durable workers reconnects to another node. " +
 				"With on, they continue within seconds after a power failure, but a network cut can repeat all of them. " +
 				"With off, they wait for message_store.reassign_after. The setting has no effect where a majority decides, as with a witness.",
 		},

@@ -912,7 +912,9 @@ type Member struct {
 	// a row took longer than two thirds of metadata.leader_timeout.
 	SlowRoundTrip *durationpb.Duration `protobuf:"bytes,29,opt,name=slow_round_trip,json=slowRoundTrip,proto3" json:"slow_round_trip,omitempty"`
 	// The node's memory budget and its use. The field is absent if the node has not reported them.
-	Memory        *NodeMemory `protobuf:"bytes,28,opt,name=memory,proto3" json:"memory,omitempty"`
+	Memory *NodeMemory `protobuf:"bytes,28,opt,name=memory,proto3" json:"memory,omitempty"`
+	// The work on the node that waits for other nodes.
+	Waits         []*Wait `protobuf:"bytes,30,rep,name=waits,proto3" json:"waits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1146,6 +1148,13 @@ func (x *Member) GetSlowRoundTrip() *durationpb.Duration {
 func (x *Member) GetMemory() *NodeMemory {
 	if x != nil {
 		return x.Memory
+	}
+	return nil
+}
+
+func (x *Member) GetWaits() []*Wait {
+	if x != nil {
+		return x.Waits
 	}
 	return nil
 }
@@ -2067,7 +2076,7 @@ var File_mqadmin_v1_cluster_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"\x18mqadmin/v1/cluster.proto\x12\n" +
-	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x15mqadmin/v1/node.proto\x1a\x18mqadmin/v1/options.proto\"1\n" +
+	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x15mqadmin/v1/node.proto\x1a\x18mqadmin/v1/options.proto\x1a\x15mqadmin/v1/wait.proto\"1\n" +
 	"\x16FinalizeUpgradeRequest\x12\x17\n" +
 	"\adry_run\x18\x01 \x01(\bR\x06dryRun\"E\n" +
 	"\x17FinalizeUpgradeResponse\x12*\n" +
@@ -2095,7 +2104,7 @@ const file_mqadmin_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x03 \x01(\rR\n" +
 	"generation\x12%\n" +
-	"\x0ediscovery_node\x18\x04 \x01(\tR\rdiscoveryNode\"\xa0\t\n" +
+	"\x0ediscovery_node\x18\x04 \x01(\tR\rdiscoveryNode\"\xc8\t\n" +
 	"\x06Member\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\arunning\x18\x02 \x01(\bR\arunning\x12*\n" +
@@ -2129,7 +2138,8 @@ const file_mqadmin_v1_cluster_proto_rawDesc = "" +
 	"\x15unreachable_witnesses\x18\x1a \x03(\tR\x14unreachableWitnesses\x124\n" +
 	"\blag_time\x18\x1b \x01(\v2\x19.google.protobuf.DurationR\alagTime\x12A\n" +
 	"\x0fslow_round_trip\x18\x1d \x01(\v2\x19.google.protobuf.DurationR\rslowRoundTrip\x12.\n" +
-	"\x06memory\x18\x1c \x01(\v2\x16.mqadmin.v1.NodeMemoryR\x06memoryB\n" +
+	"\x06memory\x18\x1c \x01(\v2\x16.mqadmin.v1.NodeMemoryR\x06memory\x12&\n" +
+	"\x05waits\x18\x1e \x03(\v2\x10.mqadmin.v1.WaitR\x05waitsB\n" +
 	"\n" +
 	"\b_appliedB\x06\n" +
 	"\x04_lagB\v\n" +
@@ -2301,6 +2311,7 @@ var file_mqadmin_v1_cluster_proto_goTypes = []any{
 	(*Autonomy)(nil),                // 29: mqadmin.v1.Autonomy
 	(*durationpb.Duration)(nil),     // 30: google.protobuf.Duration
 	(*NodeMemory)(nil),              // 31: mqadmin.v1.NodeMemory
+	(*Wait)(nil),                    // 32: mqadmin.v1.Wait
 }
 var file_mqadmin_v1_cluster_proto_depIdxs = []int32{
 	26, // 0: mqadmin.v1.FinalizeUpgradeResponse.effect:type_name -> mqadmin.v1.Effect
@@ -2317,36 +2328,37 @@ var file_mqadmin_v1_cluster_proto_depIdxs = []int32{
 	30, // 11: mqadmin.v1.Member.lag_time:type_name -> google.protobuf.Duration
 	30, // 12: mqadmin.v1.Member.slow_round_trip:type_name -> google.protobuf.Duration
 	31, // 13: mqadmin.v1.Member.memory:type_name -> mqadmin.v1.NodeMemory
-	2,  // 14: mqadmin.v1.LinkProblem.kind:type_name -> mqadmin.v1.LinkProblemKind
-	17, // 15: mqadmin.v1.JoinClusterResponse.progress:type_name -> mqadmin.v1.JoinProgress
-	18, // 16: mqadmin.v1.JoinClusterResponse.result:type_name -> mqadmin.v1.JoinResult
-	4,  // 17: mqadmin.v1.JoinProgress.phase:type_name -> mqadmin.v1.JoinPhase
-	26, // 18: mqadmin.v1.JoinResult.effect:type_name -> mqadmin.v1.Effect
-	30, // 19: mqadmin.v1.LeaveClusterRequest.summary_interval:type_name -> google.protobuf.Duration
-	30, // 20: mqadmin.v1.LeaveClusterRequest.timeout:type_name -> google.protobuf.Duration
-	5,  // 21: mqadmin.v1.LeaveClusterRequest.accept_risks:type_name -> mqadmin.v1.Risk
-	21, // 22: mqadmin.v1.LeaveClusterResponse.progress:type_name -> mqadmin.v1.LeaveProgress
-	22, // 23: mqadmin.v1.LeaveClusterResponse.result:type_name -> mqadmin.v1.LeaveResult
-	6,  // 24: mqadmin.v1.LeaveProgress.phase:type_name -> mqadmin.v1.LeavePhase
-	7,  // 25: mqadmin.v1.LeaveResult.outcome:type_name -> mqadmin.v1.LeaveOutcome
-	26, // 26: mqadmin.v1.LeaveResult.effect:type_name -> mqadmin.v1.Effect
-	25, // 27: mqadmin.v1.PlanRecoveryResponse.lost:type_name -> mqadmin.v1.LostMember
-	27, // 28: mqadmin.v1.LostMember.last_contact:type_name -> google.protobuf.Timestamp
-	10, // 29: mqadmin.v1.ClusterService.ShowCluster:input_type -> mqadmin.v1.ShowClusterRequest
-	15, // 30: mqadmin.v1.ClusterService.JoinCluster:input_type -> mqadmin.v1.JoinClusterRequest
-	19, // 31: mqadmin.v1.ClusterService.LeaveCluster:input_type -> mqadmin.v1.LeaveClusterRequest
-	23, // 32: mqadmin.v1.ClusterService.PlanRecovery:input_type -> mqadmin.v1.PlanRecoveryRequest
-	8,  // 33: mqadmin.v1.ClusterService.FinalizeUpgrade:input_type -> mqadmin.v1.FinalizeUpgradeRequest
-	11, // 34: mqadmin.v1.ClusterService.ShowCluster:output_type -> mqadmin.v1.ShowClusterResponse
-	16, // 35: mqadmin.v1.ClusterService.JoinCluster:output_type -> mqadmin.v1.JoinClusterResponse
-	20, // 36: mqadmin.v1.ClusterService.LeaveCluster:output_type -> mqadmin.v1.LeaveClusterResponse
-	24, // 37: mqadmin.v1.ClusterService.PlanRecovery:output_type -> mqadmin.v1.PlanRecoveryResponse
-	9,  // 38: mqadmin.v1.ClusterService.FinalizeUpgrade:output_type -> mqadmin.v1.FinalizeUpgradeResponse
-	34, // [34:39] is the sub-list for method output_type
-	29, // [29:34] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	32, // 14: mqadmin.v1.Member.waits:type_name -> mqadmin.v1.Wait
+	2,  // 15: mqadmin.v1.LinkProblem.kind:type_name -> mqadmin.v1.LinkProblemKind
+	17, // 16: mqadmin.v1.JoinClusterResponse.progress:type_name -> mqadmin.v1.JoinProgress
+	18, // 17: mqadmin.v1.JoinClusterResponse.result:type_name -> mqadmin.v1.JoinResult
+	4,  // 18: mqadmin.v1.JoinProgress.phase:type_name -> mqadmin.v1.JoinPhase
+	26, // 19: mqadmin.v1.JoinResult.effect:type_name -> mqadmin.v1.Effect
+	30, // 20: mqadmin.v1.LeaveClusterRequest.summary_interval:type_name -> google.protobuf.Duration
+	30, // 21: mqadmin.v1.LeaveClusterRequest.timeout:type_name -> google.protobuf.Duration
+	5,  // 22: mqadmin.v1.LeaveClusterRequest.accept_risks:type_name -> mqadmin.v1.Risk
+	21, // 23: mqadmin.v1.LeaveClusterResponse.progress:type_name -> mqadmin.v1.LeaveProgress
+	22, // 24: mqadmin.v1.LeaveClusterResponse.result:type_name -> mqadmin.v1.LeaveResult
+	6,  // 25: mqadmin.v1.LeaveProgress.phase:type_name -> mqadmin.v1.LeavePhase
+	7,  // 26: mqadmin.v1.LeaveResult.outcome:type_name -> mqadmin.v1.LeaveOutcome
+	26, // 27: mqadmin.v1.LeaveResult.effect:type_name -> mqadmin.v1.Effect
+	25, // 28: mqadmin.v1.PlanRecoveryResponse.lost:type_name -> mqadmin.v1.LostMember
+	27, // 29: mqadmin.v1.LostMember.last_contact:type_name -> google.protobuf.Timestamp
+	10, // 30: mqadmin.v1.ClusterService.ShowCluster:input_type -> mqadmin.v1.ShowClusterRequest
+	15, // 31: mqadmin.v1.ClusterService.JoinCluster:input_type -> mqadmin.v1.JoinClusterRequest
+	19, // 32: mqadmin.v1.ClusterService.LeaveCluster:input_type -> mqadmin.v1.LeaveClusterRequest
+	23, // 33: mqadmin.v1.ClusterService.PlanRecovery:input_type -> mqadmin.v1.PlanRecoveryRequest
+	8,  // 34: mqadmin.v1.ClusterService.FinalizeUpgrade:input_type -> mqadmin.v1.FinalizeUpgradeRequest
+	11, // 35: mqadmin.v1.ClusterService.ShowCluster:output_type -> mqadmin.v1.ShowClusterResponse
+	16, // 36: mqadmin.v1.ClusterService.JoinCluster:output_type -> mqadmin.v1.JoinClusterResponse
+	20, // 37: mqadmin.v1.ClusterService.LeaveCluster:output_type -> mqadmin.v1.LeaveClusterResponse
+	24, // 38: mqadmin.v1.ClusterService.PlanRecovery:output_type -> mqadmin.v1.PlanRecoveryResponse
+	9,  // 39: mqadmin.v1.ClusterService.FinalizeUpgrade:output_type -> mqadmin.v1.FinalizeUpgradeResponse
+	35, // [35:40] is the sub-list for method output_type
+	30, // [30:35] is the sub-list for method input_type
+	30, // [30:30] is the sub-list for extension type_name
+	30, // [30:30] is the sub-list for extension extendee
+	0,  // [0:30] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_cluster_proto_init() }
@@ -2357,6 +2369,7 @@ func file_mqadmin_v1_cluster_proto_init() {
 	file_mqadmin_v1_effect_proto_init()
 	file_mqadmin_v1_node_proto_init()
 	file_mqadmin_v1_options_proto_init()
+	file_mqadmin_v1_wait_proto_init()
 	file_mqadmin_v1_cluster_proto_msgTypes[3].OneofWrappers = []any{}
 	file_mqadmin_v1_cluster_proto_msgTypes[5].OneofWrappers = []any{}
 	file_mqadmin_v1_cluster_proto_msgTypes[8].OneofWrappers = []any{

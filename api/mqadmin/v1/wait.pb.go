@@ -25,8 +25,8 @@ const (
 // reported.
 type Wait struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// One of held_work, takeover, dispatched_jobs, topic_order, topic_grant, message_order, moved_queue
-	// and spool. Later versions may add kinds.
+	// One of held_work, takeover, dispatched_jobs, doubtful_jobs, topic_order, topic_grant, message_order,
+	// moved_queue and spool. Later versions may add kinds.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	// Name of the node on which the work waits.
 	Node string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
@@ -38,7 +38,8 @@ type Wait struct {
 	Count int64 `protobuf:"varint,5,opt,name=count,proto3" json:"count,omitempty"`
 	// Number of shared groups that are known to have jobs in this wait.
 	Groups int64 `protobuf:"varint,6,opt,name=groups,proto3" json:"groups,omitempty"`
-	// Time after which the wait ends without the other node. The field is absent if no time limit applies.
+	// Time after which the wait ends without the other node. The field is absent if no time limit applies,
+	// or if jobs of QoS 0 and 2 keep waiting after it.
 	RemainingSeconds *float64 `protobuf:"fixed64,7,opt,name=remaining_seconds,json=remainingSeconds,proto3,oneof" json:"remaining_seconds,omitempty"`
 	// The command line that ends the wait, quoted for a POSIX shell. It is empty if there is an obstacle.
 	Command string `protobuf:"bytes,8,opt,name=command,proto3" json:"command,omitempty"`

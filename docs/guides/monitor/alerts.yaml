@@ -92,6 +92,14 @@ groups:
           summary: "{{ $labels.node }} does not acknowledge publishes, because the cluster is not ready"
           remedy: "mqadmin cluster show"
           runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/load-balancers.md#why-a-node-is-not-ready
+      - alert: JobsWaitForOperator
+        expr: vernemq_cluster_stranded_jobs > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.node }} holds back {{ $value }} jobs, because an unreachable node may have done them"
+          remedy: "Start that node. If you know that it is off, run mqadmin node release-held --node {{ $labels.node }}. Add a witness to avoid such waits"
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/two-nodes.md#when-a-node-is-silent
       - alert: MessagesWaitForNode
         expr: vernemq_cluster_spool_bytes > 1e9
         for: 5m

@@ -33,7 +33,7 @@ func waitProblems(list []*pb.Wait) (out []problem) {
 			p.kind, p.Manual = finding.WorkHeld, remedy.PowerCut
 		case !w.GetIsProblem():
 			p.severity = noted
-		case w.GetGroups() > 0:
+		case w.GetGroups() > 0 && w.GetKind() != string(waits.Takeover): // that includes bridges, and groups that only the other node knows
 			continue
 		}
 		out = append(out, p)

@@ -38,7 +38,7 @@ func DescribeForGroup(node string, list waits.List, k groupinfo.Key) (described 
 		case count > 0:
 			w.Count, w.Groups = count, map[groupinfo.Key]int64{k: count}
 			described = append(described, report{Wait: w, node: node, isOfGroup: true}.describe())
-		case w.Kind == waits.Takeover: // any group may have jobs on that node, but only its replica shows which one has
+		case w.Kind == waits.Takeover: // that node may have accepted jobs since its replica ended
 			remark := report{Wait: w, node: node}.describe()
 			remark.IsProblem = false
 			described = append(described, remark)
@@ -54,12 +54,11 @@ func (r report) describe() *pb.Wait {
 		Kind: string(r.Kind), Node: r.node, AwaitedNode: r.Name, Subject: subject, Count: r.Count, Groups: int64(len(r.Groups)),
 		IsProblem: r.Kind != waits.Spool && r.Kind != waits.TopicGrant, // other findings name their causes
 	}
-	limit := "without a time limit"
-	if left := time.Until(r.Until).Seconds(); left > 0 {
-		out.RemainingSeconds = new(math.Ceil(left))
-		limit = "for at most another " + FormatSeconds(out.GetRemainingSeconds())
+	left := math.Ceil(time.Until(r.Until).Seconds())
+	if left > 0 && !r.NeedsProof {
+		out.RemainingSeconds = &left
 	}
-	out.Text = fmt.Sprintf("%s holds back %s, %s. It waits for %s %s.", r.node, subject, cause, r.awaited, limit)
+	out.Text = fmt.Sprintf("%s holds back %s, %s. %s", r.node, subject, cause, r.describeLimit(left))
 	out.Obstacle, out.Help = r.advise()
 	if r.CanBeReleased() {
 		out.Command = "mqadmin node release-held --node " + shellword.Quote(r.node)
@@ -67,17 +66,39 @@ func (r report) describe() *pb.Wait {
 	return out
 }
 
+// describeLimit returns a sentence on the end of the wait. left is the number of seconds until its time limit.
+func (r report) describeLimit(left float64) string {
+	verb := "It waits"
+	if r.RefusesClients {
+		verb = "It accepts no clients, and waits"
+	}
+	switch {
+	case left <= 0:
+		return verb + " for " + r.awaited + " without a time limit."
+	case r.NeedsProof:
+		return "Jobs of QoS 0 and 2 wait for " + r.awaited + " without a time limit, and other work for at most another " + FormatSeconds(left) + "."
+	}
+	return verb + " for " + r.awaited + " for at most another " + FormatSeconds(left) + "."
+}
+
 // describeWork returns a phrase for the waiting work, and a clause with the cause of the wait.
 func (r report) describeWork() (subject, cause string) {
 	jobs, sessions := plural.Count(r.Count, "job"), plural.Count(r.Count, "session")
 	switch r.Kind {
 	case waits.HeldWork:
-		if !r.isOfGroup {
-			jobs = "its old jobs and QoS 2 messages"
+		if r.Count == 0 {
+			jobs = "its stored work"
+		} else if !r.isOfGroup {
+			jobs = plural.Count(r.Count, "old job") + " and its QoS 2 messages"
 		}
 		return jobs, "which " + r.awaited + " may have delivered from the second copy"
 	case waits.Takeover:
+		if r.Count > 0 {
+			return jobs + " of " + r.awaited, "because that node may be running or may have done that work"
+		}
 		return "the remaining work of " + r.awaited, "such as jobs or bridges, because that node may be running or may have done that work"
+	case waits.DoubtfulJobs:
+		return jobs + " whose publishers or workers have come from " + r.awaited, "because that node may have done that work too"
 	case waits.DispatchedJobs:
 		return jobs, "which sinks or workers with clean sessions on " + r.awaited + " may have finished"
 	case waits.TopicOrder:
@@ -102,6 +123,10 @@ func (r report) advise() (obstacle, help string) {
 		if r.Name == "" { // the node has lost its metadata
 			return "", "Join " + r.node + ` to its former cluster. Its first client or "mqadmin node release-held" also ends the wait, ` +
 				"but jobs may then be done twice."
+		}
+		if r.NeedsProof {
+			return "", start + ` If you know that it is off, "mqadmin node release-held" continues without it. ` +
+				"Work that it has done without this node is then done twice. Add a witness, so that a majority can make this decision within seconds."
 		}
 		return "", start + ` If that takes too long, "mqadmin node release-held" treats that node as down. ` +
 			"Work may then be done twice or out of order, and its clean sessions end."

@@ -45,3 +45,13 @@ func TestGroupGetsItsOwnJobsAndARemarkOnTheTakeover(t *testing.T) {
 		t.Errorf("got %v", got)
 	}
 }
+
+func TestWaitForProofNamesTheJobsTheCommandAndTheWitness(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := DescribeAll("n1", waits.List{{Kind: waits.Takeover, Name: "n2", Count: 600, NeedsProof: true, Until: time.Now().Add(time.Minute)}})[0]
+		hasText := strings.Contains(w.GetText(), "600 jobs of n2") && strings.Contains(w.GetText(), "QoS 0 and 2 wait for n2 without a time limit")
+		if !hasText || w.RemainingSeconds != nil || w.GetCommand() == "" || !strings.Contains(w.GetHelp(), "Add a witness") {
+			t.Errorf("got %v", w)
+		}
+	})
+}

@@ -39,7 +39,8 @@ func newShow(f *command.Factory) *cobra.Command {
 			"  Zone      the node's cluster.zone (--wide, or if any node has one)\n\n" +
 			"The command prints a warning for each second copy that is not current. For a node that is down, it\n" +
 			"reports why the link is down, and whether the node's queues are available from the copy. It also\n" +
-			"warns if the cluster may not survive the next failure, and names a node that has reserved a stop.\n\n" +
+			"warns of work that waits for such a node, and if the cluster may not survive the next failure. It names\n" +
+			"a node that has reserved a stop.\n\n" +
 			"The cluster is healthy if all of these conditions are met:\n\n" +
 			"  - A majority of the nodes is reachable.\n" +
 			"  - Every node is running and accepts clients, and no node is in the state diverged.\n" +
@@ -97,6 +98,11 @@ func show(ctx context.Context, f *command.Factory, o showOptions) error {
 		}
 		if line := copyLine(m); line != "" {
 			f.Note("%s", line)
+		}
+		for _, w := range m.GetWaits() {
+			if w.GetIsProblem() {
+				f.NoteWait(w.GetText(), w.GetHelp(), w.GetCommand())
+			}
 		}
 	}
 	f.NoteWarnings(readiness.ListWarnings(resp))

@@ -125,6 +125,14 @@ func (f *Factory) NoteWarnings(warnings []string) {
 	}
 }
 
+// NoteWait warns of work that waits for another node. line is the command that ends the wait, or "".
+func (f *Factory) NoteWait(text, help, line string) {
+	f.Note("warning: %s %s", text, help)
+	if line != "" {
+		f.Note("to end the wait, run: %s", line)
+	}
+}
+
 // ConfirmEffect is Confirm with the numbers and warnings of a dry run.
 func (f *Factory) ConfirmEffect(question string, preview *pb.Effect) error {
 	f.NoteWarnings(preview.GetWarnings())

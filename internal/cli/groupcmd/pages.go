@@ -50,6 +50,8 @@ type listing[Resp page, Row proto.Message] struct {
 	isLong bool
 	// writeDetails adds text for a row below the table of the human format. It may be nil.
 	writeDetails func(w io.Writer, row Row)
+	// warn writes the warnings about a row. It may be nil.
+	warn func(Row)
 }
 
 // printPages prints the selected rows as one table or one response.
@@ -92,6 +94,9 @@ func (l listing[Resp, Row]) printPages(cmd *cobra.Command, f *command.Factory, p
 				l.writeDetails(w, row)
 			}
 		})
+	}
+	for i := 0; l.warn != nil && i < len(rows); i++ {
+		l.warn(rows[i])
 	}
 	if p.token != "" {
 		f.Note("there are more rows; add --no-limit, or for the next page --page-token=%s", p.token)

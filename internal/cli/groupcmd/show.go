@@ -31,6 +31,7 @@ func newShow(f *command.Factory) *cobra.Command {
 			return listing[*pb.ShowGroupsResponse, *pb.Group]{
 				field: "groups", none: "no groups were found", columns: listGroupColumns(), rowsOf: (*pb.ShowGroupsResponse).GetGroups, cellsOf: listGroupCells,
 				isNeeded: map[string]func(*pb.Group) bool{"retrying": func(g *pb.Group) bool { return g.GetRetrying() > 0 }},
+				warn:     func(g *pb.Group) { warnOfWaits(f, g) },
 				fetch: func(limit uint32, token string) (*pb.ShowGroupsResponse, error) {
 					return command.Ask(cmd.Context(), f, pb.NewGroupServiceClient, pb.GroupServiceClient.ShowGroups,
 						&pb.ShowGroupsRequest{Name: t.name, Topic: t.topic, Mountpoint: t.mountpoint, Limit: limit, PageToken: token})
@@ -47,6 +48,14 @@ func newShow(f *command.Factory) *cobra.Command {
 	command.MarkWide(cmd, "mountpoint", "declared", "online_members", "oldest_seconds", "next_retry_seconds", "accepted", "completed", "dead", "dropped",
 		"moved", "refused", "unconfirmed", "dead_letter_bytes")
 	return cmd
+}
+
+func warnOfWaits(f *command.Factory, g *pb.Group) {
+	for _, found := range g.GetVerdict() {
+		if k := found.GetKind(); found.GetIsProblem() && (k == groupstats.KindWaitsForNode || k == groupstats.KindHeld) {
+			f.NoteWait("group "+g.GetName()+": "+found.GetText(), found.GetHelp(), found.GetCommand())
+		}
+	}
 }
 
 func listGroupColumns() []string {

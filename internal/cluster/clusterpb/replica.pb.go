@@ -387,7 +387,9 @@ func (x *LeaveLogResponse) GetFence() *Fence {
 type FetchTailRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The call fails with NOT_FOUND unless the replica is in this state.
-	Fence         *Fence `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
+	Fence *Fence `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
+	// As in HoldRequest.
+	FormerNode    uint64 `protobuf:"fixed64,2,opt,name=former_node,json=formerNode,proto3" json:"former_node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -427,6 +429,13 @@ func (x *FetchTailRequest) GetFence() *Fence {
 		return x.Fence
 	}
 	return nil
+}
+
+func (x *FetchTailRequest) GetFormerNode() uint64 {
+	if x != nil {
+		return x.FormerNode
+	}
+	return 0
 }
 
 type FetchTailResponse struct {
@@ -582,12 +591,8 @@ type HoldRequest struct {
 	// The position of a starting store that has answered no batch without the holder. If the replica is ahead, the holder takes it over,
 	// so that the store fetches the rest. Since release 0.7.
 	InStepAt uint64 `protobuf:"varint,14,opt,name=in_step_at,json=inStepAt,proto3" json:"in_step_at,omitempty"`
-	// The log with which the store was in step before a crash, and its position at the first start afterwards. If the replica is of that
-	// series, this position replaces first_position. Since release 0.7.
-	PartedLog uint64 `protobuf:"fixed64,15,opt,name=parted_log,json=partedLog,proto3" json:"parted_log,omitempty"`
-	PartedAt  uint64 `protobuf:"varint,16,opt,name=parted_at,json=partedAt,proto3" json:"parted_at,omitempty"`
-	// In a comparison with parted_log, the jobs that have left the segments of the store, as package group encodes them.
-	KeptSegments  []byte `protobuf:"bytes,17,opt,name=kept_segments,json=keptSegments,proto3" json:"kept_segments,omitempty"`
+	// The id under which the store was last used, if the caller has lost its metadata since. The call then only returns the fence.
+	FormerNode    uint64 `protobuf:"fixed64,18,opt,name=former_node,json=formerNode,proto3" json:"former_node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -678,25 +683,11 @@ func (x *HoldRequest) GetInStepAt() uint64 {
 	return 0
 }
 
-func (x *HoldRequest) GetPartedLog() uint64 {
+func (x *HoldRequest) GetFormerNode() uint64 {
 	if x != nil {
-		return x.PartedLog
+		return x.FormerNode
 	}
 	return 0
-}
-
-func (x *HoldRequest) GetPartedAt() uint64 {
-	if x != nil {
-		return x.PartedAt
-	}
-	return 0
-}
-
-func (x *HoldRequest) GetKeptSegments() []byte {
-	if x != nil {
-		return x.KeptSegments
-	}
-	return nil
 }
 
 type HoldResponse struct {
@@ -705,14 +696,8 @@ type HoldResponse struct {
 	// A store that still does not has lost messages.
 	Required uint64 `protobuf:"varint,1,opt,name=required,proto3" json:"required,omitempty"`
 	// A stand-in has used the replica since the log began, so the caller has to begin another log.
-	LogEnded bool   `protobuf:"varint,2,opt,name=log_ended,json=logEnded,proto3" json:"log_ended,omitempty"`
-	Fence    *Fence `protobuf:"bytes,3,opt,name=fence,proto3" json:"fence,omitempty"`
-	// The inbound packet identifiers that belong to a tail which the caller's store lacks, as package standin encodes them.
-	RescuedInbound []byte `protobuf:"bytes,5,opt,name=rescued_inbound,json=rescuedInbound,proto3" json:"rescued_inbound,omitempty"`
-	// The counts of the jobs in that tail, as package group encodes them.
-	RescuedCounts []byte `protobuf:"bytes,6,opt,name=rescued_counts,json=rescuedCounts,proto3" json:"rescued_counts,omitempty"`
-	// Those of the jobs in kept_segments that the holder has taken from the replica too, as package group encodes them.
-	TakenTwice    []byte `protobuf:"bytes,7,opt,name=taken_twice,json=takenTwice,proto3" json:"taken_twice,omitempty"`
+	LogEnded      bool   `protobuf:"varint,2,opt,name=log_ended,json=logEnded,proto3" json:"log_ended,omitempty"`
+	Fence         *Fence `protobuf:"bytes,3,opt,name=fence,proto3" json:"fence,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -768,31 +753,12 @@ func (x *HoldResponse) GetFence() *Fence {
 	return nil
 }
 
-func (x *HoldResponse) GetRescuedInbound() []byte {
-	if x != nil {
-		return x.RescuedInbound
-	}
-	return nil
-}
-
-func (x *HoldResponse) GetRescuedCounts() []byte {
-	if x != nil {
-		return x.RescuedCounts
-	}
-	return nil
-}
-
-func (x *HoldResponse) GetTakenTwice() []byte {
-	if x != nil {
-		return x.TakenTwice
-	}
-	return nil
-}
-
 type FetchReplicaRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// If set, the call fails with NOT_FOUND unless the replica is intact and in this state.
-	Fence         *Fence `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
+	Fence *Fence `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
+	// As in HoldRequest.
+	FormerNode    uint64 `protobuf:"fixed64,2,opt,name=former_node,json=formerNode,proto3" json:"former_node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -832,6 +798,13 @@ func (x *FetchReplicaRequest) GetFence() *Fence {
 		return x.Fence
 	}
 	return nil
+}
+
+func (x *FetchReplicaRequest) GetFormerNode() uint64 {
+	if x != nil {
+		return x.FormerNode
+	}
+	return 0
 }
 
 type FetchReplicaResponse struct {
@@ -967,15 +940,17 @@ const file_replica_proto_rawDesc = "" +
 	"\x0fLeaveLogRequest\x12\x10\n" +
 	"\x03log\x18\x01 \x01(\x06R\x03log\"C\n" +
 	"\x10LeaveLogResponse\x12/\n" +
-	"\x05fence\x18\x01 \x01(\v2\x19.mqadmin.cluster.v1.FenceR\x05fence\"C\n" +
+	"\x05fence\x18\x01 \x01(\v2\x19.mqadmin.cluster.v1.FenceR\x05fence\"d\n" +
 	"\x10FetchTailRequest\x12/\n" +
-	"\x05fence\x18\x01 \x01(\v2\x19.mqadmin.cluster.v1.FenceR\x05fence\"'\n" +
+	"\x05fence\x18\x01 \x01(\v2\x19.mqadmin.cluster.v1.FenceR\x05fence\x12\x1f\n" +
+	"\vformer_node\x18\x02 \x01(\x06R\n" +
+	"formerNode\"'\n" +
 	"\x11FetchTailResponse\x12\x12\n" +
 	"\x04tail\x18\x01 \x01(\fR\x04tail\"1\n" +
 	"\x15DescribeHolderRequest\x12\x18\n" +
 	"\aapplied\x18n \x01(\x04R\aapplied\",\n" +
 	"\x16DescribeHolderResponse\x12\x12\n" +
-	"\x04zone\x18\x01 \x01(\tR\x04zone\"\xc9\x02\n" +
+	"\x04zone\x18\x01 \x01(\tR\x04zone\"\x8f\x02\n" +
 	"\vHoldRequest\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\x06R\x05store\x12\x16\n" +
 	"\x06copied\x18\x02 \x01(\x04R\x06copied\x12\x10\n" +
@@ -986,22 +961,18 @@ const file_replica_proto_rawDesc = "" +
 	"\vchecked_log\x18\r \x01(\x06R\n" +
 	"checkedLog\x12\x1c\n" +
 	"\n" +
-	"in_step_at\x18\x0e \x01(\x04R\binStepAt\x12\x1d\n" +
-	"\n" +
-	"parted_log\x18\x0f \x01(\x06R\tpartedLog\x12\x1b\n" +
-	"\tparted_at\x18\x10 \x01(\x04R\bpartedAt\x12#\n" +
-	"\rkept_segments\x18\x11 \x01(\fR\fkeptSegmentsJ\x04\b\n" +
-	"\x10\v\"\xef\x01\n" +
+	"in_step_at\x18\x0e \x01(\x04R\binStepAt\x12\x1f\n" +
+	"\vformer_node\x18\x12 \x01(\x06R\n" +
+	"formerNodeJ\x04\b\n" +
+	"\x10\vJ\x04\b\x0f\x10\x12\"~\n" +
 	"\fHoldResponse\x12\x1a\n" +
 	"\brequired\x18\x01 \x01(\x04R\brequired\x12\x1b\n" +
 	"\tlog_ended\x18\x02 \x01(\bR\blogEnded\x12/\n" +
-	"\x05fence\x18\x03 \x01(\v2\x19.mqadmin.cluster.v1.FenceR\x05fence\x12'\n" +
-	"\x0frescued_inbound\x18\x05 \x01(\fR\x0erescuedInbound\x12%\n" +
-	"\x0erescued_counts\x18\x06 \x01(\fR\rrescuedCounts\x12\x1f\n" +
-	"\vtaken_twice\x18\a \x01(\fR\n" +
-	"takenTwiceJ\x04\b\x04\x10\x05\"F\n" +
+	"\x05fence\x18\x03 \x01(\v2\x19.mqadmin.cluster.v1.FenceR\x05fenceJ\x04\b\x04\x10\b\"g\n" +
 	"\x13FetchReplicaRequest\x12/\n" +
-	"\x05fence\x18\x01 \x01(\v2\x19.mqadmin.cluster.v1.FenceR\x05fence\"@\n" +
+	"\x05fence\x18\x01 \x01(\v2\x19.mqadmin.cluster.v1.FenceR\x05fence\x12\x1f\n" +
+	"\vformer_node\x18\x02 \x01(\x06R\n" +
+	"formerNode\"@\n" +
 	"\x14FetchReplicaResponse\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x14\n" +
 	"\x05exact\x18\x02 \x01(\bR\x05exact\"Q\n" +

@@ -381,6 +381,96 @@ func (x *ListFormerMembersResponse) GetMembers() [][]byte {
 	return nil
 }
 
+type FindAcceptedRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Each is a queue.Attempt.
+	Attempts      [][]byte `protobuf:"bytes,1,rep,name=attempts,proto3" json:"attempts,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindAcceptedRequest) Reset() {
+	*x = FindAcceptedRequest{}
+	mi := &file_restart_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindAcceptedRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindAcceptedRequest) ProtoMessage() {}
+
+func (x *FindAcceptedRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_restart_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindAcceptedRequest.ProtoReflect.Descriptor instead.
+func (*FindAcceptedRequest) Descriptor() ([]byte, []int) {
+	return file_restart_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *FindAcceptedRequest) GetAttempts() [][]byte {
+	if x != nil {
+		return x.Attempts
+	}
+	return nil
+}
+
+type FindAcceptedResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// One answer for each attempt.
+	Accepted      []bool `protobuf:"varint,1,rep,packed,name=accepted,proto3" json:"accepted,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindAcceptedResponse) Reset() {
+	*x = FindAcceptedResponse{}
+	mi := &file_restart_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindAcceptedResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindAcceptedResponse) ProtoMessage() {}
+
+func (x *FindAcceptedResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_restart_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindAcceptedResponse.ProtoReflect.Descriptor instead.
+func (*FindAcceptedResponse) Descriptor() ([]byte, []int) {
+	return file_restart_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *FindAcceptedResponse) GetAccepted() []bool {
+	if x != nil {
+		return x.Accepted
+	}
+	return nil
+}
+
 var File_restart_proto protoreflect.FileDescriptor
 
 const file_restart_proto_rawDesc = "" +
@@ -402,12 +492,17 @@ const file_restart_proto_rawDesc = "" +
 	"\atickets\x18\x01 \x01(\fR\atickets\"\x1a\n" +
 	"\x18ListFormerMembersRequest\"5\n" +
 	"\x19ListFormerMembersResponse\x12\x18\n" +
-	"\amembers\x18\x01 \x03(\fR\amembers2\xb1\x03\n" +
+	"\amembers\x18\x01 \x03(\fR\amembers\"1\n" +
+	"\x13FindAcceptedRequest\x12\x1a\n" +
+	"\battempts\x18\x01 \x03(\fR\battempts\"2\n" +
+	"\x14FindAcceptedResponse\x12\x1a\n" +
+	"\baccepted\x18\x01 \x03(\bR\baccepted2\x94\x04\n" +
 	"\x0eRestartService\x12a\n" +
 	"\fAnnounceStop\x12'.mqadmin.cluster.v1.AnnounceStopRequest\x1a(.mqadmin.cluster.v1.AnnounceStopResponse\x12j\n" +
 	"\x0fDescribeJournal\x12*.mqadmin.cluster.v1.DescribeJournalRequest\x1a+.mqadmin.cluster.v1.DescribeJournalResponse\x12^\n" +
 	"\vReadSettled\x12&.mqadmin.cluster.v1.ReadSettledRequest\x1a'.mqadmin.cluster.v1.ReadSettledResponse\x12p\n" +
-	"\x11ListFormerMembers\x12,.mqadmin.cluster.v1.ListFormerMembersRequest\x1a-.mqadmin.cluster.v1.ListFormerMembersResponseBAZ?github.com/mqadmin/mqadmin/internal/cluster/clusterpb;clusterpbb\x06proto3"
+	"\x11ListFormerMembers\x12,.mqadmin.cluster.v1.ListFormerMembersRequest\x1a-.mqadmin.cluster.v1.ListFormerMembersResponse\x12a\n" +
+	"\fFindAccepted\x12'.mqadmin.cluster.v1.FindAcceptedRequest\x1a(.mqadmin.cluster.v1.FindAcceptedResponseBAZ?github.com/mqadmin/mqadmin/internal/cluster/clusterpb;clusterpbb\x06proto3"
 
 var (
 	file_restart_proto_rawDescOnce sync.Once
@@ -421,7 +516,7 @@ func file_restart_proto_rawDescGZIP() []byte {
 	return file_restart_proto_rawDescData
 }
 
-var file_restart_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_restart_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_restart_proto_goTypes = []any{
 	(*AnnounceStopRequest)(nil),       // 0: mqadmin.cluster.v1.AnnounceStopRequest
 	(*AnnounceStopResponse)(nil),      // 1: mqadmin.cluster.v1.AnnounceStopResponse
@@ -431,6 +526,8 @@ var file_restart_proto_goTypes = []any{
 	(*ReadSettledResponse)(nil),       // 5: mqadmin.cluster.v1.ReadSettledResponse
 	(*ListFormerMembersRequest)(nil),  // 6: mqadmin.cluster.v1.ListFormerMembersRequest
 	(*ListFormerMembersResponse)(nil), // 7: mqadmin.cluster.v1.ListFormerMembersResponse
+	(*FindAcceptedRequest)(nil),       // 8: mqadmin.cluster.v1.FindAcceptedRequest
+	(*FindAcceptedResponse)(nil),      // 9: mqadmin.cluster.v1.FindAcceptedResponse
 }
 var file_restart_proto_depIdxs = []int32{
 	3, // 0: mqadmin.cluster.v1.DescribeJournalRequest.previous:type_name -> mqadmin.cluster.v1.DescribeJournalResponse
@@ -438,12 +535,14 @@ var file_restart_proto_depIdxs = []int32{
 	2, // 2: mqadmin.cluster.v1.RestartService.DescribeJournal:input_type -> mqadmin.cluster.v1.DescribeJournalRequest
 	4, // 3: mqadmin.cluster.v1.RestartService.ReadSettled:input_type -> mqadmin.cluster.v1.ReadSettledRequest
 	6, // 4: mqadmin.cluster.v1.RestartService.ListFormerMembers:input_type -> mqadmin.cluster.v1.ListFormerMembersRequest
-	1, // 5: mqadmin.cluster.v1.RestartService.AnnounceStop:output_type -> mqadmin.cluster.v1.AnnounceStopResponse
-	3, // 6: mqadmin.cluster.v1.RestartService.DescribeJournal:output_type -> mqadmin.cluster.v1.DescribeJournalResponse
-	5, // 7: mqadmin.cluster.v1.RestartService.ReadSettled:output_type -> mqadmin.cluster.v1.ReadSettledResponse
-	7, // 8: mqadmin.cluster.v1.RestartService.ListFormerMembers:output_type -> mqadmin.cluster.v1.ListFormerMembersResponse
-	5, // [5:9] is the sub-list for method output_type
-	1, // [1:5] is the sub-list for method input_type
+	8, // 5: mqadmin.cluster.v1.RestartService.FindAccepted:input_type -> mqadmin.cluster.v1.FindAcceptedRequest
+	1, // 6: mqadmin.cluster.v1.RestartService.AnnounceStop:output_type -> mqadmin.cluster.v1.AnnounceStopResponse
+	3, // 7: mqadmin.cluster.v1.RestartService.DescribeJournal:output_type -> mqadmin.cluster.v1.DescribeJournalResponse
+	5, // 8: mqadmin.cluster.v1.RestartService.ReadSettled:output_type -> mqadmin.cluster.v1.ReadSettledResponse
+	7, // 9: mqadmin.cluster.v1.RestartService.ListFormerMembers:output_type -> mqadmin.cluster.v1.ListFormerMembersResponse
+	9, // 10: mqadmin.cluster.v1.RestartService.FindAccepted:output_type -> mqadmin.cluster.v1.FindAcceptedResponse
+	6, // [6:11] is the sub-list for method output_type
+	1, // [1:6] is the sub-list for method input_type
 	1, // [1:1] is the sub-list for extension type_name
 	1, // [1:1] is the sub-list for extension extendee
 	0, // [0:1] is the sub-list for field type_name
@@ -460,7 +559,7 @@ func file_restart_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_restart_proto_rawDesc), len(file_restart_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   8,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

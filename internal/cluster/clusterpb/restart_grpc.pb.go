@@ -25,6 +25,7 @@ const (
 	RestartService_DescribeJournal_FullMethodName   = "/mqadmin.cluster.v1.RestartService/DescribeJournal"
 	RestartService_ReadSettled_FullMethodName       = "/mqadmin.cluster.v1.RestartService/ReadSettled"
 	RestartService_ListFormerMembers_FullMethodName = "/mqadmin.cluster.v1.RestartService/ListFormerMembers"
+	RestartService_FindAccepted_FullMethodName      = "/mqadmin.cluster.v1.RestartService/FindAccepted"
 )
 
 // RestartServiceClient is the client API for RestartService service.
@@ -39,6 +40,8 @@ type RestartServiceClient interface {
 	ReadSettled(ctx context.Context, in *ReadSettledRequest, opts ...grpc.CallOption) (*ReadSettledResponse, error)
 	// ListFormerMembers returns the members of shared groups whose sessions have ended on the called node. Since release 0.7.
 	ListFormerMembers(ctx context.Context, in *ListFormerMembersRequest, opts ...grpc.CallOption) (*ListFormerMembersResponse, error)
+	// FindAccepted reports which of some resent QoS 2 messages the called node had accepted before. Since release 0.9.
+	FindAccepted(ctx context.Context, in *FindAcceptedRequest, opts ...grpc.CallOption) (*FindAcceptedResponse, error)
 }
 
 type restartServiceClient struct {
@@ -89,6 +92,16 @@ func (c *restartServiceClient) ListFormerMembers(ctx context.Context, in *ListFo
 	return out, nil
 }
 
+func (c *restartServiceClient) FindAccepted(ctx context.Context, in *FindAcceptedRequest, opts ...grpc.CallOption) (*FindAcceptedResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FindAcceptedResponse)
+	err := c.cc.Invoke(ctx, RestartService_FindAccepted_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // RestartServiceServer is the server API for RestartService service.
 // All implementations must embed UnimplementedRestartServiceServer
 // for forward compatibility.
@@ -101,6 +114,8 @@ type RestartServiceServer interface {
 	ReadSettled(context.Context, *ReadSettledRequest) (*ReadSettledResponse, error)
 	// ListFormerMembers returns the members of shared groups whose sessions have ended on the called node. Since release 0.7.
 	ListFormerMembers(context.Context, *ListFormerMembersRequest) (*ListFormerMembersResponse, error)
+	// FindAccepted reports which of some resent QoS 2 messages the called node had accepted before. Since release 0.9.
+	FindAccepted(context.Context, *FindAcceptedRequest) (*FindAcceptedResponse, error)
 	mustEmbedUnimplementedRestartServiceServer()
 }
 
@@ -122,6 +137,9 @@ func (UnimplementedRestartServiceServer) ReadSettled(context.Context, *ReadSettl
 }
 func (UnimplementedRestartServiceServer) ListFormerMembers(context.Context, *ListFormerMembersRequest) (*ListFormerMembersResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListFormerMembers not implemented")
+}
+func (UnimplementedRestartServiceServer) FindAccepted(context.Context, *FindAcceptedRequest) (*FindAcceptedResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method FindAccepted not implemented")
 }
 func (UnimplementedRestartServiceServer) mustEmbedUnimplementedRestartServiceServer() {}
 func (UnimplementedRestartServiceServer) testEmbeddedByValue()                        {}
@@ -216,6 +234,24 @@ func _RestartService_ListFormerMembers_Handler(srv interface{}, ctx context.Cont
 	return interceptor(ctx, in, info, handler)
 }
 
+func _RestartService_FindAccepted_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FindAcceptedRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(RestartServiceServer).FindAccepted(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: RestartService_FindAccepted_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(RestartServiceServer).FindAccepted(ctx, req.(*FindAcceptedRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // RestartService_ServiceDesc is the grpc.ServiceDesc for RestartService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -238,6 +274,10 @@ var RestartService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListFormerMembers",
 			Handler:    _RestartService_ListFormerMembers_Handler,
+		},
+		{
+			MethodName: "FindAccepted",
+			Handler:    _RestartService_FindAccepted_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

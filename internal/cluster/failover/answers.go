@@ -190,6 +190,5 @@ func (f *Failover) findLostPartner() (message.NodeID, bool) {
 // hasSeenEnd reports whether a member has ended. One that ended before this process began may have served clients alone, so it gets
 // reassign_after to return with their sessions.
 func (f *Failover) hasSeenEnd(node message.NodeID) bool {
-	_, hadLink := f.contacts.linked.Load(node)
-	return f.cfg.Port.StateOf(node).HasEnded() && (hadLink || f.hasTimedOut(node))
+	return f.cfg.Port.StateOf(node).HasEnded() && (f.contacts.hadLink(node) || f.hasTimedOut(node))
 }

@@ -110,6 +110,9 @@ type contacts struct {
 	linked sync.Map
 	// settled has the nodes for whose present outage settleJobs is done. An entry is deleted when the outage ends.
 	settled sync.Map
+	// verdicts has the phase.Verdict for the present outage of some nodes, and backlogs the result of StandIns.CountJobs. Their entries
+	// are deleted when the outage ends.
+	verdicts, backlogs sync.Map
 	// waivers has the waiver for the present outage of some nodes. An entry is deleted whenever waitBegan changes, so an operator's
 	// decision never applies to a later outage.
 	waivers sync.Map
@@ -125,6 +128,23 @@ func (c *contacts) recordLink(node message.NodeID, isUp bool) {
 func (c *contacts) restartWait(node message.NodeID) {
 	c.waivers.Delete(node)
 	c.waitBegan.Store(node, time.Now())
+}
+
+func (c *contacts) hadLink(node message.NodeID) bool {
+	_, ok := c.linked.Load(node)
+	return ok
+}
+
+func (c *contacts) findVerdict(node message.NodeID) phase.Verdict {
+	stored, _ := c.verdicts.Load(node)
+	v, _ := stored.(phase.Verdict)
+	return v
+}
+
+func (c *contacts) endOutage(node message.NodeID) {
+	c.settled.Delete(node)
+	c.verdicts.Delete(node)
+	c.backlogs.Delete(node)
 }
 
 func (c *contacts) findWaitStart(node message.NodeID) time.Time {

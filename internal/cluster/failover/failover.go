@@ -6,6 +6,7 @@
 //	                     journals.go   the changes that the members have made without a majority
 //	                     report.go     the stored jobs that wait until the holder has reported which of them it has dispatched
 //	a member is down     outage.go     the takeover, the sessions that move, and the jobs that this node had dispatched to it
+//	                     resent.go     the jobs that their publishers may have sent to that member too
 //	this node stops      stop.go       a planned stop, and the jobs that it passes on
 //	an operator asks     waits.go      what waits for a member, and the end of that wait
 //	other packages ask   answers.go    what this node may do now
@@ -25,6 +26,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/engine/outbox"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
@@ -37,10 +39,9 @@ import (
 type Primary interface {
 	// AwaitChecked returns when the store is not suspected of being older than its replica, and no comparison is about to correct it.
 	AwaitChecked(ctx context.Context) error
-	// MayLackLastWrite reports whether the holder can be reached, and has not answered whether it has a write that the store lacks.
-	MayLackLastWrite() bool
-	// FindUnconfirmed returns the groups of a previous process that the replica may lack.
-	FindUnconfirmed() msgstore.Positions
+	// NameAwaitedHolder returns the unreachable holder without whose answer the store is not used, or "". WaiveHolder ends that wait.
+	NameAwaitedHolder() string
+	WaiveHolder()
 	// FindExposed returns the position up to which the holder may have handed out stored work without reporting it, or 0.
 	FindExposed() msgstore.Position
 	FindTaker() message.NodeID
@@ -51,7 +52,11 @@ type Primary interface {
 // StandIns use the replicas that this node stores. Implemented by standin.Service.
 type StandIns interface {
 	// TakeOver sends the outboxes and dispatches the jobs in the replica of a member that is down. It reports whether it does.
-	TakeOver(node message.NodeID, acceptsStale bool) bool
+	TakeOver(node message.NodeID, how phase.Takeover) bool
+	// DescribeUse returns how much of a member's replica this node hands out.
+	DescribeUse(node message.NodeID) phase.Use
+	// CountJobs returns the number of jobs that wait in the replica of a member, for each group.
+	CountJobs(node message.NodeID) (map[group.Key]int64, error)
 	// ReadTaken takes over the replica of a member, if it is recent, and returns the jobs that the member has taken from this node.
 	ReadTaken(ctx context.Context, node message.NodeID) (group.Segments, error)
 	// ReadSettled takes over in the same way, and returns the tickets of the jobs that the member has settled. The code NotFound means
@@ -87,12 +92,15 @@ type Settings interface {
 	RegistersAlone() bool
 	// ReassignAfter returns message_store.reassign_after.
 	ReassignAfter() time.Duration
+	// HasChosenReassignAfter reports whether an operator has set that time, and so accepts that jobs of any QoS repeat after it.
+	HasChosenReassignAfter() bool
 }
 
 // Config holds the settings and dependencies of a Failover.
 type Config struct {
 	*local.Node
 	Txns     *txn.Manager
+	Queues   *queue.Manager
 	Outboxes *outbox.Manager
 	Groups   *group.Manager
 	Primary  Primary
@@ -135,8 +143,7 @@ func New(cfg Config) *Failover {
 	_, hasReplica := cfg.Meta.Replica(cfg.Self)
 	// Work can be exposed only if another member has a replica from which it could have handed the work out.
 	isExposed := hasReplica && len(cfg.Meta.Members()) > 1 && cfg.Primary.FindExposed() != 0
-	// The last write before a crash may have dispatched jobs that the holder has dispatched too.
-	cfg.Outboxes.HoldJobs(cfg.Primary.FindUnconfirmed())
+	cfg.Outboxes.HoldJobs()
 	f := &Failover{cfg: cfg, tracker: newTracker(cfg.Context(), cfg.Stalls, phase.New(isExposed))}
 	f.downs = cfg.Metrics.Counter("cluster_nodes_down", "Number of times that this node, as the cluster leader, declared another node down.")
 	f.yields = disorder.NewCounters(cfg.Metrics)
@@ -153,6 +160,7 @@ func (f *Failover) Start() {
 	f.cfg.Go(f.tracker.watchStalls)
 	f.cfg.Go(f.answerQuestions)
 	f.cfg.Go(f.followMembers)
+	f.cfg.Go(f.followResent)
 }
 
 // Phase returns the phase of this node. Its mutex is never locked during another call, so the caller may have locked any other.

@@ -5,6 +5,8 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/cluster/failover/phase"
 	"github.com/mqadmin/mqadmin/internal/cluster/liveness"
+	"github.com/mqadmin/mqadmin/internal/engine/outbox"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 	"github.com/mqadmin/mqadmin/internal/test/nodetest"
 )
@@ -16,14 +18,14 @@ func TestMajorityWritesOffAMemberThatHasEnded(t *testing.T) {
 	a, b, c := nodetest.StartThree(t)
 	for _, n := range []*nodetest.Node{a, b} {
 		poll.Until(t, "the member takes jobs", func() bool {
-			return n.Failover.CanDispatchTo(c.ID) && n.Failover.AwaitsSettlements(c.ID) && !n.Failover.MayMissRegistrations()
+			return n.Failover.CanDispatchTo(c.ID) && n.Failover.AwaitsOutcome(outbox.ToGroups, c.ID, &message.Message{QoS: 2}) && !n.Failover.MayMissRegistrations()
 		})
 	}
 	c.Stop()
 	for _, n := range []*nodetest.Node{a, b} {
 		f := n.Failover
 		poll.Until(t, "the member is declared down", func() bool { return n.Port.StateOf(c.ID).IsWrittenOff() })
-		poll.Until(t, "its jobs may return", func() bool { return !f.AwaitsSettlements(c.ID) })
+		poll.Until(t, "its jobs may return", func() bool { return !f.AwaitsOutcome(outbox.ToGroups, c.ID, &message.Message{QoS: 2}) })
 		poll.Until(t, "nobody waits for its journal", f.KnowsAllRegistrations)
 		if f.CanDispatchTo(c.ID) || !f.MayMissRegistrations() || f.IsSurvivor() {
 			t.Errorf("%s still counts on the member, or takes itself for the last node", n.Name)

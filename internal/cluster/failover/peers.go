@@ -75,6 +75,11 @@ func (f *Failover) AwaitsQueue(id message.SessionID, from message.NodeID) bool {
 	return ok && (s.Owner == from || slices.ContainsFunc(s.Sources, func(src state.Source) bool { return src.Node == from && f.isAwaited(src) }))
 }
 
+// IsAccounted implements handover.Failover.
+func (f *Failover) IsAccounted(node message.NodeID) bool {
+	return !f.cfg.Meta.IsMember(node) || f.contacts.findVerdict(node) == phase.Accounted
+}
+
 // IsExpected reports whether a node can answer, or will soon either answer or be taken over.
 func (f *Failover) IsExpected(node message.NodeID) bool {
 	state := f.cfg.Port.StateOf(node)

@@ -176,7 +176,13 @@ func (f *Failover) perform(actions phase.Actions) {
 	}
 }
 
+// askStore waits for the holder's comparison, for at most the time that an operator has set.
 func (f *Failover) askStore(s snapshot) {
+	f.cfg.Go(func() {
+		if f.awaitEndOfWithholding(s.round, f.cfg.Settings.HasChosenReassignAfter) {
+			f.cfg.Primary.WaiveHolder()
+		}
+	})
 	if f.cfg.Primary.AwaitChecked(s.round) == nil {
 		f.answer(s, phase.Compared)
 	}
@@ -212,21 +218,36 @@ func (f *Failover) askQueues(s snapshot) {
 	}
 }
 
-// askTimer gives the holder as long to return as the holder would give this node.
+// askTimer gives the holder as long to return as the holder would give this node. The default time releases only the jobs that may repeat.
 func (f *Failover) askTimer(s snapshot) {
-	f.report.logWithholding.Do(func() {
-		f.cfg.Log.Warn("this node holds its stored jobs and QoS 2 messages back, because other nodes may have delivered them while it was down; "+
-			"start those nodes, or run mqadmin node release-held", "at_most", f.cfg.Settings.ReassignAfter())
-	})
+	if !f.awaitEndOfWithholding(s.round, func() bool { return true }) {
+		return
+	}
+	isReleased := func() bool { return f.report.isWaived.Load() || f.cfg.Settings.HasChosenReassignAfter() }
+	if !isReleased() {
+		if err := f.cfg.Groups.ReleaseRepeatable(s.round); err != nil && s.round.Err() == nil {
+			f.cfg.Log.Warn("could not read the held jobs, so those of QoS 1 keep waiting too; check the disk", "error", err)
+		}
+	}
+	if f.awaitEndOfWithholding(s.round, isReleased) {
+		f.answer(s, phase.Overdue)
+	}
+}
+
+// awaitEndOfWithholding returns true when that time has come while the limit applies, and false if ctx ends first.
+func (f *Failover) awaitEndOfWithholding(ctx context.Context, applies func() bool) bool {
 	for {
 		changed := f.tracker.changes.Next() // the setting may change
+		var timeout <-chan time.Time
+		if applies() {
+			timeout = time.After(time.Until(f.findEndOfWithholding()))
+		}
 		select {
-		case <-time.After(time.Until(f.findEndOfWithholding())):
-			f.answer(s, phase.Overdue)
-			return
+		case <-timeout:
+			return true
 		case <-changed:
-		case <-s.round.Done():
-			return
+		case <-ctx.Done():
+			return false
 		}
 	}
 }

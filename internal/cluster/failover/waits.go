@@ -8,6 +8,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/cluster/failover/phase"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/engine/waits"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/disorder"
@@ -19,14 +20,15 @@ import (
 // ListHeldWork returns the wait for the report of the holder, if there is one.
 func (f *Failover) ListHeldWork() waits.List {
 	s := f.tracker.current()
-	if s.Phase != phase.Withholding && s.Phase != phase.Collecting {
+	awaitsComparison := f.cfg.Primary.NameAwaitedHolder() != ""
+	if s.Phase != phase.Withholding && s.Phase != phase.Collecting && !awaitsComparison {
 		return nil
 	}
 	r, _ := f.cfg.Meta.Replica(f.cfg.Self)
 	absent := f.findAwaited(r, f.cfg.Port.IsUp)
 	var obstacle waits.Obstacle
 	switch {
-	case f.expectsJoin.Load():
+	case awaitsComparison, f.expectsJoin.Load():
 	case absent != 0 && f.lacksMajority():
 		obstacle = waits.NoMajority
 	case absent != 0:
@@ -40,6 +42,8 @@ func (f *Failover) ListHeldWork() waits.List {
 	w := f.cfg.Groups.DescribeHeldJobs()
 	w.Name, w.Until = f.DescribeHold()
 	w.For, w.Obstacle = cmp.Or(absent, r.Holder), obstacle
+	w.NeedsProof = (r.MayGoAlone || awaitsComparison) && !f.cfg.Settings.HasChosenReassignAfter()
+	w.RefusesClients = awaitsComparison
 	return waits.List{w}
 }
 
@@ -47,8 +51,37 @@ func (f *Failover) ListHeldWork() waits.List {
 func (f *Failover) ListTakeovers() (list waits.List) {
 	for _, m := range f.listAbsent() {
 		if f.awaitsTakeover(m) {
-			list = append(list, waits.Wait{Kind: waits.Takeover, For: m.ID})
+			list = append(list, f.describeBacklog(m.ID))
 		}
+	}
+	return list
+}
+
+// describeBacklog counts the jobs that wait in the replica of a member. It reads an unused replica once, because that does not change.
+func (f *Failover) describeBacklog(node message.NodeID) waits.Wait {
+	w := waits.Wait{Kind: waits.Takeover, For: node}
+	counts, isAdopted := f.cfg.Groups.CountAdopted(node)
+	if !isAdopted {
+		stored, ok := f.contacts.backlogs.Load(node)
+		counts, _ = stored.(map[group.Key]int64)
+		if !ok {
+			counts, _ = f.cfg.StandIns.CountJobs(node) // the wait is reported without a number
+			f.contacts.backlogs.Store(node, counts)
+		}
+	}
+	for k, count := range counts {
+		w.AddGroup(k, count)
+	}
+	return w
+}
+
+// ListDoubtful returns the jobs on this node that an unreachable member may have accepted or delivered too.
+func (f *Failover) ListDoubtful() (list waits.List) {
+	absent := slices.DeleteFunc(f.listAbsent(), func(m *state.Member) bool { return f.IsAccounted(m.ID) })
+	for _, m := range absent {
+		w := f.cfg.Groups.DescribeDoubtful()
+		w.For = m.ID
+		list.Add(w)
 	}
 	return list
 }
@@ -57,7 +90,8 @@ func (f *Failover) awaitsTakeover(m *state.Member) bool {
 	if holder, ok := f.FindHolder(m.ID); !ok || holder != f.cfg.Self {
 		return false
 	}
-	return m.Up || !slices.Contains(f.cfg.StandIns.ListTakenOver(), m.Name) // its bridges wait until it is declared down
+	isTakenOver := slices.Contains(f.cfg.StandIns.ListTakenOver(), m.Name)
+	return m.Up || !isTakenOver || !f.IsAccounted(m.ID) // its bridges wait until it is declared down
 }
 
 // ListDispatched returns the jobs that this node has given to clean members on unreachable nodes.
@@ -109,21 +143,36 @@ func (f *Failover) CompleteWait(w waits.Wait) waits.Wait {
 	case w.Kind == waits.MessageOrder, w.Kind == waits.TopicGrant: // both follow the loss of a link by themselves
 		w.Obstacle = waits.Ending
 	default:
-		w.Until, w.Obstacle = f.judgeAbsence(w.Kind, m)
+		w.NeedsProof = f.contacts.findVerdict(m.ID) < findNeededVerdict(w.Kind) && !f.cfg.Settings.HasChosenReassignAfter()
+		w.Until, w.Obstacle = f.judgeAbsence(w, m)
 	}
 	return w
 }
 
+// findNeededVerdict returns the verdict without which the jobs of QoS 0 and 2 in a wait outlast its time limit.
+func findNeededVerdict(k waits.Kind) phase.Verdict {
+	switch k {
+	case waits.DispatchedJobs:
+		return phase.Down
+	case waits.Takeover, waits.DoubtfulJobs, waits.MovedQueue:
+		return phase.Accounted
+	default:
+		return phase.Silent
+	}
+}
+
 // judgeAbsence returns the time limit and the obstacle of a wait for a member that is out of reach.
-func (f *Failover) judgeAbsence(k waits.Kind, m *state.Member) (until time.Time, _ waits.Obstacle) {
+func (f *Failover) judgeAbsence(w waits.Wait, m *state.Member) (until time.Time, _ waits.Obstacle) {
 	var obstacle waits.Obstacle
-	switch {
+	switch k := w.Kind; {
 	case k == waits.TopicOrder:
 		return f.judgeOrderWait(m)
-	case k == waits.DispatchedJobs:
-		obstacle = f.findObstacleToDeclaration(m)
+	case k == waits.DoubtfulJobs && w.NeedsProof: // none of them may repeat
+		return time.Time{}, waits.NoObstacle
+	case k == waits.DispatchedJobs, k == waits.DoubtfulJobs:
+		obstacle = f.findObstacleToDeclaration(w, m)
 	case k == waits.Takeover, k == waits.MovedQueue && f.awaitsTakeover(m):
-		obstacle = f.findObstacleToTakeover(m)
+		obstacle = f.findObstacleToTakeover(w, m)
 	default:
 		obstacle = waits.NodeIsNeeded
 	}
@@ -146,11 +195,11 @@ func (f *Failover) judgeOrderWait(m *state.Member) (until time.Time, _ waits.Obs
 }
 
 // findObstacleToDeclaration returns NoObstacle if a member is declared down, or will be as soon as it is overdue.
-func (f *Failover) findObstacleToDeclaration(m *state.Member) waits.Obstacle {
+func (f *Failover) findObstacleToDeclaration(w waits.Wait, m *state.Member) waits.Obstacle {
 	role := f.findRole()
 	isPossible := !m.Up || role == phase.Survivor
 	switch {
-	case isPossible && f.isOverdue(m.ID):
+	case isPossible && (f.isReleased(m.ID) || f.isOverdue(m.ID) && !w.NeedsProof):
 		return waits.Ending
 	case isPossible:
 		return waits.NoObstacle
@@ -163,16 +212,16 @@ func (f *Failover) findObstacleToDeclaration(m *state.Member) waits.Obstacle {
 }
 
 // findObstacleToTakeover returns NoObstacle if the takeover of a member waits only until it is overdue.
-func (f *Failover) findObstacleToTakeover(m *state.Member) waits.Obstacle {
+func (f *Failover) findObstacleToTakeover(w waits.Wait, m *state.Member) waits.Obstacle {
 	r, _ := f.cfg.Meta.Replica(m.ID)
 	facts := (&outage{Failover: f, node: m.ID}).describe(m, r)
 	switch {
 	case facts.Role == phase.Bystander || facts.Role == phase.Remainder:
 		return waits.NoMajority
-	case facts.ChooseTakeover() == phase.TakeRecent && !f.cfg.StandIns.IsStale(m.ID):
+	case facts.ChooseTakeover() == phase.TakeRecent && !f.cfg.StandIns.IsStale(m.ID) && f.cfg.StandIns.DescribeUse(m.ID) != phase.UsedInPart:
 		return waits.Ending
 	}
-	return f.findObstacleToDeclaration(m)
+	return f.findObstacleToDeclaration(w, m)
 }
 
 // findOverdueTime returns the time at which message_store.reassign_after ends for a member without a link.
@@ -180,7 +229,8 @@ func (f *Failover) findOverdueTime(node message.NodeID) time.Time {
 	return f.contacts.findWaitStart(node).Add(f.cfg.Settings.ReassignAfter())
 }
 
-// An operator can end the time limits for a member that is out of reach. The usual rules then apply, as if that time had passed.
+// An operator can end the time limits for a member that is out of reach. The usual rules then apply, as if the operator had set that
+// time and it had passed.
 
 // waiver is the part of the waits for a member that an operator has ended. It lasts for one outage, and is not stored.
 type waiver uint8
@@ -224,7 +274,7 @@ func (f *Failover) Release(ctx context.Context, list waits.List) error {
 
 // chooseWaiver keeps the wait for a takeover only if the waiver itself makes this node begin one.
 func (f *Failover) chooseWaiver(node message.NodeID) waiver {
-	if holder, ok := f.FindHolder(node); ok && holder == f.cfg.Self && !f.isOverdue(node) {
+	if holder, ok := f.FindHolder(node); ok && holder == f.cfg.Self && !f.isReleased(node) {
 		return timeWaived
 	}
 	return takeoverWaived

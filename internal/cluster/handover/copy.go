@@ -72,6 +72,18 @@ func (r *Receiver) pullCopy(ctx context.Context, s *state.Session, node, holder 
 	return nil
 }
 
+// findSilentUntil returns queue.OpenRequest.SilentUntil. The drained sources have handed over their own queues.
+func (r *Receiver) findSilentUntil(s *state.Session, drained []message.NodeID) (until uint64) {
+	for _, src := range s.Sources {
+		q, _ := s.CopiedFrom(src.Node)
+		hasAnswered := src.Node == r.cfg.Self || slices.Contains(drained, src.Node) || src.Copied && q.Exact
+		if !hasAnswered && !r.cfg.Failover.IsAccounted(src.Node) {
+			until = max(until, src.UntilStamp)
+		}
+	}
+	return until
+}
+
 // ExpectsMessages reports whether a session has a source whose queue can be fetched now, from that node or from its replica.
 func (r *Receiver) ExpectsMessages(s *state.Session) bool {
 	return slices.ContainsFunc(listSources(s, r.cfg.Self), func(node message.NodeID) bool {

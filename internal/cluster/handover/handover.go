@@ -67,6 +67,8 @@ type Failover interface {
 	HadSplitBrain(id message.SessionID) bool
 	// IsProvisional reports whether the metadata may show registrations that will never be committed. FetchAll follows its end.
 	IsProvisional() bool
+	// IsAccounted reports whether the replica of a node shows all jobs that it has done. Retry follows a change to true.
+	IsAccounted(node message.NodeID) bool
 	// IsExpected reports whether messages should wait for a node. CountYield counts the decision that they no longer do.
 	IsExpected(node message.NodeID) bool
 	CountYield(node message.NodeID)

@@ -227,6 +227,7 @@ func (n *node) FormerTickets(message.SessionID) ticket.Set          { return n.f
 func (*node) QueueOptions() queue.Options                           { return unlimited() }
 func (n *node) EnqueueTimeout() time.Duration                       { return n.timeout }
 
+func (*node) IsAccounted(message.NodeID) bool     { return true }
 func (n *node) IsExpected(to message.NodeID) bool { return n.IsUp(to) }
 func (*node) CountYield(message.NodeID)           {}
 func (*node) OnArrival(*queue.Queue)              {}

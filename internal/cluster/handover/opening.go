@@ -220,6 +220,7 @@ func (r *Receiver) openQueue(o queue.OpenRequest, reg state.Registration) (*queu
 	o.WillFetch = len(reg.Sources) > 0
 	o.IsReturning = reg.HasSource(r.cfg.Self)
 	o.SourcesUntil = findSourcesUntil(reg.Sources, r.cfg.Self)
+	o.SilentUntil = r.findSilentUntil(&reg.Session, nil)
 	o.Durable = o.Durable || o.WillFetch // messages of the sources are stored, even if the session ends with its connection
 	o.Subscriptions = func() []message.Subscription { return r.cfg.Metadata.Subscriptions(o.ID) }
 	o.MayHaveSources = r.cfg.Failover.MayHaveSources()

@@ -77,6 +77,10 @@ func (t *transfer) updateMissing() {
 	if slices.ContainsFunc(t.listUnmerged(s), t.r.isGivenUp) { // it can still join again with its disk
 		t.r.cfg.Queues.RecordSplitBrain(t.id)
 	}
+	t.r.mu.Lock()
+	drained := slices.Clone(t.drained)
+	t.r.mu.Unlock()
+	t.r.cfg.Queues.SetSilent(t.id, t.r.findSilentUntil(s, drained), t.r.cfg.isCurrent(s))
 	t.r.cfg.Queues.SetMissing(t.id, findSourcesUntil(t.listAwaited(s), t.r.cfg.Self), t.r.cfg.isCurrent(s))
 }
 

@@ -183,6 +183,10 @@ func (s service) DescribeHolder(ctx context.Context, req *clusterpb.DescribeHold
 // Hold follows only a log that this node's metadata names. Otherwise removeUnused could delete a replica whose record
 // this node has not applied yet.
 func (s service) Hold(ctx context.Context, req *clusterpb.HoldRequest) (*clusterpb.HoldResponse, error) {
+	if req.GetFormerNode() != 0 {
+		fence, err := s.h.takeOverFormer(message.NodeID(req.GetFormerNode()))
+		return &clusterpb.HoldResponse{Fence: fence}, err
+	}
 	if replica := s.findRemovedCaller(ctx); replica != nil && req.GetLog() == 0 {
 		fence, err := s.h.takeOverRemoved(replica)
 		return &clusterpb.HoldResponse{Fence: fence}, err
@@ -195,11 +199,9 @@ func (s service) Hold(ctx context.Context, req *clusterpb.HoldRequest) (*cluster
 		return nil, status.Error(codes.Unavailable, "the node has not caught up with the metadata")
 	}
 	defer lock(replica.control)()
-	_, progress, _ := replica.describe() // the next step reports an error
-	first := findFirstPosition(req, progress.Log)
 	answer, err := replica.handle(protocol.HoldRequested{
 		Store: msgstore.StoreID(req.GetStore()), Copied: msgstore.Position(req.GetCopied()), Log: req.GetLog(),
-		After: msgstore.Position(req.GetSeal()), FirstPosition: first, SentLog: req.GetSentLog(),
+		After: msgstore.Position(req.GetSeal()), FirstPosition: msgstore.Position(req.GetFirstPosition()), SentLog: req.GetSentLog(),
 		CheckedLog: req.GetCheckedLog(),
 	})
 	if err != nil {
@@ -209,16 +211,7 @@ func (s service) Hold(ctx context.Context, req *clusterpb.HoldRequest) (*cluster
 	if req.GetInStepAt() != 0 && answer.Required == 0 && answer.Takeover.Log == 0 {
 		answer.Takeover = replica.offerTail(msgstore.Position(req.GetInStepAt()))
 	}
-	// The rescued records are kept while the takeover is in force, because an answer can be lost.
-	if answer.Takeover.Log == 0 {
-		replica.rescued = rescuedTail{}
-	}
-	rescued := replica.rescued.findFor(first)
-	takenTwice, err := replica.findTakenTwice(req, answer.Takeover)
-	return &clusterpb.HoldResponse{
-		Required: uint64(answer.Required), LogEnded: answer.HasLogEnded, Fence: takeoverToPB(answer.Takeover),
-		RescuedInbound: rescued.Inbound, RescuedCounts: rescued.Counts, TakenTwice: takenTwice,
-	}, err
+	return &clusterpb.HoldResponse{Required: uint64(answer.Required), LogEnded: answer.HasLogEnded, Fence: takeoverToPB(answer.Takeover)}, nil
 }
 
 // awaitRecord reports whether the metadata of this node names it as the holder or next holder of a log before ctx ends.

@@ -49,10 +49,6 @@ func (p *Primary) compareStore(ctx context.Context, holder message.NodeID) proto
 		req.InStepAt = uint64(p.firstPosition)
 	}
 	resp, err := p.callHold(ctx, holder, req)
-	if err == nil || wasUp && port.IsUp(holder) {
-		p.hasAskedHolder.Store(true)
-		p.gate.changed.Wake()
-	}
 	return protocol.Compared{Holder: holder, IsAnswered: err == nil, Required: msgstore.Position(resp.GetRequired())}
 }
 
@@ -63,31 +59,23 @@ func (p *Primary) callHold(ctx context.Context, holder message.NodeID, req *clus
 		return nil, err
 	}
 	l := p.cfg.Store.Lineage()
-	req.Store, req.Copied = uint64(l.Store), uint64(l.Copied)
-	if req.GetFirstPosition() != 0 {
-		if err := p.addParting(req); err != nil {
-			return nil, err
-		}
-	}
+	req.Store, req.Copied, req.FormerNode = uint64(l.Store), uint64(l.Copied), p.formerID()
 	resp, err := clusterpb.NewReplicaServiceClient(conn).Hold(ctx, req)
 	if err != nil {
 		return nil, err
 	}
 	t := takeoverFromPB(resp.GetFence())
 	p.reportTakeover(t)
-	first := findFirstPosition(req, t.Log)
-	err = errors.Join(
-		p.cfg.Host.MergeRescued(Rescued{Inbound: resp.GetRescuedInbound(), Counts: resp.GetRescuedCounts()}),
-		p.cfg.Host.DeleteTakenTwice(resp.GetTakenTwice(), findTail(t.Position, first)))
-	if err == nil {
-		lacksTail := first != 0 && first < t.Position
-		p.hasAllInbound.Store(req.GetLog() != 0 || !lacksTail)
-	}
-	return resp, err
+	lacksTail := req.GetFirstPosition() != 0 && req.GetFirstPosition() < uint64(t.Position)
+	p.isTailSafe.Store(req.GetLog() != 0 || !lacksTail)
+	return resp, nil
 }
 
 // awaitConn is Port.Conn for a node that may be starting, whose port has not learned the members yet.
 func (p *Primary) awaitConn(ctx context.Context, holder message.NodeID) (conn *grpc.ClientConn, err error) {
+	if p.needsFormerHolder() {
+		return p.dialFormerHolder(ctx)
+	}
 	p.await(ctx, func() bool {
 		conn, err = p.cfg.Port.Conn(ctx, holder)
 		return !errors.Is(err, peer.ErrUnknownNode) || !p.cfg.Metadata.IsMember(holder)
@@ -134,7 +122,7 @@ func (p *Primary) fetchReplica(ctx context.Context, holder message.NodeID, fence
 	if err != nil {
 		return false, err
 	}
-	stream, err := clusterpb.NewReplicaServiceClient(conn).FetchReplica(ctx, &clusterpb.FetchReplicaRequest{Fence: fence})
+	stream, err := clusterpb.NewReplicaServiceClient(conn).FetchReplica(ctx, &clusterpb.FetchReplicaRequest{Fence: fence, FormerNode: p.formerID()})
 	if err != nil {
 		return false, err
 	}
@@ -184,7 +172,7 @@ func (r *fetchReader) Read(p []byte) (int, error) {
 // FetchReplica sends a checkpoint of the caller's replica. The replica stays until the caller has sent its store again.
 func (s service) FetchReplica(req *clusterpb.FetchReplicaRequest, stream clusterpb.ReplicaService_FetchReplicaServer) error {
 	cfg := &s.h.cfg
-	replica, err := s.findReadableReplica(stream.Context())
+	replica, err := s.findReadableReplica(stream.Context(), req.GetFormerNode())
 	if err != nil {
 		return err
 	}
@@ -242,7 +230,7 @@ func (p *Primary) matchReplica(ctx context.Context, a protocol.MatchReplica) pro
 		if p.replaceTail(ctx, a.Holder, a.Takeover) != nil {
 			fetched.Result = protocol.FetchFailed
 		}
-	case !p.cfg.Metadata.IsMember(a.Holder):
+	case !p.cfg.Metadata.IsMember(a.Holder) && !p.needsFormerHolder():
 		fetched.Result = protocol.FetchMissing
 	default:
 		err := p.replaceTail(ctx, a.Holder, a.Takeover)
@@ -266,7 +254,7 @@ func (p *Primary) replaceTail(ctx context.Context, holder message.NodeID, t Take
 	if err != nil {
 		return err
 	}
-	resp, err := clusterpb.NewReplicaServiceClient(conn).FetchTail(ctx, &clusterpb.FetchTailRequest{Fence: takeoverToPB(t)})
+	resp, err := clusterpb.NewReplicaServiceClient(conn).FetchTail(ctx, &clusterpb.FetchTailRequest{Fence: takeoverToPB(t), FormerNode: p.formerID()})
 	if err != nil {
 		return err
 	}
@@ -291,7 +279,7 @@ func (r *storedReplica) offerTail(store msgstore.Position) Takeover {
 
 // FetchTail returns the last writes of the caller's replica.
 func (s service) FetchTail(ctx context.Context, req *clusterpb.FetchTailRequest) (*clusterpb.FetchTailResponse, error) {
-	replica, err := s.findReadableReplica(ctx)
+	replica, err := s.findReadableReplica(ctx, req.GetFormerNode())
 	if err != nil {
 		return nil, err
 	}

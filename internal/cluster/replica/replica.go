@@ -67,18 +67,9 @@ type Host interface {
 	OnDiverged(holder string)
 	// RescueTail stores in this node's own queues the messages in the tail of a replica.
 	// It must not wait for a batch, because two starting nodes may each be waiting for the comparison by the other.
-	RescueTail(LostTail) (Rescued, error)
+	RescueTail(LostTail) error
 	// ConfirmRescue waits until those messages, and all else that this node has taken from replicas, are durable.
 	ConfirmRescue() error
-	// MergeRescued takes the result of RescueTail on the node whose store lacks the tail. It must not wait for a batch.
-	MergeRescued(Rescued) error
-	// DescribeSegments returns the argument for FindTakenTwice on the holder.
-	DescribeSegments() ([]byte, error)
-	// FindTakenTwice returns the jobs that this node has taken from the replica of a node, and that have also left the segments of its
-	// store. dir has a checkpoint of the replica.
-	FindTakenTwice(node message.NodeID, dir string, segments []byte) ([]byte, error)
-	// DeleteTakenTwice deletes those jobs from the lists to which some groups have added them. It must not wait for a batch.
-	DeleteTakenTwice(jobs []byte, added msgstore.Positions) error
 }
 
 // LostTail is the part of a node's replica that follows a position, and that the node's store may lack.
@@ -87,14 +78,6 @@ type LostTail struct {
 	After msgstore.Position
 	// Dir has a checkpoint of the replica.
 	Dir string
-	// IsCertain: the store was opened at that position. Otherwise it may have the tail, and later writes of the same process.
-	IsCertain bool
-}
-
-// Rescued has the records that belong to the messages of a tail, but to the store that lacks them. The Host encodes them.
-type Rescued struct {
-	// Inbound has the packet identifiers under which they were published, and Counts the counters of their groups.
-	Inbound, Counts []byte
 }
 
 // Config holds the settings and dependencies of a Primary and a Holder.

@@ -29,7 +29,6 @@ type storedReplica struct {
 	// so each write asks state again.
 	follower atomic.Pointer[follower]
 	thawed   latch.Broadcast // see Frozen.Ended; control guards it
-	rescued  rescuedTail     // control guards it
 	// isRescuing: the replica may still have the only durable version of a rescued tail. control guards it.
 	isRescuing bool
 	// isRemoved: the replica was deleted, and no log has begun since.
@@ -46,21 +45,6 @@ type storedReplica struct {
 	isClosed bool              // this node stops, so the replica is not opened again
 	damage   error             // why the replica cannot be opened until it is replaced
 	replica  *msgstore.Replica // nil while it is not open
-}
-
-// rescuedTail has the result of Host.RescueTail, and the position after which the tail began.
-type rescuedTail struct {
-	after   msgstore.Position
-	records Rescued
-}
-
-// findFor returns the records for a store that was opened at a position, if it is certain to lack them. Another store may have
-// released the identifiers, and would take a new message for a repetition.
-func (r rescuedTail) findFor(first msgstore.Position) Rescued {
-	if first != r.after {
-		return Rescued{}
-	}
-	return r.records
 }
 
 // lock takes a semaphore that stays locked while the disk works, and returns the function that releases it.

@@ -215,8 +215,11 @@ func (s service) findRemovedCaller(ctx context.Context) *storedReplica {
 	return s.h.find(remote.Node)
 }
 
-// findReadableReplica is findCallersReplica for the calls that a former member may make too.
-func (s service) findReadableReplica(ctx context.Context) (*storedReplica, error) {
+// findReadableReplica is findCallersReplica for the calls that a former member may make too, also under a new id.
+func (s service) findReadableReplica(ctx context.Context, formerNode uint64) (*storedReplica, error) {
+	if formerNode != 0 {
+		return s.h.find(message.NodeID(formerNode)), nil
+	}
 	if replica := s.findRemovedCaller(ctx); replica != nil {
 		return replica, nil
 	}
@@ -228,14 +231,32 @@ func (s service) findReadableReplica(ctx context.Context) (*storedReplica, error
 func (h *Holder) takeOverRemoved(replica *storedReplica) (*clusterpb.Fence, error) {
 	// The replica is about to be used in any case. The call fails if that is over, and ends the log even if the disk is full.
 	_, _ = h.TakeOver(TakeoverRequest{Node: replica.node})
-	defer lock(replica.disk)()
-	switch view, err := replica.readView(); view.Replica.Condition {
+	return replica.findLastTakeover()
+}
+
+// takeOverFormer is takeOverRemoved for a caller that has lost its metadata. Its former id may still be a member, whose replica is
+// used only later, so even a stale replica has to keep its present state.
+func (h *Holder) takeOverFormer(node message.NodeID) (*clusterpb.Fence, error) {
+	if h.cfg.Port.IsUp(node) { // the caller has a copy of that node's directory
+		return nil, nil
+	}
+	replica := h.find(node)
+	unlock := lock(replica.control)
+	_, _ = replica.handle(protocol.TakeoverRequested{Purpose: protocol.RestorePrimary}) // fails if there is no replica
+	unlock()
+	return replica.findLastTakeover()
+}
+
+// findLastTakeover returns the takeover that is in force, or that of the deleted replica, or nil.
+func (r *storedReplica) findLastTakeover() (*clusterpb.Fence, error) {
+	defer lock(r.disk)()
+	switch view, err := r.readView(); view.Replica.Condition {
 	case protocol.Unreadable:
 		return nil, err
 	case protocol.Intact:
-		return takeoverToPB(replica.state.InForce(view)), nil
+		return takeoverToPB(r.state.InForce(view)), nil
 	default:
-		last, err := replica.loadLastWrites()
+		last, err := r.loadLastWrites()
 		return last.GetFence(), err
 	}
 }

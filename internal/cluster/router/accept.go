@@ -183,7 +183,7 @@ func (a *acceptance) policy() dispatch.Policy {
 func (a *acceptance) arrivalAt(g *roster) group.Arrival {
 	return group.Arrival{
 		Key: g.key, Roster: g, Message: a.m, Policy: a.policy(), MustStore: a.o.Inbound != nil, Done: a.p.finishFunc, ReceivedAt: a.receivedAt,
-		MayRefuse: a.mayRefuse(), WillRetry: a.o.Full != nil, MayOverdraw: a.o.MayOverdraw, IsOwned: a.isOwned(a.m, a.o.Waker),
+		MayRefuse: a.mayRefuse(), WillRetry: a.o.Full != nil, MayOverdraw: a.o.MayOverdraw, IsOwned: a.isOwned(a.m, a.o.Waker), Resent: a.o.Resent,
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/handover"
 	"github.com/mqadmin/mqadmin/internal/cluster/replica"
+	"github.com/mqadmin/mqadmin/internal/cluster/replica/protocol"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/engine/outbox"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
@@ -45,7 +46,9 @@ type standIn struct {
 	// isRemoved: the node will not return, so the stand-in counts its losses.
 	isRemoved     bool
 	isDispatching atomic.Bool
-	closed        chan struct{}
+	// isTrusted: the node has done nothing that the replica lacks, or an operator accepts that. Until then, its jobs of QoS 0 and 2 stay.
+	isTrusted atomic.Bool
+	closed    chan struct{}
 
 	// ctx ends when the node has returned, when the store has failed, or when this node stops.
 	ctx   context.Context
@@ -57,6 +60,7 @@ type standIn struct {
 // openStandIn returns a stand-in that the caller has to release.
 func openStandIn(s *Service, node message.NodeID, frozen replica.Frozen, isRemoved bool) (_ *standIn, err error) {
 	in := &standIn{s: s, node: node, frozen: frozen, isRemoved: isRemoved, closed: make(chan struct{})}
+	in.isTrusted.Store(isRemoved || frozen.Basis == protocol.BasisCurrent)
 	in.ctx, in.end = context.WithCancel(s.ctx)
 	name := node.String()
 	if m, ok := s.cfg.Meta.Member(node); ok {
@@ -76,6 +80,7 @@ func openStandIn(s *Service, node message.NodeID, frozen replica.Frozen, isRemov
 	})
 	s.open.Store(in, nil)
 	in.outboxes.SetGroups(in)
+	in.outboxes.SetFailover(in)
 	taken := s.cfg.Groups.ListTaken(node) // by an earlier stand-in
 	in.txns.Do(func(tx *txn.Tx) { taken.DeleteFrom(tx, in.outboxes) })
 	in.users.Go(func() { in.outboxes.Run(in.ctx) })
@@ -140,6 +145,11 @@ func (in *standIn) OnUndelivered(_ *txn.Tx, from outbox.Target, job *msgstore.St
 	})
 }
 
+// AwaitsOutcome implements outbox.Failover.
+func (in *standIn) AwaitsOutcome(_ outbox.Kind, _ message.NodeID, job *message.Message) bool {
+	return !group.MayRepeat(job) && !in.isTrusted.Load()
+}
+
 // IsMisdirected implements outbox.Groups. All its jobs are in doubt, so they follow their members.
 func (*standIn) IsMisdirected(*msgstore.Stored, message.NodeID) bool { return false }
 
@@ -154,11 +164,25 @@ func (in *standIn) dispatchJobs() error {
 	if in.isDispatching.Load() {
 		return nil
 	}
-	record, _ := in.s.cfg.Meta.Replica(in.node)
-	return in.s.cfg.Groups.AdoptReplica(in.node, in.store, record.MayGoAlone && !in.isRemoved, func() bool {
+	return in.adoptReplica(func() bool { return !in.isDispatching.Swap(true) })
+}
+
+func (in *standIn) adoptReplica(isDue func() bool) error {
+	return in.s.cfg.Groups.AdoptReplica(in.node, in.store, in.isTrusted.Load, func() bool {
 		isGone := in.isRemoved || in.s.isAbsent(in.node)
-		return isGone && !in.isDispatching.Swap(true)
+		return isGone && isDue()
 	})
+}
+
+// trust hands out the jobs that the stand-in has left to its node so far.
+func (in *standIn) trust() error {
+	in.isTrusted.Store(true)
+	in.outboxes.Wake()
+	err := in.adoptReplica(in.isDispatching.Load)
+	if err != nil {
+		in.isTrusted.Store(false)
+	}
+	return err
 }
 
 func (in *standIn) onFailure(err error) {

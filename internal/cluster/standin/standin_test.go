@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/replica"
+	"github.com/mqadmin/mqadmin/internal/cluster/replica/protocol"
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/engine/outbox"
@@ -110,7 +111,7 @@ func (h *holder) takeCheckpoint() string {
 
 // runStandIn returns when a new stand-in has emptied its outboxes, and is closed.
 func (h *holder) runStandIn() {
-	in, err := openStandIn(h.Service, failed, replica.Frozen{Dir: h.takeCheckpoint()}, false)
+	in, err := openStandIn(h.Service, failed, replica.Frozen{Takeover: replica.Takeover{Basis: protocol.BasisCurrent}, Dir: h.takeCheckpoint()}, false)
 	h.must(err)
 	poll.Until(h.t, "the outboxes are empty", func() bool { return in.outboxes.CountDispatched() == 0 })
 	in.release()
@@ -148,8 +149,7 @@ func TestRecordOfAnOutboxLastsUntilItsNodeHasEmptiedIt(t *testing.T) {
 
 func TestOnlyTheTailIsRescued(t *testing.T) {
 	h := newHolder(t, 2, 2, 2)
-	_, err := h.RescueTail(replica.LostTail{Node: failed, After: h.positions[0], Dir: h.takeCheckpoint()})
-	h.must(err)
+	h.must(h.RescueTail(replica.LostTail{Node: failed, After: h.positions[0], Dir: h.takeCheckpoint()}))
 	h.must(h.ConfirmRescue())
 	if n := h.cfg.Outboxes.CountDispatched(); n != 2 {
 		t.Errorf("%d jobs were rescued, want the last two", n)

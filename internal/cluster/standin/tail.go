@@ -18,48 +18,27 @@ import (
 )
 
 // RescueTail is replica.Host.RescueTail. The messages keep their tickets, so a queue that has had one ignores it.
-func (s *Service) RescueTail(lost replica.LostTail) (_ replica.Rescued, failure error) {
+func (s *Service) RescueTail(lost replica.LostTail) (failure error) {
 	store, err := s.openCheckpoint(lost.Dir, nil, s.cfg.Logger)
 	if err != nil {
-		return replica.Rescued{}, err
+		return err
 	}
 	tails := map[message.SessionID][]msgstore.Stored{}
 	err = store.Queues(func(name message.SessionID, _ msgstore.QueueInfo) bool {
 		tails[name], failure = readTail(store, name, lost.After)
 		return failure == nil
 	})
-	inbound, inboundErr := encodeInbound(store, tails)
-	counts, countsErr := group.EncodeRescuedCounts(lost.Node, store, slices.Concat(slices.Collect(maps.Values(tails))...))
-	var deleted group.Segments
-	if lost.IsCertain && err == nil { // a gap can also be a job that was in memory, and that a later write has stored
-		deleted, err = group.ReadDeleted(store)
-	}
-	if err := errors.Join(err, failure, inboundErr, countsErr, store.Close()); err != nil {
-		return replica.Rescued{}, err
+	if err := errors.Join(err, failure, store.Close()); err != nil {
+		return err
 	}
 	s.cfg.Txns.Do(func(tx *txn.Tx) {
-		s.cfg.Groups.RescueDeletions(tx, lost.Node, deleted)
 		for name, tail := range tails {
 			for _, entry := range slices.Backward(tail) {
 				s.rescueEntry(tx, lost.Node, name, entry)
 			}
 		}
 	})
-	return replica.Rescued{Inbound: inbound, Counts: counts}, nil
-}
-
-// FindTakenTwice is replica.Host.FindTakenTwice.
-func (s *Service) FindTakenTwice(node message.NodeID, dir string, segments []byte) ([]byte, error) {
-	kept, err := group.DecodeSegments(segments)
-	if err != nil {
-		return nil, err
-	}
-	store, err := s.openCheckpoint(dir, nil, s.cfg.Logger)
-	if err != nil {
-		return nil, err
-	}
-	jobs, err := s.cfg.Groups.FindTakenTwice(node, store, kept)
-	return jobs, errors.Join(err, store.Close())
+	return nil
 }
 
 // ConfirmRescue is replica.Host.ConfirmRescue.

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/mqadmin/mqadmin/internal/cluster/failover/phase"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/cluster/replica"
@@ -81,19 +82,45 @@ func (s *Service) freeze(req replica.TakeoverRequest) (frozen replica.Frozen, er
 }
 
 // TakeOver implements failover.StandIns.
-func (s *Service) TakeOver(node message.NodeID, acceptsStale bool) bool {
+func (s *Service) TakeOver(node message.NodeID, how phase.Takeover) bool {
 	if s.isReachable(s.ctx, node) {
 		return false
 	}
-	in, _, err := s.find(s.ctx, replica.TakeoverRequest{Node: node, AcceptsStale: acceptsStale})
+	in, _, err := s.find(s.ctx, replica.TakeoverRequest{Node: node, AcceptsStale: how >= phase.TakeStale})
 	if err == nil {
 		defer in.release()
-		err = in.dispatchJobs()
+		if !in.isTrusted.Load() && (how == phase.TakeAll || s.hasProof(node)) {
+			err = in.trust()
+		}
+		err = errors.Join(err, in.dispatchJobs())
 	}
 	if err != nil && !errors.Is(err, errNoReplica) && s.ctx.Err() == nil {
 		s.cfg.Logger.Warn("could not deliver the messages in the second copy of a node that is down; retrying", "node", node.String(), "error", err)
 	}
 	return err == nil
+}
+
+// hasProof reports whether a node that was silent at the takeover has turned out to have ended with its replica current.
+func (s *Service) hasProof(node message.NodeID) bool {
+	if !s.cfg.Port.StateOf(node).HasEnded() {
+		return false
+	}
+	t, err := s.cfg.Holder.TakeOver(replica.TakeoverRequest{Node: node})
+	return err == nil && t.Basis == protocol.BasisCurrent
+}
+
+// DescribeUse implements failover.StandIns.
+func (s *Service) DescribeUse(node message.NodeID) (use phase.Use) {
+	s.eachOpen(func(in *standIn) {
+		switch {
+		case in.node != node:
+		case in.isTrusted.Load():
+			use = phase.UsedInFull
+		default:
+			use = phase.UsedInPart
+		}
+	})
+	return use
 }
 
 // ReadTaken implements failover.StandIns.

@@ -33,6 +33,8 @@ type Arrival struct {
 	// ReceivedAt is 0 unless the message also goes to a history. All its groups then get the same result of IssueReceipt, so that a copy
 	// has the ID of each original job.
 	ReceivedAt ticket.Time
+	// Resent is set if the publisher has sent the message before, and this node has no record of that.
+	Resent *queue.Attempt
 	// Done is called when the job is on disk or with a member.
 	Done txn.Done
 }
@@ -83,6 +85,10 @@ func (m *Manager) Accept(tx *txn.Tx, a *Arrival) bool {
 		return false
 	}
 	m.cfg.Queues.CountJobIn()
+	if m.mayBeRepeat(a.Resent) {
+		p.addResent(tx, new(it), *a.Resent)
+		return true
+	}
 	if p.measure((*segment).isWaiting).count == 0 && m.isRunning && !p.isPaused() {
 		if w := p.choose(tx, &it); w != nil {
 			p.dispatch(tx, w, &it, a.IsOwned)

@@ -226,6 +226,6 @@ func TestOneYoungStoredJobDoesNotSendLaterOnesToTheDisk(t *testing.T) {
 		a.publish("in memory")
 		stored, _, err := a.CountInReplica(a.store)
 		a.must(err)
-		expectEqual(c.t, "stored jobs", stored, 1)
+		expectEqual(c.t, "stored jobs", sumJobs(stored), 1)
 	})
 }

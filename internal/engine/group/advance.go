@@ -52,7 +52,7 @@ func (p *partition) advance(tx *txn.Tx) {
 func (p *partition) advanceClass(tx *txn.Tx, c class, mayDispatch bool) bool {
 	for _, s := range p.segments {
 		switch {
-		case s.class != c || s.Len() == 0:
+		case s.class != c || s.Len() == 0 || s.resent != nil:
 		case !s.sweepGone(tx):
 			mayDispatch = false
 		case s.isDead():
@@ -68,10 +68,18 @@ func (p *partition) advanceClass(tx *txn.Tx, c class, mayDispatch bool) bool {
 	return mayDispatch
 }
 
-// isWithheld reports whether a job must not arrive twice, although its node may be dispatching it too. It counts as waiting until that
-// node returns or is removed.
+// MayRepeat reports whether a job may be done twice, so that it need not wait for a node that may have done it.
+func MayRepeat(job *message.Message) bool { return job.QoS == 1 }
+
+// isWithheld reports whether a job must not arrive twice, although its node may be dispatching it too, and updates stopsTopics. Such a job
+// counts as waiting until that node returns or is accounted for.
 func (s *segment) isWithheld(it *disklist.Item) bool {
-	return s.mayBeSplitBrain && it.Message.QoS == 0 && !s.p.m.cfg.Settings.QueueOptions().UpgradeQoS
+	if !s.mayBeSplitBrain || MayRepeat(it.Message) {
+		return false
+	}
+	hasOrder := it.Message.QoS == 2 && s.hasJobs() && s.p.isByTopic(&it.Entry.Job)
+	s.stopsTopics = s.stopsTopics || hasOrder
+	return true
 }
 
 // withhold leaves a job in the replica if isWithheld says so, and reports whether it did.

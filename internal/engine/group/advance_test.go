@@ -235,7 +235,7 @@ func TestJobsWaitInOrderWhileTheyCannotBeRead(t *testing.T) {
 				c.declare(groupinfo.Declaration{Policy: policy})
 				a.publish("t:1", "t:2")
 				a.crash()
-				b.must(b.AdoptReplica(a.id, failingStore{a.store, &failure}, false, func() bool { return true }))
+				b.must(b.AdoptReplica(a.id, failingStore{a.store, &failure}, isTrusted(true), func() bool { return true }))
 				w := b.join("w", durable2)
 				b.publish("t:3")
 				w.expect()

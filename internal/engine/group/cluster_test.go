@@ -153,7 +153,7 @@ func (n *node) releaseHeld() {
 
 // adopt makes n dispatch the jobs of a node that has crashed.
 func (n *node) adopt(down *node) {
-	n.must(n.AdoptReplica(down.id, down.store, false, func() bool { return true }))
+	n.must(n.AdoptReplica(down.id, down.store, isTrusted(true), func() bool { return true }))
 	rest()
 }
 
@@ -424,4 +424,13 @@ func (l *logRecorder) count() int {
 func pause() {
 	time.Sleep(10 * time.Millisecond)
 	synctest.Wait()
+}
+
+func isTrusted(is bool) func() bool { return func() bool { return is } }
+
+func sumJobs(jobs map[Key]int64) (sum int) {
+	for _, n := range jobs {
+		sum += int(n)
+	}
+	return sum
 }

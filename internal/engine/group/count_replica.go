@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/mqadmin/mqadmin/internal/base/fields"
+	"github.com/mqadmin/mqadmin/internal/engine/disklist"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
@@ -13,21 +14,24 @@ import (
 // countPage is the number of entries that a scan of a list reads at once.
 const countPage = 256
 
-// CountInReplica returns the numbers of jobs and dead letters in the replica of another node that this node has not taken.
-func (m *Manager) CountInReplica(store *msgstore.Store) (jobs, deadLetters int, err error) {
+// CountInReplica returns the jobs of each group, and all dead letters, that this node has not taken from the replica of another node.
+func (m *Manager) CountInReplica(store *msgstore.Store) (jobs map[Key]int64, deadLetters int, err error) {
 	segments, err := readStore(store, func(message.SessionID, *fields.Reader) {})
 	if err != nil {
-		return 0, 0, err
+		return nil, 0, err
 	}
+	jobs = map[Key]int64{}
 	for name, on := range segments {
 		taken, err := m.countTaken(store, name)
 		if err != nil {
-			return 0, 0, err
+			return nil, 0, err
 		}
-		if classOf(name) == classDead {
+		switch k, _ := ParseSegment(name); classOf(name) {
+		case classDead:
 			deadLetters += on.Messages - taken
-		} else {
-			jobs += on.Messages - taken
+		case classHistory: // no member ever gets them
+		default:
+			jobs[k] += int64(on.Messages - taken)
 		}
 	}
 	return jobs, deadLetters, nil
@@ -51,4 +55,20 @@ func (m *Manager) countTaken(store *msgstore.Store, segment message.SessionID) (
 		return true
 	})
 	return count, err
+}
+
+// visitEntries calls visit for the stored entries of a list up to a sequence number, until it returns false. Large messages are omitted.
+func visitEntries(store disklist.Store, name message.SessionID, last uint64, visit func(*msgstore.Stored) bool) error {
+	for from := uint64(1); ; {
+		page, err := store.ListQueue(name, from, countPage)
+		for i := range page {
+			if page[i].Seq > last || !visit(&page[i]) {
+				return nil
+			}
+			from = page[i].Seq + 1
+		}
+		if len(page) == 0 {
+			return err
+		}
+	}
 }

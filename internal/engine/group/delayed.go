@@ -10,6 +10,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/diskshare"
 	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
@@ -73,9 +74,14 @@ func (w *Wheel) HasRoom(*txn.Tx) bool {
 	return !hasTooMany && !isTooLarge && !w.m.cfg.Disk.IsReached(diskshare.Active, load.bytes)
 }
 
-// Add stores a message until a time of the steady clock. All nodes must be able to read due times; see Versions.
-func (w *Wheel) Add(tx *txn.Tx, msg *message.Message, due ticket.Time, policy dispatch.Policy) {
+// Add stores a message until a time of the steady clock. resent is as in Arrival.
+func (w *Wheel) Add(tx *txn.Tx, msg *message.Message, due ticket.Time, policy dispatch.Policy, resent *queue.Attempt) {
 	job := msgstore.Stored{Message: msg, Entry: msgstore.Entry{Job: msgstore.Job{Since: tx.Time(), Policy: string(policy), Due: due}}}
+	if w.m.mayBeRepeat(resent) {
+		job.Entry.Group = groupinfo.DelayedGroup
+		w.m.findPartition(delayedKey()).addResent(tx, &disklist.Item{Stored: job}, *resent)
+		return
+	}
 	w.store(tx, &job, w.m.cfg.Txns.Run())
 }
 

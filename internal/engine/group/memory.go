@@ -60,7 +60,7 @@ func (s *segment) findHead() *disklist.Item {
 
 // isNeededSoon reports whether some member may ask for the jobs of the segment at any moment.
 func (s *segment) isNeededSoon() bool {
-	return s.isWaiting() && !s.isHeld && s.p.pool.Online > 0 && !s.p.isPaused()
+	return s.isWaiting() && !s.mustStay() && s.p.pool.Online > 0 && !s.p.isPaused()
 }
 
 // trimSegments gives back what the segments have beyond their part of the memory.

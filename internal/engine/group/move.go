@@ -32,7 +32,7 @@ func (m *Manager) moveJobs(
 			}
 			isLeft = true
 			s := p.segments[i]
-			if s.isHeld || !s.sweepGone(tx) {
+			if s.mustStay() || !s.sweepGone(tx) {
 				return
 			}
 			s.loadFirst(tx)
@@ -85,7 +85,7 @@ func (m *Manager) InheritNotes(node message.NodeID, from disklist.Store) error {
 // With onlyWanted it skips the groups that have no online member on another node. Without it, dead letters and counters move too.
 func (m *Manager) PassOn(ctx context.Context, to message.NodeID, onlyWanted bool) error {
 	isSelected := func(s *segment) bool {
-		isWanted := !s.isHeld && s.hasJobs() && s.p.pool.Online > s.p.pool.OnlineLocal
+		isWanted := !s.mustStay() && s.hasJobs() && s.p.pool.Online > s.p.pool.OnlineLocal
 		return s.isOwn() && (!onlyWanted || isWanted)
 	}
 	send := func(tx *txn.Tx, _ *segment, it *disklist.Item) {

@@ -78,7 +78,7 @@ func TestSaveStoresTheJobsInMemory(t *testing.T) {
 		a.publish("1", "2")
 		jobs, _, err := a.CountInReplica(a.store)
 		a.must(err)
-		expectEqual(c.t, "stored jobs", jobs, 0)
+		expectEqual(c.t, "stored jobs", sumJobs(jobs), 0)
 		payloads := backUp(a)
 		expectEqual(c.t, "saved jobs", payloads, []string{"2"})
 	})

@@ -57,7 +57,6 @@ type partition struct {
 	adopted             map[message.NodeID]tallies
 	isUnsaved, isStored bool   // about the counters
 	unstoredAtSave      uint64 // the jobs that the saved counters leave out
-	acceptedAtStart     uint64 // by earlier processes; see MergeRescuedCounts
 	isDue               bool
 }
 

@@ -63,7 +63,7 @@ func TestReturningNodeDispatchesOnlyTheJobsThatItsHolderHasLeft(t *testing.T) {
 		owner.publish("1", "2", "3")
 		standIn := newRig(owner.t)
 		standIn.cluster.declaration.Window = 2
-		standIn.must(standIn.AdoptReplica(dispatcher, owner.store, false, func() bool { return true }))
+		standIn.must(standIn.AdoptReplica(dispatcher, owner.store, isTrusted(true), func() bool { return true }))
 		standIn.join("first")
 		standIn.restart()
 

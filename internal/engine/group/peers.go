@@ -282,6 +282,7 @@ func (ps *peers) classify(p Peer, isCovered bool) {
 }
 
 // awaitsQueues reports whether a member's queue is still in the replica of a covered node. No topic index has the jobs in such a queue.
+// It also reports a queue with jobs in doubt, which the member's younger jobs would overtake.
 func (ps *peers) awaitsQueues(k Key) bool {
 	if len(ps.covered) == 0 {
 		return false
@@ -292,7 +293,8 @@ func (ps *peers) awaitsQueues(k Key) bool {
 	}
 	for _, member := range r.Members() {
 		id := message.SessionID{Mountpoint: k.Mountpoint, ClientID: member.ClientID}
-		if member.IsDurable && slices.ContainsFunc(ps.covered, func(node message.NodeID) bool { return ps.m.failover.AwaitsQueue(id, node) }) {
+		isAwaited := func(node message.NodeID) bool { return ps.m.failover.AwaitsQueue(id, node) }
+		if member.IsDurable && (slices.ContainsFunc(ps.covered, isAwaited) || ps.m.cfg.Queues.HasJobsInDoubt(id, k.Name, k.Filter)) {
 			return true
 		}
 	}
@@ -332,6 +334,6 @@ func (ps *peers) logWait(tx *txn.Tx) {
 	if ps.awaited != "" && !ps.warnAt.IsZero() && tx.Now().After(ps.warnAt) {
 		ps.warnAt = time.Time{}
 		ps.m.cfg.Logger.Warn("groups with the policy by_topic wait for an unreachable node, which may have older jobs; "+
-			"start or reconnect it, or wait for message_store.reassign_after", "node", ps.awaited)
+			"start or reconnect it, or run mqadmin node release-held", "node", ps.awaited)
 	}
 }

@@ -19,7 +19,7 @@ import (
 func (n *node) delayMessage(msg message.Message, d time.Duration) {
 	n.published++
 	msg.ID = message.ID{Origin: n.id, Sequence: n.published}
-	n.cfg.Txns.Do(func(tx *txn.Tx) { n.wheel.Add(tx, &msg, tx.Time()+micros(d), dispatch.Random) })
+	n.cfg.Txns.Do(func(tx *txn.Tx) { n.wheel.Add(tx, &msg, tx.Time()+micros(d), dispatch.Random, nil) })
 	rest()
 }
 
@@ -114,9 +114,10 @@ func TestObstacleStopsOnlyItsOwnMessages(t *testing.T) {
 func TestDelayedMessagesAreReleasedOnceAcrossATakeover(t *testing.T) {
 	withPair(t, func(_ *testCluster, a, b *node) {
 		a.delayMessage(message.Message{Topic: "at most once"}, time.Second)
-		a.delay(1, time.Second, 20*time.Second)
+		a.delayMessage(message.Message{Topic: "1", QoS: 1}, time.Second)
+		a.delay(2, 20*time.Second)
 		a.crash()
-		b.must(b.AdoptReplica(a.id, a.store, true, func() bool { return true }))
+		b.must(b.AdoptReplica(a.id, a.store, isTrusted(false), func() bool { return true }))
 		b.expectReleased(3*time.Second, "1")
 		a.restart()
 		a.expectDelayed(groupinfo.DelayedHeld, groupinfo.DelayedHeld, groupinfo.DelayedHeld)

@@ -49,6 +49,9 @@ func (p *partition) releaseDue(tx *txn.Tx, s *segment, hasEnded bool) {
 		if it == nil {
 			return
 		}
+		if s.withhold(it) {
+			continue
+		}
 		job := s.take(tx, it).Stored
 		job.Entry.Job.Due = 0
 		p.traceMove(&job)

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
@@ -37,6 +38,10 @@ type segment struct {
 	taken *takenJobs
 	// mayBeSplitBrain: that node may be dispatching the same jobs.
 	mayBeSplitBrain bool
+	// stopsTopics: a job with the policy by_topic is withheld for that reason, and younger ones must not overtake it.
+	stopsTopics bool
+	// resent is nil unless the jobs of the segment may be repeats; see resent.go. Its keys are their sequence numbers.
+	resent map[uint64]queue.Attempt
 	// indexed is the sequence number up to which its jobs are in the topic index, and indexedSince the time of the youngest of them.
 	indexed      uint64
 	indexedSince ticket.Time
@@ -69,6 +74,9 @@ func (s *segment) isDead() bool     { return s.class == classDead }
 func (s *segment) hasJobs() bool    { return s.isWaiting() || s.isRetrying() }
 func (s *segment) isRetrying() bool { return s.class == classRetry }
 func (s *segment) isWaiting() bool  { return s.class == classReturned || s.class == classNew }
+
+// mustStay reports whether its jobs may not leave this node before another one has answered.
+func (s *segment) mustStay() bool { return s.isHeld || s.resent != nil }
 
 // isCounted reports whether the counters of the group have its entries as accepted and not yet ended.
 func (s *segment) isCounted() bool { return s.hasJobs() || s.isHistory() }

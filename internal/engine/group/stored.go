@@ -14,7 +14,7 @@ import (
 
 // The names of this package's records in the message store. No client id begins with NUL [MQTT-1.5.4-2].
 const (
-	prefixSegment  = "\x00lane"   // class, id, group: a list of jobs
+	prefixSegment  = "\x00lane"   // class, id, group: a list of jobs, with a note for each resent one
 	prefixCounters = "\x00group"  // group: a note with its counters
 	prefixGap      = "\x00gap"    // group: a note with the gap of a history
 	prefixTaken    = "\x00taken"  // name of a segment: a note with takenJobs
@@ -69,7 +69,9 @@ func (m *Manager) restore() error {
 	segments, err := readStore(m.cfg.Store, m.restoreNote)
 	for name, on := range segments {
 		k, _ := ParseSegment(name)
-		m.findPartition(k).addSegment(m.cfg.Store, name, on).isHeld = true
+		s := m.findPartition(k).addSegment(m.cfg.Store, name, on)
+		s.isHeld = true
+		err = errors.Join(err, s.restoreResent())
 	}
 	return err
 }
@@ -79,7 +81,6 @@ func (m *Manager) restoreNote(name message.SessionID, r *fields.Reader) {
 		p := m.findPartition(k)
 		p.isStored = true
 		p.counters, p.inherited = readCounters(r), readTallies(r)
-		p.acceptedAtStart = p.counters.Accepted
 	} else if k, ok := parseName(prefixGap, name); ok {
 		p := m.findPartition(k)
 		p.gap = readGap(r)

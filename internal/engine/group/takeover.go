@@ -62,9 +62,9 @@ func (t *takenJobs) save(tx *txn.Tx, segment message.SessionID) {
 	tx.Batch().PutNote(nameTaken(segment), 0, t.seqs.AppendBinary(fields.AppendNumbers(nil, uint64(t.node))))
 }
 
-// AdoptReplica dispatches the jobs in the replica of a node, until DropReplica. isDown is called inside the transaction, so that no job
-// is taken after the node has asked. mayBeSplitBrain says that the node may be dispatching its jobs too.
-func (m *Manager) AdoptReplica(node message.NodeID, store disklist.Store, mayBeSplitBrain bool, isDown func() bool) error {
+// AdoptReplica dispatches the jobs in the replica of a node, until DropReplica. Both functions are called inside the transaction.
+// isDown makes sure that no job is taken after the node has asked. Unless isTrusted, the node may be dispatching its jobs too.
+func (m *Manager) AdoptReplica(node message.NodeID, store disklist.Store, isTrusted, isDown func() bool) error {
 	counters, gaps := map[Key]tallies{}, map[Key]gap{}
 	segments, err := readStore(store, func(name message.SessionID, r *fields.Reader) {
 		if k, ok := parseName(prefixCounters, name); ok {
@@ -96,12 +96,29 @@ func (m *Manager) AdoptReplica(node message.NodeID, store disklist.Store, mayBeS
 			s := m.findPartition(k).addSegment(store, name, on)
 			s.taken = m.recordTaken(tx, node, name)
 			s.gone = slices.Clone(s.taken.seqs)
-			s.mayBeSplitBrain = mayBeSplitBrain
+			s.mayBeSplitBrain = !isTrusted()
 			s.p.resetIndex()
 			s.p.schedule(tx)
 		}
 	})
 	return nil
+}
+
+// RescueJob takes a job from a segment in the replica of a node, unless this node has taken it before. The job is recorded like a
+// dispatched one, because that node may have it too.
+func (m *Manager) RescueJob(tx *txn.Tx, node message.NodeID, segment message.SessionID, job *msgstore.Stored) {
+	if t := m.taken[segment]; t != nil && t.seqs.Has(ticket.Time(job.Seq)) {
+		return
+	}
+	p, span := m.findPartition(keyOf(job)), ticket.Span{After: ticket.Time(job.Seq - 1), Until: ticket.Time(job.Seq)}
+	t := m.recordTaken(tx, node, segment, span)
+	for _, s := range p.segments {
+		if s.taken == t { // the replica is still adopted
+			s.gone.Add(span)
+			s.swept = 0
+		}
+	}
+	p.addStored(tx, classReturned, job)
 }
 
 // DropReplica ends AdoptReplica.
@@ -273,12 +290,49 @@ func (m *Manager) ReleaseNewer(after msgstore.Position) {
 				continue
 			}
 			if head := s.findHead(); head != nil && head.Position > after {
-				s.isHeld = false
-				s.p.resetIndex()
-				s.p.schedule(tx)
+				s.endHold(tx)
 			}
 		}
 	})
+}
+
+// ReleaseRepeatable ends a Hold for the segments whose jobs may all repeat.
+func (m *Manager) ReleaseRepeatable(ctx context.Context) error {
+	var held []cursor
+	var edition uint64
+	m.cfg.Txns.Do(func(*txn.Tx) {
+		edition = m.hold.edition
+		for s := range m.ownSegments {
+			if s.isHeld && !s.isHistory() {
+				held = append(held, cursor{segment: s, last: s.Last()})
+			}
+		}
+	})
+	for _, c := range held {
+		reading, stop := context.WithCancel(ctx)
+		mayRepeat := true
+		err := c.visitRest(reading, func(it *disklist.Item) {
+			if mayRepeat = MayRepeat(it.Message); !mayRepeat {
+				stop()
+			}
+		})
+		stop()
+		if err != nil && mayRepeat {
+			return err
+		}
+		m.cfg.Txns.Do(func(tx *txn.Tx) {
+			if mayRepeat && edition == m.hold.edition {
+				c.segment.endHold(tx)
+			}
+		})
+	}
+	return nil
+}
+
+func (s *segment) endHold(tx *txn.Tx) {
+	s.isHeld = false
+	s.p.resetIndex()
+	s.p.schedule(tx)
 }
 
 // Release ends a Hold, unless another has begun since ListSegments.
@@ -286,8 +340,7 @@ func (m *Manager) Release(edition uint64) {
 	m.cfg.Txns.Do(func(tx *txn.Tx) {
 		for s := range m.ownSegments {
 			if s.isHeld && edition == m.hold.edition {
-				s.isHeld = false
-				s.p.resetIndex()
+				s.endHold(tx)
 			}
 			s.p.schedule(tx)
 		}

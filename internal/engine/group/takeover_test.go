@@ -11,7 +11,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
-	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
 // askHolder does what a node does after its return.
@@ -36,7 +35,7 @@ func TestEachJobIsDoneOnceAcrossATakeover(t *testing.T) {
 			a.crash()
 			c.declare(groupinfo.Declaration{Policy: policy, Window: taken})
 			w := b.join("w", durable2)
-			b.must(b.AdoptReplica(a.id, a.store, false, func() bool { return false }))
+			b.must(b.AdoptReplica(a.id, a.store, isTrusted(true), func() bool { return false }))
 			w.expect()
 			b.adopt(a)
 			b.adopt(a)
@@ -44,7 +43,7 @@ func TestEachJobIsDoneOnceAcrossATakeover(t *testing.T) {
 			c.expect(figures{waiting: 3, inFlight: taken, dead: 1})
 			left, dead, err := b.CountInReplica(a.store)
 			b.must(err)
-			expectEqual(c.t, "jobs and dead letters in the replica", []int{left, dead}, []int{3, 1})
+			expectEqual(c.t, "jobs and dead letters in the replica", []int{sumJobs(left), dead}, []int{3, 1})
 
 			a.restart()
 			_, _, isHeld := a.ListSegments()
@@ -120,19 +119,26 @@ func TestCountersThatHavePassedTwoNodesReturnWithTheirStore(t *testing.T) {
 	}
 }
 
-func TestJobsWithQoS0StayInTheReplicaOfANodeThatMayBeServing(t *testing.T) {
-	for _, policy := range []string{"", byTopic} {
-		for mayBeSplitBrain, want := range map[bool][]string{true: {"t:1", "t:3"}, false: {"t:1", "t:2", "t:3"}} {
-			withPair(t, func(c *testCluster, a, b *node) {
-				c.declare(groupinfo.Declaration{Policy: policy, Window: 5})
-				a.publish("t:1")
-				a.publishWith(func(a *Arrival) { a.Message.QoS = 0 }, "t:2")
-				a.publish("t:3")
-				a.crash()
-				b.must(b.AdoptReplica(a.id, a.store, mayBeSplitBrain, func() bool { return true }))
-				b.join("w", clean1).expect(want...)
-			})
-		}
+func TestOnlyJobsOfQoS1LeaveTheReplicaOfANodeThatMayBeServing(t *testing.T) {
+	for _, c := range []struct {
+		policy    string
+		isTrusted bool
+		want      []string
+	}{
+		{"", true, []string{"t:1", "t:0", "t:2", "t:3"}},
+		{"", false, []string{"t:1", "t:3"}},
+		{byTopic, true, []string{"t:1", "t:0", "t:2", "t:3"}},
+		{byTopic, false, nil}, // t:3 must not overtake t:2
+	} {
+		withPair(t, func(cluster *testCluster, a, b *node) {
+			cluster.declare(groupinfo.Declaration{Policy: c.policy, Window: 5})
+			for i, qos := range []byte{1, 0, 2, 1} {
+				a.publishWith(func(a *Arrival) { a.Message.QoS = qos }, []string{"t:1", "t:0", "t:2", "t:3"}[i])
+			}
+			a.crash()
+			b.must(b.AdoptReplica(a.id, a.store, isTrusted(c.isTrusted), func() bool { return true }))
+			b.join("w", clean1).expect(c.want...)
+		})
 	}
 }
 
@@ -220,31 +226,4 @@ func TestTakenJobsAreReportedOnlyWhenTheyAreDurable(t *testing.T) {
 		_, err := b.ReportTaken(ctx, a.id, segments)
 		expectEqual(c.t, "the error", err, context.DeadlineExceeded)
 	})
-}
-
-func TestReadDeletedFindsEachGap(t *testing.T) {
-	const jobs = 3 * countPage
-	for _, gaps := range []ticket.Spans{
-		nil,
-		{{After: 0, Until: 2}},
-		{{After: 0, Until: jobs}},
-		{{After: 1, Until: 2}, {After: 2 * countPage, Until: 2*countPage + 1}, {After: jobs - 1, Until: jobs}},
-	} {
-		withPair(t, func(c *testCluster, a, _ *node) {
-			c.declare(groupinfo.Declaration{})
-			a.publish(numbered("t:", jobs)...)
-			segments, _, _ := a.ListSegments()
-			expectEqual(c.t, "segments", len(segments), 1)
-			for name := range segments {
-				a.DeleteTaken(Segments{name: gaps})
-				for a.IsDeletingTaken() {
-					rest()
-				}
-				a.must(a.cfg.Txns.Flush(c.t.Context()))
-				deleted, err := ReadDeleted(a.store)
-				a.must(err)
-				expectEqual(c.t, "deleted jobs", deleted[name], gaps)
-			}
-		})
-	}
 }

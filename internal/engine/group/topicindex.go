@@ -56,12 +56,12 @@ func (p *partition) resetIndex() {
 }
 
 // isUncertain reports whether the segment may have jobs that another node has dispatched.
-func (s *segment) isUncertain() bool { return s.isHeld || s.isSweeping }
+func (s *segment) isUncertain() bool { return s.mustStay() || s.isSweeping || s.stopsTopics }
 
 // findHorizon returns a time that is not later than any by_topic job of the segment that the index lacks. It is 0 if such a job may
 // have been with a member.
 func (s *segment) findHorizon() ticket.Time {
-	isEmpty := len(s.Front()) == 0 && !s.HasUnread()
+	isEmpty := len(s.Front()) == 0 && !s.HasUnread() && !s.stopsTopics
 	isIndexed := s.indexed == s.Last() && !s.isUncertain()
 	if !s.hasJobs() || isEmpty || isIndexed {
 		return order.NoLimit

@@ -5,6 +5,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/engine/waits"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
 // This file reports the jobs that wait for other nodes.
@@ -19,6 +20,32 @@ func (m *Manager) DescribeHeldJobs() waits.Wait {
 		m.cfg.Outboxes.AddHeldJobs(tx, &w)
 	})
 	return w
+}
+
+// DescribeDoubtful returns the resent jobs, and those that wait in the queues of members because a former node may have delivered them.
+func (m *Manager) DescribeDoubtful() waits.Wait {
+	w := waits.Wait{Kind: waits.DoubtfulJobs}
+	m.cfg.Txns.Do(func(*txn.Tx) {
+		for _, p := range m.partitions {
+			w.AddGroup(p.key, p.measure(func(s *segment) bool { return s.resent != nil }).count)
+		}
+		m.cfg.Queues.CountJobsInDoubt(func(member message.SessionID, name, filter string) {
+			w.AddGroup(Key{Mountpoint: member.Mountpoint, Name: name, Filter: filter}, 1)
+		})
+	})
+	return w
+}
+
+// CountAdopted returns the jobs of each group that are still in the replica of a node. ok is false unless that replica is adopted.
+func (m *Manager) CountAdopted(node message.NodeID) (jobs map[Key]int64, ok bool) {
+	jobs = map[Key]int64{}
+	m.cfg.Txns.Do(func(*txn.Tx) {
+		_, ok = m.peers.adopted[node]
+		for _, p := range m.partitions {
+			jobs[p.key] = p.measure(func(s *segment) bool { return !s.isOwn() && s.taken.node == node && (s.hasJobs() || s.isDelayed()) }).count
+		}
+	})
+	return jobs, ok
 }
 
 func (p *partition) countHeld() int64 {

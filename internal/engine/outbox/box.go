@@ -192,7 +192,7 @@ func (b *box) advanceOne(tx *txn.Tx, it *disklist.Item, isReachable bool) bool {
 	case b.isHeld(it):
 		b.holdBack(tx, it)
 	case b.m.cfg.Network.HasEnded(b.target, it.Entry.To):
-		if b.target.Kind == ToGroups && b.m.failover.AwaitsSettlements(b.node) {
+		if it.Entry.Job.Since != 0 && b.m.failover.AwaitsOutcome(b.target.Kind, b.node, it.Message) {
 			return false
 		}
 		b.giveUp(tx, it)

@@ -64,8 +64,8 @@ type Groups interface {
 
 // Failover reads the replicas of other nodes. It is called inside a transaction.
 type Failover interface {
-	// AwaitsSettlements reports whether SettleAll may still be called for a node that is down or was removed.
-	AwaitsSettlements(node message.NodeID) bool
+	// AwaitsOutcome reports whether a job whose receiver has ended has to stay, because that node or its replica may yet show that it was done.
+	AwaitsOutcome(kind Kind, node message.NodeID, job *message.Message) bool
 }
 
 // SetGroups has to precede Run, unless the outboxes never have a job.
@@ -76,4 +76,4 @@ func (m *Manager) SetFailover(f Failover) { m.failover = f }
 
 type noFailover struct{}
 
-func (noFailover) AwaitsSettlements(message.NodeID) bool { return false }
+func (noFailover) AwaitsOutcome(Kind, message.NodeID, *message.Message) bool { return false }

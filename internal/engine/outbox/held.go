@@ -6,29 +6,24 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
-	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // A job whose member has ended returns to its group, where it gets a new ticket. The holder of this node's replica may have done that
-// already. It may also have dispatched a job that the last write has put into an outbox, if the replica lacks that write. So such jobs
-// of a previous process wait for the holder's report, and later entries pass them.
+// already. So such jobs of a previous process wait for the holder's report, and later entries pass them.
 
 // hold is that state for one outbox.
 type hold struct {
 	// until is the sequence number of the last entry that has to wait, or 0.
 	until uint64
-	// unconfirmed are the groups that the replica may lack.
-	unconfirmed msgstore.Positions
 	// jobs have left the front. The windows of their members limit their number.
 	jobs []*disklist.Item
 	// taken has the tickets of the jobs that the holder has returned to their groups.
 	taken ticket.Set
 }
 
-// HoldJobs keeps the stored jobs from returning to their groups until ReleaseJobs. Those of the unconfirmed groups are not offered
-// either. It has to precede Run.
-func (m *Manager) HoldJobs(unconfirmed msgstore.Positions) {
-	txn.Visit(m.cfg.Txns, maps.Keys(m.busy), func(b *box, _ *txn.Tx) { b.hold = hold{until: b.list.Last(), unconfirmed: unconfirmed} })
+// HoldJobs keeps the stored jobs from returning to their groups until ReleaseJobs. It has to precede Run.
+func (m *Manager) HoldJobs() {
+	txn.Visit(m.cfg.Txns, maps.Keys(m.busy), func(b *box, _ *txn.Tx) { b.hold = hold{until: b.list.Last()} })
 }
 
 // ListWithJobs returns the outboxes from whose replicas the holder may have taken a job, and whether any of them holds jobs back.
@@ -78,7 +73,7 @@ func (b *box) isHeld(it *disklist.Item) bool {
 		return false
 	}
 	isForCleanMember := b.target.Kind == ToGroups && e.To.ClientID != "" && !e.To.IsSearch()
-	return isForCleanMember || b.hold.unconfirmed.Has(it.Position) || b.m.cfg.Network.HasEnded(b.target, e.To)
+	return isForCleanMember || b.m.cfg.Network.HasEnded(b.target, e.To)
 }
 
 func (b *box) holdBack(tx *txn.Tx, it *disklist.Item) {

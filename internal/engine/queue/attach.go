@@ -14,15 +14,16 @@ type Attachment struct {
 	consumer Consumer
 
 	// Guarded by q.mu.
-	ownsInbound   bool // see takeInbound
-	defersJobs    bool
-	isDrained     bool // see Drain
-	isFinishing   bool // see StopSending
-	timesOwnJobs  bool // see DisableAckTimeout
-	isPublishing  bool
-	willRetryRead bool
-	screen        *screen // usually nil
-	parallel      int     // see AllowPrefetch
+	formerConnection uint64 // Attempt.After
+	ownsInbound      bool   // see takeInbound
+	defersJobs       bool
+	isDrained        bool // see Drain
+	isFinishing      bool // see StopSending
+	timesOwnJobs     bool // see DisableAckTimeout
+	isPublishing     bool
+	willRetryRead    bool
+	screen           *screen // usually nil
+	parallel         int     // see AllowPrefetch
 }
 
 // wake wakes the connection. A session without one has a nil Attachment.
@@ -58,6 +59,7 @@ func (q *Queue) Attach(c Consumer) (*Attachment, error) {
 	wasOffline := !q.absence.since.IsZero() // according to the history of a former owner
 	q.absence.since, q.absence.reason = time.Time{}, ""
 	err := q.loadHead()
+	q.rememberInbound()
 	if err != nil {
 		q.att = nil
 	} else if q.resetPending { // the client discards its identifiers without a packet

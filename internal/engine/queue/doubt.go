@@ -11,6 +11,7 @@ type move struct {
 	stamp   uint64 // see OpenRequest.Stamp
 	token   uint64 // see Page.Token; 0 unless the queue is being exported
 	missing uint64 // see SetMissing
+	silent  uint64 // see SetSilent
 	// merged and arrived are set by SetMerged and SetArrival.
 	merged, arrived ticket.Time
 	// restoredEnd is above the sequence numbers that a previous process has stored.
@@ -26,7 +27,12 @@ type move struct {
 
 // isInDoubt reports whether a message must wait, because a former owner that is still missing may have delivered it. A job
 // waits at any QoS, because both nodes would count it, and a merge would not recognize it after a return to its group.
-func (v move) isInDoubt(e *entry) bool { return (e.qos == 2 || e.isJob()) && v.mayBeDelivered(e) }
+func (v move) isInDoubt(e *entry) bool {
+	return (e.qos == 2 || e.isJob()) && v.mayBeDelivered(e) || e.isJob() && e.seq != 0 && v.mayBeDoneUnseen(e.qos, e.stamp)
+}
+
+// mayBeDoneUnseen reports whether a job must not be done twice, and was with a former owner that may have continued after its replica.
+func (v move) mayBeDoneUnseen(qos byte, stamp uint64) bool { return qos == 2 && stamp < v.silent }
 
 func (v move) mayBeDelivered(e *entry) bool {
 	if e.seq == 0 {
@@ -39,7 +45,7 @@ func (v move) mayBeDelivered(e *entry) bool {
 }
 
 // isIncomplete reports whether a former owner may have messages, or may have delivered some.
-func (v move) isIncomplete() bool { return v.missing != 0 || v.doubtsRestored }
+func (v move) isIncomplete() bool { return v.missing != 0 || v.silent != 0 || v.doubtsRestored }
 
 // doubtIfReoffered treats an entry like a restored one if an earlier registration may have had it. The holder of the second copy
 // offers such entries if the last write of the previous process has reached only the copy. The caller has locked q.mu.
@@ -78,7 +84,7 @@ func (m *Manager) MayBeWithFormerOwner(at *Place, id message.SessionID, d *Deliv
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return d.Stamp < q.move.missing
+	return d.Stamp < q.move.missing || q.move.mayBeDoneUnseen(min(d.QoS, d.Message.QoS), d.Stamp)
 }
 
 // blockInDoubt blocks the messages in doubt for a new connection. The caller has locked q.mu.
@@ -119,6 +125,47 @@ func (q *Queue) setMissing(until uint64, isCurrent func() bool) {
 	}
 	q.wakeConsumer()
 	q.offerJobsBack()
+}
+
+// SetSilent lowers OpenRequest.SilentUntil. SetMissing has to follow, and isCurrent is explained there.
+func (m *Manager) SetSilent(id message.SessionID, until uint64, isCurrent func() bool) {
+	for _, q := range m.queuesOf(id) {
+		q.lock()
+		if until < q.move.silent && isCurrent() {
+			q.move.silent = until
+			q.reviewDoubts()
+		}
+		q.mu.Unlock()
+	}
+}
+
+// CountJobsInDoubt calls count for each job that waits for SetSilent.
+func (m *Manager) CountJobsInDoubt(count func(member message.SessionID, group, filter string)) {
+	for key := range m.workers.Range {
+		q := key.(*Queue)
+		q.visitJobsInDoubt(func(g groupKey) { count(q.sessionID(), g.group, g.filter) })
+	}
+}
+
+// HasJobsInDoubt reports whether a member has such a job of a group.
+func (m *Manager) HasJobsInDoubt(id message.SessionID, group, filter string) (has bool) {
+	if q := m.Get(id); q != nil {
+		q.visitJobsInDoubt(func(g groupKey) { has = has || g == groupKey{group, filter} })
+	}
+	return has
+}
+
+func (q *Queue) visitJobsInDoubt(visit func(groupKey)) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.contents == nil || q.closed {
+		return
+	}
+	for _, j := range q.jobs.stored {
+		if q.move.mayBeDoneUnseen(j.qos, j.stamp) {
+			visit(j.groupKey)
+		}
+	}
 }
 
 // SetMerged ends the doubt about the messages up to a time, because all missing former owners have handed over their versions of them.

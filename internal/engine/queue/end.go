@@ -49,6 +49,7 @@ func (end ending) deleteSession() {
 	a, w := q.att, q.absence.will
 	q.att, q.absence.will = nil, nil
 	q.stopTimers()
+	q.rememberInbound()
 	end.deleteQueue()
 	a.close(end.reason)
 	if w != nil { // the end of the session cuts the delay short

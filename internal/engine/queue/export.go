@@ -108,6 +108,7 @@ func (x export) readPage(after ticket.Time, limit int) (p Page, err error) {
 	p.IsSplitBrain = q.m.failover.HadSplitBrain(q.id)
 	p.History = q.history()
 	if after == 0 {
+		q.rememberInbound()
 		p.Inbound, p.ConnectedAt = map[uint16]msgstore.Inbound{}, q.ledger.connectedAt
 		for _, m := range q.inbound.byID.all() {
 			if m.stored {

@@ -51,6 +51,8 @@ type groupKey struct{ group, filter string }
 
 type storedJob struct {
 	groupKey
+	stamp       uint64
+	qos         byte
 	isUncounted bool
 }
 
@@ -67,7 +69,7 @@ func (j *jobs) addStored(seq uint64, e *msgstore.Entry) {
 	if j.stored == nil {
 		j.stored = map[uint64]storedJob{}
 	}
-	j.stored[seq] = storedJob{groupKey{e.Group, e.Filter}, e.Job.IsUncounted}
+	j.stored[seq] = storedJob{groupKey{e.Group, e.Filter}, e.To.Stamp(), e.QoS, e.Job.IsUncounted}
 }
 
 // Capacity describes a session as a member of one group.
@@ -158,7 +160,7 @@ func (in *arrival) acceptJob() bool {
 	if d.MustReturn {
 		event, canWaitOnDisk = fate.Unavailable, false
 	}
-	isInDoubt := d.Stamp < q.move.missing && e.qos > 0
+	isInDoubt := d.Stamp < q.move.missing && e.qos > 0 || q.move.mayBeDoneUnseen(e.qos, d.Stamp)
 	if event == fate.None || canWaitOnDisk || isInDoubt {
 		q.listAsWorker()
 		if d.MustReturn {
@@ -276,12 +278,6 @@ func (m *Manager) VisitStoredJobs(isWanted func(groupinfo.Key) bool, visit func(
 		})
 	}
 	return failure
-}
-
-// MayHaveJobs is false if a session is known to have no job.
-func (m *Manager) MayHaveJobs(id message.SessionID) bool {
-	q := m.Get(id)
-	return q != nil && q.mayHaveJobs()
 }
 
 func (q *Queue) mayHaveJobs() bool {

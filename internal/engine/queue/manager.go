@@ -52,7 +52,8 @@ type Manager struct {
 	subscriptionsEdition atomic.Uint64           // incremented by OutdateSubscriptions
 	lastOptions          atomic.Pointer[Options] // see shareOptions
 
-	wills willKeeper
+	wills     willKeeper
+	abandoned abandoned
 
 	defaultExpiry atomic.Uint32 // see SetDefaultExpiry; 0 before its first call
 

@@ -149,6 +149,7 @@ func (g *merger) reportJob(ours, theirs, winner *Stored) {
 // If both versions are of one connection, one of them can be an outdated copy, so each identifier stays with its later message.
 func (g *merger) mergeInbound() {
 	q, p := g.q, g.page
+	q.rememberInbound()
 	isLater := p.ConnectedAt > q.ledger.connectedAt
 	isInUse := q.att != nil && q.att.ownsInbound
 	switch {

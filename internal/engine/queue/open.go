@@ -27,8 +27,8 @@ func (q *Queue) applyRequest(r OpenRequest) {
 	q.epoch, q.expiry = r.Epoch, r.Expiry
 	q.inflight.upperHalf, q.resetPending = r.UpperHalf, r.ResetPending
 	q.move = move{
-		stamp: r.Stamp, missing: r.SourcesUntil, restoredEnd: q.move.restoredEnd, arrived: q.move.arrived, hasSources: r.SourcesUntil != 0,
-		doubtsRestored: r.MayHaveSources, isFetching: r.WillFetch && !r.MayHaveSources,
+		stamp: r.Stamp, missing: r.SourcesUntil, silent: r.SilentUntil, restoredEnd: q.move.restoredEnd, arrived: q.move.arrived,
+		hasSources: r.SourcesUntil != 0, doubtsRestored: r.MayHaveSources, isFetching: r.WillFetch && !r.MayHaveSources,
 	}
 	q.absence.hasDefaultExpiry, q.eviction = false, nil
 	if r.SourcesUntil != 0 || r.HasPredecessor {

@@ -34,7 +34,7 @@ func hashContent(topic string, payload []byte) uint32 {
 // packet, because a client that has given up before CONNACK has released nothing. The caller has locked q.mu.
 func (a *Attachment) takeInbound() {
 	if !a.ownsInbound {
-		a.ownsInbound = true
+		a.ownsInbound, a.formerConnection = true, a.q.ledger.connectedAt
 		a.q.ledger.recordConnection(a.q.move.stamp)
 	}
 }
@@ -138,6 +138,7 @@ func (a *Attachment) Pubrel(pid uint16, w wake.Waker, done txn.Done) {
 		return
 	}
 	a.takeInbound()
+	q.rememberRelease(pid)
 	q.inbound.removeID(pid)
 	tx.Batch().DeleteInbound(q.id, pid) // even if it is unknown, because an earlier deletion may not be durable yet
 	tx.Answer(done)

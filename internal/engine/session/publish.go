@@ -272,7 +272,7 @@ func (c *conn) routeQoS2(m *message.Message, o PublishOptions, slot *ackSlot) {
 		c.m.count.inboundUnasked.Inc()
 	}
 	if c.queue.IsStored() {
-		o.Inbound = slot
+		o.Inbound, o.Resent = slot, att.DescribeAttempt(slot.describeIncoming())
 	}
 	c.publishOrDelay(m, o, slot)
 }

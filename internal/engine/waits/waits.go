@@ -21,10 +21,12 @@ type Kind string
 const (
 	// HeldWork is the stored work that the holder of this node's replica may have delivered. Only its jobs are counted.
 	HeldWork Kind = "held_work"
-	// Takeover is the work of an unreachable node whose replica is on this node. It is not counted.
+	// Takeover is the work of an unreachable node whose replica is on this node. Only its waiting jobs are counted.
 	Takeover Kind = "takeover"
 	// DispatchedJobs are the jobs that this node has given to clean members on an unreachable node.
 	DispatchedJobs Kind = "dispatched_jobs"
+	// DoubtfulJobs are the QoS 2 jobs on this node that an unreachable node may have accepted or delivered too.
+	DoubtfulJobs Kind = "doubtful_jobs"
 	// TopicOrder are the jobs with the policy by_topic while an unreachable node may have older ones.
 	TopicOrder Kind = "topic_order"
 	// TopicGrant are the topics for which a running node has not granted the next job.
@@ -39,7 +41,7 @@ const (
 
 // ListKinds returns all kinds, in the order in which they are reported.
 func ListKinds() []Kind {
-	return []Kind{HeldWork, Takeover, DispatchedJobs, TopicOrder, TopicGrant, MessageOrder, MovedQueue, Spool}
+	return []Kind{HeldWork, Takeover, DispatchedJobs, DoubtfulJobs, TopicOrder, TopicGrant, MessageOrder, MovedQueue, Spool}
 }
 
 // Obstacle is the reason why an operator may not end a wait.
@@ -72,6 +74,10 @@ type Wait struct {
 	// Until is the time at which the wait ends without that node. It is zero or has passed if no time limit applies.
 	Until    time.Time
 	Obstacle Obstacle
+	// NeedsProof: Until does not apply to jobs of QoS 0 and 2. They wait for that node or for an operator.
+	NeedsProof bool
+	// RefusesClients: this node serves nobody meanwhile.
+	RefusesClients bool
 }
 
 // AddGroup counts some work of a shared group.

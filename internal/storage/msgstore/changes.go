@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+
 	"github.com/mqadmin/mqadmin/internal/storage/writebuf"
 )
 
@@ -17,12 +18,6 @@ type Position uint64
 
 // StoreID distinguishes a store from all others. A replica has the id of its original.
 type StoreID uint64
-
-// Positions are the groups that follow After, up to and including Until.
-type Positions struct{ After, Until Position }
-
-// Has reports whether a group is among them.
-func (r Positions) Has(p Position) bool { return r.After < p && p <= r.Until }
 
 // Lineage identifies the content of a store.
 type Lineage struct {

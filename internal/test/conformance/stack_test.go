@@ -113,6 +113,7 @@ func (l *late) Reset(i uint64, v *state.View)   { l.tell(func(o meta.Observer) {
 func (l *late) Quorum(ok bool)                  { l.tell(func(o meta.Observer) { o.Quorum(ok) }) }
 
 func (liveSettings) RegistersAlone() bool         { return false }
+func (liveSettings) HasChosenReassignAfter() bool { return false }
 func (liveSettings) ReassignAfter() time.Duration { return time.Hour }
 
 type noListeners struct{}
@@ -306,11 +307,11 @@ func (r registrar) OnConnectionEnded(ctx context.Context, e session.ConnectionEn
 // noReplica is a node that keeps one copy of its messages.
 type noReplica struct{}
 
-func (noReplica) ExpectsInbound() bool                    { return false }
+func (noReplica) NameAwaitedHolder() string               { return "" }
 func (noReplica) MayLackLastWrite() bool                  { return false }
 func (noReplica) IsRecovering() bool                      { return false }
 func (noReplica) AwaitChecked(context.Context) error      { return nil }
-func (noReplica) FindUnconfirmed() msgstore.Positions     { return msgstore.Positions{} }
+func (noReplica) WaiveHolder()                            {}
 func (noReplica) FindTaker() message.NodeID               { return 0 }
 func (noReplica) FindExposed() msgstore.Position          { return 0 }
 func (noReplica) EndExposure(context.Context) error       { return nil }

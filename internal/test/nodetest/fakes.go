@@ -10,6 +10,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/cluster"
+	"github.com/mqadmin/mqadmin/internal/cluster/failover/phase"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
@@ -157,6 +158,7 @@ func (fakeRouter) AnnounceAgain()                                   {}
 
 type noStandIns struct{ cluster.StandIns }
 
+func (noStandIns) DescribeUse(message.NodeID) phase.Use               { return phase.Unused }
 func (noStandIns) FlushRemoved(context.Context, message.NodeID) error { return nil }
 
 type fakeListeners struct{}
@@ -197,11 +199,11 @@ func (l *late) Quorum(ok bool) {
 // noReplica is a node that keeps one copy. Package simulation tests nodes with two.
 type noReplica struct{}
 
-func (noReplica) ExpectsInbound() bool                    { return false }
+func (noReplica) NameAwaitedHolder() string               { return "" }
 func (noReplica) MayLackLastWrite() bool                  { return false }
 func (noReplica) IsRecovering() bool                      { return false }
 func (noReplica) AwaitChecked(context.Context) error      { return nil }
-func (noReplica) FindUnconfirmed() msgstore.Positions     { return msgstore.Positions{} }
+func (noReplica) WaiveHolder()                            {}
 func (noReplica) FindTaker() message.NodeID               { return 0 }
 func (noReplica) FindExposed() msgstore.Position          { return 0 }
 func (noReplica) EndExposure(context.Context) error       { return nil }
@@ -212,6 +214,7 @@ type settings struct{ n *Node }
 func (s settings) EnqueueTimeout() time.Duration { return time.Duration(s.n.EnqueueTimeout.Load()) }
 func (settings) RegistersAlone() bool            { return false }
 func (settings) ReassignAfter() time.Duration    { return time.Hour }
+func (settings) HasChosenReassignAfter() bool    { return false }
 func (settings) QueueOptions() queue.Options     { return unlimited() }
 
 type process struct{ n *Node }

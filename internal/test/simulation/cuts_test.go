@@ -203,12 +203,13 @@ func TestNoKindOfCutIsTakenForACrash(t *testing.T) {
 
 func TestReassignOnReconnect(t *testing.T) {
 	t.Parallel()
-	for setting, want := range map[string]int{"on": 3, "off": 0} {
+	for setting, want := range map[string]int{"on": 1, "off": 0} {
 		bubble(t, pairWith("message_store.reassign_on_reconnect", setting), func(c *simulation.Cluster) {
 			worker := connect(c, "worker", 5, true, c.Nodes[1])
 			subscribe(c, worker, "$share/g/jobs", 2)
 			worker.Disconnect()
-			jobs := storeBacklog(c, c.Nodes[1])
+			jobs := append(storeBacklog(c, c.Nodes[1]), "may repeat")
+			publish(c, connect(c, "pub", 5, false, c.Nodes[1]), "jobs", "may repeat", 1, false)
 			c.Split(c.Nodes[:1], c.Nodes[1:])
 			reconnectAll(c, c.Nodes[0], worker)
 			if got := payloads(worker); len(got) != want {

@@ -373,7 +373,7 @@ func TestRepairKeepsSpooledMessages(t *testing.T) {
 		r := &damageRun{c: c, rng: rand.New(rand.NewPCG(7, 0)), home: c.Nodes[0], subs: map[string]*simulation.Client{}, sent: map[string][]string{}}
 		holder, target := holderOf(c, r.home)
 		r.addSession("far", "far", target)
-		target.Kill()
+		target.Stop()
 		c.AwaitSettled()
 		for range 10 {
 			r.publishSome(r.home)

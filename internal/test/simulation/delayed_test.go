@@ -328,12 +328,13 @@ func TestDelayedMessageAtMostOnceWaitsForItsNode(t *testing.T) {
 		subscribe(s.Cluster, sub, "t", 2)
 		publish(s.Cluster, pub, "$delayed/10/t", "0", 0, false)
 		publish(s.Cluster, pub, "$delayed/10/t", "2", 2, false)
-		s.a.Kill()
-		time.Sleep(15 * time.Second)
-		expect(s.Cluster, sub, "2")
+		publish(s.Cluster, pub, "$delayed/10/t", "1", 1, false)
+		s.a.PowerOff()
+		time.Sleep(11 * time.Minute)
+		expect(s.Cluster, sub, "1")
 		startNode(s.Cluster, s.a)
 		s.awaitMetric("delayed_messages", 0)
-		expect(s.Cluster, sub, "0", "2")
+		expect(s.Cluster, sub, "0", "1", "2")
 	})
 }
 

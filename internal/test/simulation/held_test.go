@@ -15,19 +15,21 @@ import (
 func eachPair(t *testing.T, test func(q *workQueue, a, b *simulation.Node)) {
 	t.Parallel()
 	for _, hasWitness := range []bool{false, true} {
-		t.Run(fmt.Sprint("witness=", hasWitness), func(t *testing.T) {
-			o := pairWith()
-			if hasWitness {
-				o.Nodes, o.HasWitness = 3, true
-			}
-			bubble(t, o, func(c *simulation.Cluster) {
-				time.Sleep(3 * time.Second) // for the second copies
-				q := &workQueue{Cluster: c, key: groupinfo.Key{Name: "g", Filter: "jobs"}}
-				q.declare(groupRules{})
-				test(q, c.Nodes[0], c.Nodes[1])
-			})
-		})
+		t.Run(fmt.Sprint("witness=", hasWitness), func(t *testing.T) { runPair(t, hasWitness, test) })
 	}
+}
+
+func runPair(t *testing.T, hasWitness bool, test func(q *workQueue, a, b *simulation.Node)) {
+	o := pairWith()
+	if hasWitness {
+		o.Nodes, o.HasWitness = 3, true
+	}
+	bubble(t, o, func(c *simulation.Cluster) {
+		time.Sleep(3 * time.Second) // for the second copies
+		q := &workQueue{Cluster: c, key: groupinfo.Key{Name: "g", Filter: "jobs"}}
+		q.declare(groupRules{})
+		test(q, c.Nodes[0], c.Nodes[1])
+	})
 }
 
 // expectWork starts a new worker, and checks all that it gets.
@@ -48,6 +50,12 @@ func (q *workQueue) startAndWait(n *simulation.Node) {
 	time.Sleep(10 * time.Second)
 }
 
+// runWithWitness is eachPair for tests in which a node serves after a crash while its partner is off, which needs a majority.
+func runWithWitness(t *testing.T, test func(q *workQueue, a, b *simulation.Node)) {
+	t.Parallel()
+	runPair(t, true, test)
+}
+
 // cutPowerInTurn lets b deliver the backlog of a before it fails too, and then starts a.
 func (q *workQueue) cutPowerInTurn(a, b *simulation.Node, backlog ...string) {
 	q.produce(a, 2, backlog...)
@@ -58,7 +66,7 @@ func (q *workQueue) cutPowerInTurn(a, b *simulation.Node, backlog ...string) {
 }
 
 func TestNodeThatDiedFirstHoldsOnlyItsOldJobs(t *testing.T) {
-	eachPair(t, func(q *workQueue, a, b *simulation.Node) {
+	runWithWitness(t, func(q *workQueue, a, b *simulation.Node) {
 		q.cutPowerInTurn(a, b, "old")
 		q.produce(a, 2, "new")
 		q.expectWork(a, "new")
@@ -86,7 +94,11 @@ func TestOperatorReleasesHeldJobs(t *testing.T) {
 			}
 		}
 		release(true, true)
-		q.expectWork(a)
+		if len(q.Nodes) == 2 {
+			expectRefusal(q.Cluster, a)
+		} else {
+			q.expectWork(a)
+		}
 		release(false, true)
 		release(false, false)
 		time.Sleep(2 * time.Second)
@@ -118,8 +130,9 @@ func TestJobsOfAnUnusedCopyWaitOnlyWithoutAMajority(t *testing.T) {
 		b.PowerOff()
 		q.startAndWait(a)
 		if len(q.Nodes) == 2 {
-			q.expectWork(a)
-			time.Sleep(10 * time.Minute)
+			time.Sleep(time.Hour)
+			expectRefusal(q.Cluster, a)
+			releaseHeld(q.Cluster, a)
 		}
 		q.expectWork(a, "job")
 	})
@@ -203,9 +216,14 @@ func TestJobInFlightCountsOnceAfterAPowerCut(t *testing.T) {
 				b.Kill()
 				q.startAndWait(a)
 				before := len(w.Got())
+				if len(q.Nodes) == 2 {
+					q.startAndWait(b)
+					q.AwaitSettled()
+				}
 				q.join(w, a)
-				time.Sleep(10 * time.Second)
-				q.startAndWait(b)
+				if time.Sleep(10 * time.Second); !b.Running() {
+					q.startAndWait(b)
+				}
 				q.expectFigures(groupFigures{completed: 1})
 				if len(w.Got()) > before {
 					q.T.Error("the finished job was sent again")
@@ -260,7 +278,7 @@ func TestNewHolderDoesNotReleaseHeldJobs(t *testing.T) {
 	})
 }
 
-// The holder delivers a message that only the copy has, and later offers it to the node, which has started alone.
+// The holder delivers a message that only the copy has, and then fails too. The node is the first to start.
 func TestMessageThatOnlyTheCopyHadArrivesOnce(t *testing.T) {
 	t.Parallel()
 	bubble(t, pairWith(), func(c *simulation.Cluster) {
@@ -286,10 +304,9 @@ func TestMessageThatOnlyTheCopyHadArrivesOnce(t *testing.T) {
 		holder.Kill()
 
 		startNode(c, home)
-		resumeAt(home)
 		startNode(c, holder)
 		c.AwaitSettled()
-		time.Sleep(10 * time.Second)
+		resumeAt(home)
 		expect(c, subscriber, "in the copy")
 	})
 }

@@ -217,7 +217,7 @@ func TestRemovedNodeReturnsAtOnce(t *testing.T) {
 func TestQoS0JobIsNotRepeatedInASplitBrain(t *testing.T) {
 	t.Parallel()
 	for _, isRemoved := range []bool{false, true} {
-		bubble(t, pairWith("message_store.reassign_after", "3s"), func(c *simulation.Cluster) {
+		bubble(t, pairWith(), func(c *simulation.Cluster) {
 			declareJobs(c)
 			home, holder := c.Nodes[0], c.Nodes[1]
 			awaitCopies(c)
@@ -225,7 +225,7 @@ func TestQoS0JobIsNotRepeatedInASplitBrain(t *testing.T) {
 			publish(c, pub, "jobs", "at most once", 0, false)
 			publish(c, pub, "jobs", "at least once", 1, false)
 			c.Split(c.Nodes[:1], c.Nodes[1:])
-			time.Sleep(10 * time.Second)
+			time.Sleep(11 * time.Minute)
 			worker := connect(c, "worker", 5, false, holder)
 			subscribe(c, worker, "$share/g/jobs", 2)
 			time.Sleep(5 * time.Second)

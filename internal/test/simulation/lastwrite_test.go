@@ -1,6 +1,7 @@
 package simulation_test
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -10,7 +11,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
 )
 
-// This file has nodes that start alone with a store whose last state differs from what their partner has continued from.
+// This file has nodes that start first, with a store whose last state differs from what their partner has continued from.
 
 // finishElsewhereAndReturn lets a worker finish its jobs on b after a has failed. Then b fails too, and a is the first to start.
 // It restarts some times before b is back. Each job must arrive once, although a has outdated versions of them.
@@ -25,13 +26,29 @@ func (q *workQueue) finishElsewhereAndReturn(a, b *simulation.Node, w *simulatio
 		a.Kill()
 		q.startAndWait(a)
 	}
-	other := q.join(q.newWorker("other", true, 0), a)
+	other := q.newWorker("other", true, 0)
+	hasMajority := len(q.Nodes) > 2
+	if !hasMajority {
+		expectRefusal(q.Cluster, a)
+		q.startAndWait(b)
+		q.AwaitSettled()
+	}
+	q.join(other, a)
 	time.Sleep(5 * time.Second)
 	q.join(w, a)
-	time.Sleep(5 * time.Second)
-	q.startAndWait(b)
+	if time.Sleep(5 * time.Second); hasMajority {
+		q.startAndWait(b)
+	}
 	if got := slices.Sorted(slices.Values(append(payloads(w), payloads(other)...))); !slices.Equal(got, jobs) {
 		q.T.Errorf("the workers have got %v\n%s", got, q.History.About(60))
+	}
+}
+
+// expectRefusal checks that a node serves no client, because it waits for the holder of its second copy.
+func expectRefusal(c *simulation.Cluster, n *simulation.Node) {
+	c.T.Helper()
+	if _, err := c.Client("early", 5, false).Connect(n); !errors.As(err, new(*simulation.RefusedError)) {
+		c.T.Fatalf("%s has not refused a client: %v\n%s", n.Name, err, c.History.About(40))
 	}
 }
 
@@ -96,34 +113,6 @@ func TestDispatchThatOnlyTheCopyHasIsNotRepeated(t *testing.T) {
 	eachLastDispatch(t, crashBeforeOwnWrite)
 }
 
-// The holder's report lacks the dispatch until the holder can read the replica.
-func TestHeldJobsWaitForAHolderThatCannotReadTheCopy(t *testing.T) {
-	runWorkQueue(t, func(q *workQueue, a, b *simulation.Node) {
-		q.declare(groupRules{Paused: true})
-		w := q.join(q.newWorker("w", true, 0), a)
-		q.produce(a, 2, "job")
-		time.Sleep(3 * time.Second)
-		crashBeforeOwnWrite(q, a, b)
-		time.Sleep(5 * time.Second)
-		q.join(w, b)
-		time.Sleep(5 * time.Second)
-
-		q.Split([]*simulation.Node{a}, []*simulation.Node{b})
-		q.startAndWait(a)
-		other := q.join(q.newWorker("other", true, 0), a)
-		b.FailStore(100, 0)
-		q.Heal()
-		time.Sleep(10 * time.Second)
-		b.FailStore(0, 0)
-		awaitCopies(q.Cluster)
-		q.produce(a, 2, "next")
-		time.Sleep(5 * time.Second)
-		if got := slices.Sorted(slices.Values(append(payloads(w), payloads(other)...))); !slices.Equal(got, []string{"job", "next"}) {
-			q.T.Errorf("the workers have got %v\n%s", got, q.History.About(60))
-		}
-	})
-}
-
 // The power fails while the write is on its way to the partner.
 func TestDispatchThatOnlyTheStoreHasIsNotRepeated(t *testing.T) {
 	eachLastDispatch(t, func(q *workQueue, a, b *simulation.Node) {
@@ -180,4 +169,45 @@ func (q *workQueue) cutPowerDuringWrite(a, b *simulation.Node, matches func(grou
 	a.PowerOff()
 	q.Heal()
 	q.Net.SetRoundTrip(0)
+}
+
+// The last write has accepted a job, which its publisher then sends to the partner. All that the node knows of that partner is in messages/.
+func TestLastWriteIsComparedAfterTheMetadataIsLost(t *testing.T) {
+	t.Parallel()
+	for name, rebuild := range map[string]func(q *workQueue, a, b *simulation.Node){
+		"on one node": func(q *workQueue, a, b *simulation.Node) {
+			q.must(b.GiveUp(a.FullName()))
+			time.Sleep(time.Minute) // b deletes the second copy
+			q.must(a.WipeMetadata())
+			q.startAndWait(a)
+			q.must(a.Join(b))
+		},
+		"on both nodes": func(q *workQueue, a, b *simulation.Node) {
+			b.Stop()
+			q.must(errors.Join(a.WipeMetadata(), b.WipeMetadata()))
+			q.startAndWait(a)
+			expectRefusal(q.Cluster, a)
+			expectWaits(q.Cluster, a, "held_work 1 n2 releasable")
+			q.startAndWait(b)
+			q.Await("the join", func() error { return a.Join(b) })
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runWorkQueue(t, func(q *workQueue, a, b *simulation.Node) {
+				q.declare(groupRules{})
+				producer := connect(q.Cluster, "producer", 5, true, a)
+				time.Sleep(2 * time.Second)
+				sent := q.send(producer, 2, "job")
+				q.cutPowerDuringWrite(a, b, func(r groupinfo.Report) bool { return r.Waiting > 0 })
+				reconnectAll(q.Cluster, b, producer)
+				q.awaitAnswers(sent)
+				w := q.newWorker("w", true, 0)
+				releaseHeld(q.Cluster, b)
+				expectOnly(q.Cluster, q.join(w, b), "job")
+				rebuild(q, a, b)
+				q.AwaitSettled()
+				expectOnly(q.Cluster, q.join(w, a), "job")
+			})
+		})
+	}
 }

@@ -25,7 +25,7 @@ func showMember(c *simulation.Cluster, at, member *simulation.Node) *pb.Member {
 	return nil
 }
 
-// After a power cut of both nodes, the one that returns cannot tell whether the other has continued. It waits for reassign_after.
+// After a power cut of both nodes, the one that returns cannot tell whether the other has continued. It waits for reassign_after, which is set.
 func TestSurvivorOfAPowerCutTakesOver(t *testing.T) {
 	t.Parallel()
 	bubble(t, pairWith("message_store.reassign_after", "2m"), func(c *simulation.Cluster) {
@@ -37,16 +37,14 @@ func TestSurvivorOfAPowerCutTakesOver(t *testing.T) {
 		survivor.PowerOff()
 		f.home.PowerOff()
 		startNode(c, survivor)
-		reconnectAll(c, survivor, f.sub, worker)
-		expectOnly(c, worker)
-		m := showMember(c, survivor, f.home)
-		if wait := time.Until(m.GetCopyUsableAt().AsTime()); !m.GetCopyStale() || wait <= 0 || wait > time.Minute {
-			t.Errorf("the copy is stale: %v, and is used in %v", m.GetCopyStale(), wait)
-		}
+		time.Sleep(time.Minute)
+		expectRefusal(c, survivor)
+		expectWaits(c, survivor, "held_work 0 n1 limited releasable", "takeover 5 n1")
 
-		time.Sleep(time.Until(m.GetCopyUsableAt().AsTime()) + time.Second)
+		time.Sleep(time.Minute)
+		reconnectAll(c, survivor, f.sub, worker)
 		if got := len(worker.Got()) + len(f.sub.Got()); got != 2*len(f.sent) {
-			t.Errorf("%d of %d messages have arrived a second after the announced time", got, 2*len(f.sent))
+			t.Errorf("%d of %d messages have arrived", got, 2*len(f.sent))
 		}
 		if showMember(c, survivor, f.home).GetCopyStale() {
 			t.Error("the copy is still shown as stale")

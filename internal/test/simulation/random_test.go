@@ -98,9 +98,6 @@ func runWorkloads(t *testing.T, workload string, count uint64) {
 		mu.Lock()
 		defer mu.Unlock()
 		tally.Add(v.record, v.result)
-		for _, line := range v.result.DescribeDefects() { // t.Log would need -v, because the seed passes
-			fmt.Printf("%s: %s; run it with: %s\n", t.Name(), line, trial.formatCommand())
-		}
 		if v.Err != nil {
 			t.Fail()
 			failures = append(failures, fmt.Sprintf("seed %d: %s (%s)\nrun it with: %s", seed, v.result.Summary(), v.record.Plan, trial.formatCommand()))

@@ -112,7 +112,7 @@ func TestResentPublishIsKnownFromTheLosingSideOfACut(t *testing.T) {
 	})
 }
 
-// startWithoutTail starts the first node behind a cut, so it keeps a store that lacks a message and its identifier. The holder has
+// startWithoutTail starts the first node behind a cut, with a store that lacks a message and its identifier. The holder has
 // delivered that message from the copy.
 func startWithoutTail(c *simulation.Cluster) (pub, worker *simulation.Client) {
 	home, holder := c.Nodes[0], c.Nodes[1]
@@ -135,7 +135,7 @@ func startWithoutTail(c *simulation.Cluster) (pub, worker *simulation.Client) {
 	return pub, worker
 }
 
-func TestResentPublishIsKnownFromARescuedTail(t *testing.T) {
+func TestResentPublishIsKnownFromTheTailOfTheCopy(t *testing.T) {
 	t.Parallel()
 	bubble(t, pairWith(), func(c *simulation.Cluster) {
 		pub, worker := startWithoutTail(c)
@@ -147,8 +147,8 @@ func TestResentPublishIsKnownFromARescuedTail(t *testing.T) {
 	})
 }
 
-// The holder's disk fails when the link returns, so the comparison of the store brings no identifiers.
-func TestResentPublishWaitsForALateRescue(t *testing.T) {
+// The holder's disk fails when the link returns, so the comparison of the store may have to be repeated.
+func TestResentPublishWaitsForALateComparison(t *testing.T) {
 	t.Parallel()
 	bubble(t, pairWith(), func(c *simulation.Cluster) {
 		pub, worker := startWithoutTail(c)
@@ -172,7 +172,7 @@ func TestResentPublishWaitsForALateRescue(t *testing.T) {
 }
 
 // The holder cannot read the tail when the leave begins.
-func TestLeaveWaitsForALateRescue(t *testing.T) {
+func TestLeaveWaitsForALateComparison(t *testing.T) {
 	t.Parallel()
 	o := pairWith()
 	o.LeaveTimeout = time.Minute

@@ -76,7 +76,7 @@ func TestCrashAfterAStartRepeatsNoJob(t *testing.T) {
 			c.Split(c.Nodes[:1], c.Nodes[1:])
 			startNode(c, n)
 			time.Sleep(10 * time.Second)
-			connect(c, "other", 5, true, n).Disconnect()
+			expectRefusal(c, n)
 			n.Kill()
 			c.Heal()
 		},

@@ -228,7 +228,7 @@ func TestCopyThatHasLostGroupsIsMadeAgain(t *testing.T) {
 	})
 }
 
-// The holder acknowledges a repeated PUBLISH from the last group of the copy. The node lacks that group, and goes on alone.
+// The holder acknowledges a repeated PUBLISH from the last group of the copy. The node lacks that group, and is told to go on alone.
 func TestSplitBrainKeepsTheMessagesThatOnlyTheCopyHas(t *testing.T) {
 	t.Parallel()
 	bubble(t, pairWith(), func(c *simulation.Cluster) {
@@ -260,6 +260,7 @@ func TestSplitBrainKeepsTheMessagesThatOnlyTheCopyHas(t *testing.T) {
 		c.Split(c.Nodes[:1], c.Nodes[1:])
 		startNode(c, home)
 		time.Sleep(10 * time.Second)
+		releaseHeld(c, home)
 		connect(c, "other", 5, true, home).Disconnect()
 		c.Heal()
 		c.AwaitSettled()
@@ -271,7 +272,6 @@ func TestSplitBrainKeepsTheMessagesThatOnlyTheCopyHas(t *testing.T) {
 			time.Sleep(5 * time.Second)
 			expect(c, cl, "on both disks", "in the copy")
 		}
-		expectCounts(c, 2)
 	})
 }
 

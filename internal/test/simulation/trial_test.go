@@ -153,12 +153,9 @@ func encodeWithoutEvents(t *testing.T, r record.Run) []byte {
 }
 
 func reportRun(t *testing.T, p *plan, r *record.Run) {
-	switch result := check.Run(r); {
-	case len(result.Findings) > 0:
+	if result := check.Run(r); len(result.Findings) > 0 {
 		t.Error(p.describe(), check.Explain(r, result))
-	case len(result.Defects) > 0:
-		t.Logf("seed %d has the %s (%s)", p.seed, strings.Join(result.DescribeDefects(), " and the "), r.Plan)
-	default:
+	} else {
 		t.Logf("seed %d has no findings (%s)", p.seed, r.Plan)
 	}
 	if t.Failed() || *savesAll {

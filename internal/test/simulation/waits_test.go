@@ -66,6 +66,18 @@ func expectReleased(c *simulation.Cluster, n *simulation.Node, want ...string) {
 	expectWaits(c, n, summarizeWaits(c, resp.GetRemaining())...)
 }
 
+// releaseHeld runs release-held, which has to end a wait.
+func releaseHeld(c *simulation.Cluster, n *simulation.Node) {
+	c.T.Helper()
+	conn, err := n.DialAdmin(c.T.Context())
+	if err != nil {
+		c.T.Fatal(err)
+	}
+	if resp, err := pb.NewMaintenanceServiceClient(conn).ReleaseHeldWork(c.T.Context(), &pb.ReleaseHeldWorkRequest{}); !resp.GetChanged() {
+		c.T.Fatalf("%s has released nothing: %v\n%v\n%s", n.Name, err, resp, c.History.About(30))
+	}
+}
+
 func TestReleaseTakesOverASilentNodeInOrder(t *testing.T) {
 	runWorkQueue(t, func(q *workQueue, a, b *simulation.Node) {
 		q.declare(groupRules{Policy: "by_topic"})
@@ -76,7 +88,7 @@ func TestReleaseTakesOverASilentNodeInOrder(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		q.produce(a, 2, "3")
 		q.expectWork(a)
-		want := []string{"takeover 0 n2 limited releasable", "topic_order 2 n2 limited releasable"}
+		want := []string{"takeover 1 n2 releasable", "topic_order 2 n2 limited releasable"}
 		expectWaits(q.Cluster, a, want...)
 		expectReleased(q.Cluster, a, want...)
 		expectWaits(q.Cluster, a)
@@ -100,7 +112,7 @@ func TestReleaseDoesNotWaitForATakeoverThatFails(t *testing.T) {
 		q.produce(a, 2, "2")
 		a.FailStore(0, 100) // the second copy is on that disk too
 		expectReleased(q.Cluster, a, "topic_order 1 n2 limited releasable")
-		expectWaits(q.Cluster, a, "takeover 0 n2")
+		expectWaits(q.Cluster, a, "takeover 1 n2")
 		a.FailStore(0, 0)
 		time.Sleep(storeRecovery)
 		expectWaits(q.Cluster, a)

@@ -43,7 +43,7 @@ const (
 	HolderAbsent
 	// ReportMissing means that a member that may have dispatched jobs has not answered in any other case.
 	ReportMissing
-	// Overdue means that message_store.reassign_after has passed since the start, or an operator has ended the wait.
+	// Overdue means that an operator has ended the wait, or has set message_store.reassign_after and that time has passed.
 	Overdue
 )
 

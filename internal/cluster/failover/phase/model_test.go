@@ -126,9 +126,9 @@ type world struct {
 	isDispatched              bool
 
 	// What the faults have hidden. Only these excuse anything.
-	isSplit, isOverdue, hasCrashed, hasLostRecord bool
-	hasSteppedAside                               bool
-	solo                                          solo
+	isSplit, isReleased, hasCrashed, hasLostRecord bool
+	hasSteppedAside                                bool
+	solo                                           solo
 
 	// What the promises refer to.
 	isFromSeal, hasMovedWhileDown, isSurvivorServing bool
@@ -318,7 +318,7 @@ func (m *model) react(w *world) {
 	}
 	if m.subject == theSession {
 		m.recordExcuses(w)
-		w.hasCrashed, w.isOverdue, w.isRecent = false, false, true // only the job depends on them
+		w.hasCrashed, w.isReleased, w.isRecent = false, false, true // only the job depends on them
 		w.hasSteppedAside = false
 	} else if !w.inStore && !w.inCopy {
 		w.faults = 0 // no disk has the job any more

@@ -12,6 +12,13 @@ type Outage struct {
 	// HasGracePassed and IsOverdue: netsplit_grace and message_store.reassign_after have passed without a link. An operator can
 	// make a member overdue sooner.
 	HasGracePassed, IsOverdue bool
+	// IsReleased: an operator has made it overdue, or has set message_store.reassign_after. The default time releases nothing.
+	IsReleased bool
+	// HadLink: this process has had a link to the member. Otherwise the member may have served for any length of time before it ended.
+	HadLink bool
+	// Use is what this node does with the member's replica, if IsHolder is set. HasReplica: some running node has a usable one.
+	Use                  Use
+	IsHolder, HasReplica bool
 	// MayGoAlone: the member acknowledges messages even without its holder and without a majority.
 	MayGoAlone bool
 	// HasWorkers: some shared group has a member.
@@ -35,7 +42,7 @@ const (
 )
 
 // MustDeclare reports whether the node records that the member is down. The other of two may be serving behind a cut, and a
-// takeover would then deliver its messages twice. So it gets reassign_after, unless its process has ended.
+// takeover would then deliver its QoS 1 jobs twice. So it gets reassign_after, unless its process has ended.
 func (o Outage) MustDeclare() bool {
 	switch {
 	case o.IsDeclared:
@@ -58,7 +65,48 @@ const (
 	TakeRecent
 	// TakeStale uses it even if the holder has restarted or stalled since it last heard from the member.
 	TakeStale
+	// TakeAll is TakeStale, and includes the jobs that must not be done twice.
+	TakeAll
 )
+
+// Use says how much of a replica its holder hands out.
+type Use uint8
+
+const (
+	// Unused means that the holder has not taken over.
+	Unused Use = iota
+	// UsedInPart means that the member may have continued, so its jobs of QoS 0 and 2 stay in the replica.
+	UsedInPart
+	// UsedInFull means that the member has done nothing that the replica lacks, or was released.
+	UsedInFull
+)
+
+// Verdict says how much is known about the work of a member without a link. During one outage it only rises.
+type Verdict uint8
+
+const (
+	// Silent means that the member may be doing its jobs. Neither a timer nor a worker that has left it proves anything else.
+	Silent Verdict = iota
+	// Down means that it does no further job, but only its own disk shows which ones it has done.
+	Down
+	// Accounted means that its replica shows that too, or that an operator accepts the risk.
+	Accounted
+)
+
+// Judge returns the verdict on the member.
+func (o Outage) Judge() Verdict {
+	hasMajority := o.Role == Follower || o.Role == Leader
+	isDown := o.HasEnded && o.HadLink || hasMajority && o.IsDeclared && !o.MayGoAlone
+	switch {
+	case o.IsReleased, o.Use == UsedInFull:
+		return Accounted
+	case isDown && o.HasReplica && !o.IsHolder: // only the holder could know better
+		return Accounted
+	case isDown:
+		return Down
+	}
+	return Silent
+}
 
 // ChooseTakeover returns what the holder of the member's replica does.
 func (o Outage) ChooseTakeover() Takeover {
@@ -69,6 +117,8 @@ func (o Outage) ChooseTakeover() Takeover {
 	switch {
 	case !o.IsDeclared || !mayTakeOver:
 		return NoTakeover
+	case o.IsReleased:
+		return TakeAll
 	case o.IsOverdue:
 		return TakeStale
 	case o.HasEnded || isWanted || o.Role == Survivor: // a survivor has waited before it declared the member down
@@ -77,9 +127,9 @@ func (o Outage) ChooseTakeover() Takeover {
 	return NoTakeover
 }
 
-// FollowsWorker reports whether the holder dispatches the jobs of a member as soon as one of its workers has reconnected to another
-// node. That is a sign that the member is dead, but no proof, so message_store.reassign_on_reconnect decides. A member that needs a
-// majority is taken over within seconds anyway.
+// FollowsWorker reports whether the holder takes over as soon as a worker of the member has reconnected to another node. That is a sign
+// that the member is dead, but no proof, so it releases only the jobs that may repeat. A member that needs a majority is taken over
+// within seconds anyway.
 func FollowsWorker(mayGoAlone, reassignsOnReconnect bool) bool {
 	return mayGoAlone && reassignsOnReconnect
 }

@@ -52,7 +52,7 @@ type flaw struct {
 	// permits names a method of Phase that is true in all phases.
 	permits string
 
-	trustsRefusals, reassignsOnReconnect                            bool
+	trustsRefusals, trustsWorker                                    bool
 	skipsComparison, skipsTasks, ignoresCrash                       bool
 	ignoresRounds, ignoresSeal, ignoresHoldersLink, ignoresTakeover bool
 }
@@ -115,12 +115,12 @@ func TestEachProtectionIsNeeded(t *testing.T) {
 		{"jobs are held after a takeover", trio, 2, flaw{ignoresTakeover: true}, repeatedJob},
 		{"held jobs lead to a report", pair, 1, mistakeEvent(phase.JobsHeld, phase.NoEvent), search.NoProgress},
 		{"jobs wait for the holder of an exact replica", trio, 2, mistakeEvent(phase.ReportMissing, phase.Reported), repeatedJob},
-		{"a silent partner gets reassign_after", pair, 1, flaw{outage: func(o *phase.Outage) { o.HasEnded = true }}, repeatedJob},
+		{"silence proves no end", pair, 1, flaw{outage: func(o *phase.Outage) { o.HasEnded = true }}, repeatedJob},
 		{"a refusal after silence proves no end", pair, 1, flaw{trustsRefusals: true}, repeatedJob},
-		{"reassign_on_reconnect is off", pair, 1, flaw{reassignsOnReconnect: true}, repeatedJob},
-		{"only a member that is down is taken over", pair, 1, flaw{outage: func(o *phase.Outage) { o.IsDeclared = true }}, repeatedJob},
-		{"a stale replica waits", pair, 2, flaw{takeover: replace(phase.TakeRecent, phase.TakeStale)}, repeatedJob},
-		{"it is used after reassign_after", pair, 2, flaw{takeover: replace(phase.TakeStale, phase.TakeRecent)}, search.NoProgress},
+		{"a worker that changes sides proves no end", pair, 1, flaw{trustsWorker: true}, repeatedJob},
+		{"the default time releases nothing", pair, 1, flaw{outage: func(o *phase.Outage) { o.IsReleased = o.IsOverdue }}, repeatedJob},
+		{"a stale replica waits", pair, 2, flaw{takeover: replace(phase.TakeRecent, phase.TakeAll)}, repeatedJob},
+		{"it is used after a release", pair, 2, flaw{takeover: replace(phase.TakeAll, phase.TakeStale)}, search.NoProgress},
 		{"HandsOverQueues", pair, 1, flaw{permits: "HandsOverQueues"}, emptyHandover},
 		{"AcceptsOffers", pair, 1, flaw{permits: "AcceptsOffers"}, strayOffer},
 		{"KnowsSources", pair, 1, flaw{permits: "KnowsSources"}, repeatedMessage},

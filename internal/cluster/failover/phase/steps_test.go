@@ -218,8 +218,8 @@ func (s *stepper) offerAnswers() {
 			s.feed(w, a, phase.ReportMissing)
 		}
 	})
-	s.do(a, "has waited for reassign_after", asks == phase.AskTimer, func(w *world) {
-		w.isOverdue, w.isFromSeal = true, false
+	s.do(a, "is released", asks == phase.AskTimer, func(w *world) {
+		w.isReleased, w.isFromSeal = true, false
 		s.feed(w, a, phase.Overdue)
 	})
 }
@@ -245,7 +245,7 @@ func (s *stepper) offerWorkOfA() {
 	canGoAlone := !w.areLinked() && (s.mayGoAlone() || isCurrent && w.takeover != unknownToA)
 	canCommit := w.areLinked() && isCopyCurrent || canGoAlone
 	s.do(a, "dispatches the job", w.inStore && !w.isJobHeld && canCommit, func(w *world) {
-		isExcused := w.hasLostRecord || !w.areLinked() && s.mayGoAlone() && (w.hasSteppedAside || w.isOverdue)
+		isExcused := w.hasLostRecord || !w.areLinked() && s.mayGoAlone() && (w.hasSteppedAside || w.isReleased)
 		w.dispatch(isExcused)
 		w.inStore = false
 		switch {
@@ -264,10 +264,11 @@ func (w *world) dispatch(isExcused bool) {
 	w.isDispatched = true
 }
 
-func (s *stepper) describeOutage(isOverdue bool) phase.Outage {
+func (s *stepper) describeOutage(isOverdue, isReleased bool) phase.Outage {
 	w, self := &s.from, &s.from.nodes[b]
 	o := phase.Outage{
 		IsDeclared: w.isDeclared, HasEnded: w.hasEnded(a), HasGracePassed: true, IsOverdue: isOverdue, MayGoAlone: s.mayGoAlone(), HasWorkers: true,
+		IsReleased: isReleased,
 	}
 	if s.flaw.trustsRefusals && w.isCutOff != [3]bool{} { // any cut may be a firewall that rejects packets
 		o.HasEnded = true
@@ -286,33 +287,30 @@ func (s *stepper) describeOutage(isOverdue bool) phase.Outage {
 // offerWorkOfB offers the steps of B while it has no link to A.
 func (s *stepper) offerWorkOfB() {
 	w, self := &s.from, &s.from.nodes[b]
-	for _, isOverdue := range []bool{false, true} {
-		o, when := s.describeOutage(isOverdue), ""
-		if isOverdue {
-			when = " after reassign_after"
-		}
-		s.do(b, "declares A down"+when, o.MustDeclare(), func(w *world) {
-			w.isDeclared = true
-			w.isOverdue = w.isOverdue || isOverdue
-		})
+	// The job has QoS 2, so B dispatches it only under the conditions that package replica records in protocol.BasisCurrent.
+	isRecent := w.isRecent || w.takeover != noTakeover || w.isFromSeal || !s.mayGoAlone()
+	for i, when := range []string{"", " after the default time", " after a release"} {
+		isReleased := i == 2
+		o := s.describeOutage(i > 0, isReleased)
+		s.do(b, "declares A down"+when, o.MustDeclare(), func(w *world) { w.isDeclared = true })
 		choice := o.ChooseTakeover()
 		if s.flaw.takeover != nil {
 			choice = s.flaw.takeover(choice)
 		}
-		isRecent := w.isRecent || w.takeover != noTakeover || w.isFromSeal || !s.mayGoAlone()
-		isUsable := choice == phase.TakeStale || choice == phase.TakeRecent && isRecent
+		hasProof := isRecent && (o.HasEnded || w.isFromSeal || !s.mayGoAlone())
+		isUsable := choice == phase.TakeAll || choice != phase.NoTakeover && hasProof
 		s.do(b, "takes over"+when, isUsable && w.inCopy && !w.isDispatching && self.state.Phase.ServesClients(), func(w *world) {
 			w.takeover = max(w.takeover, unknownToA)
 			w.isDispatching = true
-			w.isOverdue = w.isOverdue || isOverdue
+			w.isReleased = w.isReleased || isReleased
 		})
 	}
 	isUsable := w.inCopy && w.isRecent && self.state.Phase.ServesClients()
-	s.may(b, "accepts a worker of A", isUsable && phase.FollowsWorker(s.mayGoAlone(), s.flaw.reassignsOnReconnect), func(w *world) {
+	s.may(b, "accepts a worker of A", isUsable && phase.FollowsWorker(s.mayGoAlone(), s.flaw.trustsWorker), func(w *world) {
 		w.takeover, w.isDispatching = max(w.takeover, unknownToA), true
 	})
 	s.do(b, "dispatches the job", w.isDispatching && !w.wasTaken, func(w *world) {
-		w.dispatch(w.hasLostRecord || w.solo != notSolo && w.isOverdue || w.solo == besideB && w.hasCrashed)
+		w.dispatch(w.hasLostRecord || w.solo != notSolo && w.isReleased || w.solo == besideB && w.hasCrashed)
 		w.wasTaken = true
 	})
 	canRegister := self.contact == phase.Current || self.contact == phase.Isolated && s.mayGoAlone()

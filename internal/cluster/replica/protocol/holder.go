@@ -13,7 +13,7 @@ type Holder struct {
 	// comparison. It is 0 while a stand-in may be opened, so all checkpoints of one takeover are equal.
 	following uint64
 	// contact makes a replica recent. It is set when the replica belongs to the log that this process follows. It stays when the
-	// follower stops, because the primary may have failed. LeaveRequested clears it, and a stall makes it invalid.
+	// follower stops, because the primary may have failed. LeaveRequested and a reported takeover clear it, and a stall makes it invalid.
 	contact contact
 	// takeover is the last one, which need not be in force. Each has a higher Number than the one before. Its Position may be
 	// outdated or missing, so InForce takes that from the replica.
@@ -173,6 +173,9 @@ func (s *holderStep) reportTakeover() Takeover {
 
 // answerHold never lets a store replace a replica that has messages which the store has lost.
 func (s *holderStep) answerHold(req HoldRequested) {
+	if s.reportTakeover().Log != 0 { // the primary has outlived the takeover, so its later end proves nothing about the replica
+		s.contact = contact{}
+	}
 	switch r := s.v.Replica; {
 	case r.Condition == Unreadable:
 		s.do(Answer{Refusal: RefusedDisk})
@@ -345,8 +348,12 @@ func (s *holderStep) findBasis(purpose Purpose) Basis {
 		return inForce.Basis
 	case purpose != RestorePrimary && s.v.Record.Store != uint64(r.Store): // the record names another holder or another store
 		return 0
+	case state == StateTakenOver && s.v.HasEnded && s.isInContact(s.v, r.Log): // a client has noticed the end sooner than this node
+		return BasisCurrent
 	case state == StateTakenOver:
 		return inForce.Basis
+	case state == StateCurrent && purpose != RestorePrimary && s.v.Record.MayGoAlone && !s.v.HasEnded:
+		return BasisStale
 	case state == StateCurrent || state == StateSealed:
 		return BasisCurrent
 	case purpose == RestorePrimary: // the replica is behind or stale, and the fetch must not make it usable for stand-ins

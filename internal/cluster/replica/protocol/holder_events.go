@@ -31,6 +31,8 @@ type HolderView struct {
 	Record state.Replica
 	// IsMember: the primary is a member of the cluster.
 	IsMember bool
+	// HasEnded: the process of the primary is known not to run. Otherwise it may be serving behind a cut.
+	HasEnded bool
 	// SkipsMirror: this node has to serve without a majority.
 	SkipsMirror bool
 	// IsDiskFailing: this node's own store cannot be written.

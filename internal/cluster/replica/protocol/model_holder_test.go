@@ -100,6 +100,7 @@ func (m *model) isHolderFree() bool             { return m.w.holder.mirroring ==
 func (m *model) readHolderView() protocol.HolderView {
 	w := &m.w
 	v := protocol.HolderView{Record: m.expand(w.record), IsMember: true, Stalls: uint64(w.holder.stalls)}
+	v.HasEnded = w.primary.run == down && w.cut == notCut
 	if r := w.replica; r.store != 0 {
 		v.Replica = protocol.Replica{
 			Condition: protocol.Intact, Store: msgstore.StoreID(r.store), Log: expandLog(w.replicaLog), Position: msgstore.Position(r.position),
@@ -185,7 +186,7 @@ func (m *model) takeOver(purpose protocol.Purpose) bool {
 	}
 	w.takeovers++
 	if m.isHolderFree() {
-		m.openStandIn(answer.Takeover)
+		m.openStandIn(answer.Takeover, purpose == protocol.ServeEvenIfStale)
 	}
 	return true
 }
@@ -201,19 +202,23 @@ func (m *model) mirrorTakeover() bool {
 		w.record = compact(next)
 	}
 	if ok || m.removed == refusalOfTakeover {
-		m.openStandIn(m.stepHolder(protocol.TakeoverMirrored{}).Takeover)
+		m.openStandIn(m.stepHolder(protocol.TakeoverMirrored{}).Takeover, false)
 	}
 	return true
 }
 
 // openStandIn records that clients have continued from the replica.
-func (m *model) openStandIn(t protocol.Takeover) {
+func (m *model) openStandIn(t protocol.Takeover, isStale bool) {
 	w, p := &m.w, &m.w.primary
 	lacksMessages := !w.replica.messages.has(w.answered) && !w.isReplicaReset
 	isSealUnbroken := w.replica.isSeal && !w.holder.hasCompared
 	couldKnow := w.record.isBehind || w.hasLeft && !isSealUnbroken
-	if lacksMessages && couldKnow && t.Basis == protocol.BasisCurrent && w.used.log != compactLog(t.Log) {
+	if lacksMessages && couldKnow && !isStale && w.used.log != compactLog(t.Log) {
 		m.report(usedOutdatedReplica)
+	}
+	isStillServing := p.run != down && p.stream != collecting && p.log == compactLog(t.Log) && !p.isStopping
+	if isStillServing && t.Basis == protocol.BasisCurrent && w.record.mayGoAlone && w.record.fenced == 0 {
+		m.report(trustedSilence)
 	}
 	w.promised |= w.replica.messages
 	if w.used.log == compactLog(t.Log) || p.announced == compactLog(t.Log) {
@@ -225,7 +230,7 @@ func (m *model) openStandIn(t protocol.Takeover) {
 	if p.run != down && !p.isOutlived { // a process admits no client before it has caught up, so these writes are its own
 		w.repeated &^= w.findAfter(p.firstPosition)
 	}
-	if w.record.mayGoAlone && (!isSameSeries(w.inStep, w.used.log) || t.Basis == protocol.BasisStale) {
+	if w.record.mayGoAlone && (!isSameSeries(w.inStep, w.used.log) || isStale) {
 		w.mayDiverge = true
 	}
 }

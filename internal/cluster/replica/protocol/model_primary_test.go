@@ -29,6 +29,8 @@ type primaryProcess struct {
 	accepted        uint8
 	// isStopping: the seal is written. isSealed: the holder has it.
 	isStopping, isSealed bool
+	// isWaived: an operator has given up the holder.
+	isWaived bool
 
 	stream              streamState
 	log, after          uint8
@@ -38,7 +40,9 @@ type primaryProcess struct {
 
 	// The rest is evidence. isOutlived: the log of this process was taken over.
 	wasOpen, isOutlived bool
-	announced           uint8
+	// isUncompared: the previous process has crashed in step, and the holder has not answered this one.
+	isUncompared bool
+	announced    uint8
 }
 
 func primarySteps() []step {
@@ -55,6 +59,12 @@ func primarySteps() []step {
 			return true
 		}},
 		{"time out in the metadata", chance, timeouts, (*model).timeOutProposal},
+		{"give up the holder", chance, 0, func(m *model) bool {
+			if p := &m.w.primary; p.run == running && m.machine().AwaitsHolder() {
+				p.isWaived, m.w.mayDiverge = true, true
+			}
+			return true
+		}},
 		{"seal", chance, plannedStops, (*model).writeSeal},
 		{"finish the seal", work, 0, (*model).finishSeal},
 		{"exit", recovery, 0, func(m *model) bool { return m.w.primary.isStopping && m.endPrimary() }},
@@ -93,6 +103,7 @@ func (m *model) startPrimary() bool {
 	}
 	w.clock++
 	w.primary = primaryProcess{run: running, machine: m.primaries.add(protocol.NewPrimary(o)), firstPosition: w.store.position}
+	w.primary.isUncompared = w.inStep != 0 && !w.store.isSeal && w.record.mayGoAlone
 	return m.stepPrimary(protocol.Woken{})
 }
 
@@ -239,7 +250,7 @@ func (m *model) readPrimaryView() protocol.PrimaryView {
 		Record: m.expand(w.record), HasRecord: true, IsCurrent: m.hasMajority(), HasPeers: true, CanAskHolder: true, WantsReplica: true,
 		MayGoAlone: w.isPair, Store: m.lineage(), IsSealed: p.isSealed, Appended: msgstore.Position(m.head().position),
 		Accepted: msgstore.Position(p.accepted), IsLate: p.isLate, Stream: p.stream.toProtocol(), Reported: p.reported.expand(),
-		UnusedLog: uint64(w.lastLog + 1), Stalls: uint64(p.stalls), CanResume: m.isLinked() && !p.isLate,
+		UnusedLog: uint64(w.lastLog + 1), Stalls: uint64(p.stalls), IsHolderWaived: p.isWaived, CanResume: m.isLinked() && !p.isLate,
 	}
 	p.reported = takeover{}
 	if !v.IsCurrent {
@@ -396,7 +407,7 @@ func (m *model) callLeaveLog(a protocol.LeaveLog) bool {
 	w := &m.w
 	if m.isLinked() {
 		m.reportTakeover(m.stepHolder(protocol.LeaveRequested{Log: a.Log}).Takeover)
-	} else {
+	} else if !w.primary.isUncompared {
 		w.mayDiverge = true
 	}
 	w.hasLeft = w.hasLeft || w.cut == notCut

@@ -70,7 +70,7 @@ func (m *model) callHold(log uint8) protocol.Answer {
 	p, l := &m.w.primary, m.lineage()
 	req := protocol.HoldRequested{Store: l.Store, Copied: l.Copied}
 	if log == 0 {
-		m.w.holder.hasCompared = true
+		m.w.holder.hasCompared, p.isUncompared = true, false
 		if m.machine().MayKeepStore() && m.removed != rescueBeforeReport {
 			req.FirstPosition = msgstore.Position(p.firstPosition)
 		}

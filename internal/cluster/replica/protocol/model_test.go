@@ -148,6 +148,7 @@ const (
 	sealedBehind
 	unusableReplica
 	unreportedRescue
+	trustedSilence
 	noProgress
 )
 
@@ -163,6 +164,7 @@ func (f fault) String() string {
 		"a sealed replica is recorded as behind",
 		"a start that has answered nothing alone has made the replica unusable",
 		"the holder has taken a job that the store has, after its last report",
+		"the holder hands out all jobs of a primary that may be serving",
 		search.NoProgress,
 	}[f]
 }

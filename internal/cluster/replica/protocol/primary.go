@@ -29,6 +29,8 @@ type Primary struct {
 	proposal proposal
 	// comparedBy is the holder that has found the store not to be outdated, or 0. If the record names another one, that is asked too.
 	comparedBy message.NodeID
+	// awaitsHolder: the last attempt to reach the holder has failed, and the store may not be used without its answer.
+	awaitsHolder bool
 
 	inStep inStepFile
 	// sentLog is the last log that was in step in this process, or 0. Unlike inStep.log, it stays when the gate opens, and never names
@@ -170,6 +172,9 @@ func (p Primary) IsSuspended() bool { return p.phase >= PhaseDiverged }
 // IsVerified reports whether a holder, or the record in current metadata, has shown the store not to be outdated.
 func (p Primary) IsVerified() bool { return p.comparedBy != 0 || p.proposal != proposedNothing }
 
+// AwaitsHolder reports whether the store stays unused until the holder answers, or PrimaryView.IsHolderWaived is set.
+func (p Primary) AwaitsHolder() bool { return p.awaitsHolder }
+
 // MayKeepStore reports whether the store may have been alone since a former process, and so does not take the tail of a replica.
 func (p Primary) MayKeepStore() bool { return p.inStep.log == 0 && p.sentLog == 0 }
 
@@ -303,7 +308,7 @@ func (s *primaryStep) advance() {
 
 // openStore decides whether batches wait for the next round.
 func (s *primaryStep) openStore() {
-	if !s.v.HasRecord {
+	if !s.v.HasRecord && !s.v.HasFormerHolder {
 		s.openWithoutReplica()
 	}
 	if s.isWaiting {

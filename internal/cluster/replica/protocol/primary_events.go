@@ -22,6 +22,8 @@ type PrimaryView struct {
 	// Record is the metadata of the store, if HasRecord is set.
 	Record    state.Replica
 	HasRecord bool
+	// HasFormerHolder: the store has crashed in step under another node id, and is not checked yet. Record then names that holder.
+	HasFormerHolder bool
 	// IsCurrent: a leader has confirmed the metadata, so the record can be changed.
 	IsCurrent bool
 	// HasPeers: the cluster has other members. CanAskHolder: the holder is one of them, and they have not given this node up.
@@ -32,6 +34,8 @@ type PrimaryView struct {
 	WantsReplica bool
 	// MayGoAlone: the node has to answer batches even if it can reach neither the holder nor a majority.
 	MayGoAlone bool
+	// IsHolderWaived: an operator has decided that the store is used without the comparison by its holder.
+	IsHolderWaived bool
 	// CanResume: clients have not waited too long for the first answer of the holder.
 	CanResume bool
 

@@ -10,7 +10,7 @@ import (
 
 // checkStore reports whether the store may be used, and may replace the replica.
 func (s *primaryStep) checkStore() bool {
-	if s.v.HasRecord && !(s.compareStore() && s.checkTakeover()) {
+	if (s.v.HasRecord || s.v.HasFormerHolder) && !(s.compareStore() && s.checkTakeover()) {
 		return false
 	}
 	// Nothing speaks against the store, so the node may serve, even if the holder could not be asked.
@@ -37,8 +37,8 @@ func (s *primaryStep) confirmStore() {
 	}
 }
 
-// compareStore asks each holder once. If the holder cannot be reached, only the metadata can show that the store is outdated, and
-// the node then waits for the holder.
+// compareStore asks each holder once. The node waits for a holder that cannot be reached if the metadata shows that the store is outdated,
+// or if the store has a last write that the holder may have overruled.
 func (s *primaryStep) compareStore() (mayBeUsed bool) {
 	record := s.v.Record
 	switch {
@@ -47,6 +47,7 @@ func (s *primaryStep) compareStore() (mayBeUsed bool) {
 		s.replaceStore()
 		return false
 	case s.comparedBy == record.Holder || !s.v.CanAskHolder:
+		s.awaitsHolder = false
 		return true
 	case !s.round.isUnreachable:
 		s.ask(Compare{record.Holder})
@@ -55,11 +56,21 @@ func (s *primaryStep) compareStore() (mayBeUsed bool) {
 	// The holder is unreachable. The record has a position that the store has had, although not the latest one.
 	hasCopiedGroups := record.Store == uint64(s.v.Store.Store) && record.Copied <= uint64(s.v.Store.Copied)
 	wasNeverCurrent := record.Copied == 0 && record.Behind // a crash before its first group gives a store another id
-	return hasCopiedGroups || wasNeverCurrent
+	isLatest := hasCopiedGroups || wasNeverCurrent
+	s.awaitsHolder = isLatest && s.mayDifferFromReplica() && !s.v.IsHolderWaived
+	return isLatest && !s.awaitsHolder
+}
+
+// mayDifferFromReplica reports whether the previous process has crashed in step, so that its last write may be on only one of the two disks.
+// The holder may have continued from its own version, and a store that has answered a batch alone could no longer adopt that. The
+// metadata shows such a takeover only to a node that needs a majority.
+func (s *primaryStep) mayDifferFromReplica() bool {
+	return s.phase == PhaseChecking && s.inStep.log != 0 && !s.opening.IsSealed && s.v.Record.MayGoAlone
 }
 
 func (s *primaryStep) onCompared(e Compared) {
 	former := s.v.Record.FormerHolder
+	s.awaitsHolder = s.awaitsHolder && !e.IsAnswered
 	switch {
 	case !e.IsAnswered:
 		s.round.isUnreachable = true
@@ -192,13 +203,14 @@ func (s *primaryStep) precedes(t Takeover) bool {
 
 // onMatched ends a superseded process. The next one compares the positions again, so it repeats a step that has failed here.
 func (s *primaryStep) onMatched(e Fetched) {
-	mustWait := e.Result == FetchUnreachable && !s.v.MayGoAlone
+	s.awaitsHolder = e.Result == FetchUnreachable && s.v.MayGoAlone && !s.v.IsHolderWaived
+	mustWait := e.Result == FetchUnreachable && !s.v.MayGoAlone || s.awaitsHolder
 	switch {
 	case e.Result == FetchComplete || s.checked.Log == s.sentLog: // connected clients must not wait for a long transfer
 		s.end(Reopen{})
 	case e.Result == FetchFailed || mustWait:
 		s.ask(MatchReplica{Holder: e.Holder, Takeover: s.checked})
-	default: // the replica no longer exists, or this node has to serve while the holder is down
+	default: // the replica no longer exists, or an operator has given up the holder
 		s.do(KeepStore{})
 		s.end(Reopen{})
 	}

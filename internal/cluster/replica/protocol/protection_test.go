@@ -42,6 +42,8 @@ const (
 	rescueBeforeReport     protection = "the holder takes that tail before it reports its takeover"
 	resumedLog             protection = "a start continues the series of logs instead of recording Behind"
 	checkedTakeover        protection = "the holder continues a series only if the primary has checked its takeover"
+	awaitedComparison      protection = "a store that has crashed in step waits for its holder"
+	silenceIsNoEnd         protection = "a takeover is final only if the primary has ended"
 	inexactInPair          protection = "a replica stops being exact with the removal of the third node"
 )
 
@@ -85,6 +87,8 @@ func listCounterexamples() []counterexample {
 		{rescueBeforeReport, three(1, 3, primaryCrashes|timeouts), unreportedRescue},
 		{resumedLog, two(0, 1, plannedStops), unusableReplica},
 		{checkedTakeover, two(1, 2, cuts|primaryCrashes), answeredAfterTakeover},
+		{awaitedComparison, two(1, 2, crashes), answeredAfterTakeover},
+		{silenceIsNoEnd, two(0, 1, cuts), trustedSilence},
 		{inexactInPair, three(1, 1, cuts), inexactReplica},
 		{rescueOfTail, two(1, 2, cuts|primaryCrashes), lostMessage},
 	}
@@ -114,6 +118,8 @@ func (m *model) removeFromPrimaryView(v *protocol.PrimaryView) {
 	switch m.removed {
 	case resumedLog, inStepWritten, brokenSeal: // the last two matter for a start that records Behind
 		v.CanResume = false
+	case awaitedComparison:
+		v.IsHolderWaived = true
 	case recordAfterSeal:
 		v.IsSealed = false
 	case leaveLogAfterStall:
@@ -177,6 +183,8 @@ func (m *model) removeFromHolderView(v *protocol.HolderView) {
 	switch m.removed {
 	case staleAfterStall:
 		v.Stalls = 0
+	case silenceIsNoEnd:
+		v.HasEnded = true
 	case unusedIfBehind:
 		v.Record.Behind = false
 	}

@@ -27,9 +27,9 @@ type Basis uint8
 
 // The bases of a takeover.
 const (
-	// BasisCurrent means that the replica was exact or recent.
+	// BasisCurrent means that the primary has answered nothing after the replica, which was exact, sealed, or recent when the primary ended.
 	BasisCurrent Basis = iota + 1
-	// BasisStale means that the primary may have gone on alone. It was removed, or has been down for too long.
+	// BasisStale means that the primary may have gone on alone. It is silent, was removed, or has ended while its replica was not recent.
 	BasisStale
 	// BasisFetched means that the primary has fetched a replica that was not recent. This permits no other use.
 	BasisFetched

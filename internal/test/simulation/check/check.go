@@ -11,8 +11,6 @@ import (
 // Result is the verdict on one run.
 type Result struct {
 	Findings []record.Finding
-	// Defects are the violations that known defects have caused. They are neither findings nor excused.
-	Defects []Occurrence
 	// Excuses has the names of the rules that apply, for each other violation that is not a finding.
 	Excuses [][]string
 }

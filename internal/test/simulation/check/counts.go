@@ -27,18 +27,7 @@ func (k *checker) checkCounts(c record.Group, jobs []delivery) {
 		}
 	}
 	f.Text = fmt.Sprintf("%+v differ by %+d; jobs that have ended twice: %v", c, b.surplus, f.Payloads)
-
-	// The defect explains one surplus count for each of its jobs. The rest needs a rule. A kept write does not always change the
-	// counts, so a surplus belongs first to the jobs that were done twice for another reason.
-	others := slices.DeleteFunc(slices.Clone(jobs), k.wasCountedInKeptWrite)
-	repeated := slices.DeleteFunc(slices.Clone(others), func(d delivery) bool { return !k.wasRepeatedForMissingNode(d) })
-	if explained := min(b.surplus-len(repeated), len(jobs)-len(others)); explained > 0 {
-		k.reportDefect(KeptWrite, f)
-		b = imbalance{b.surplus - explained, others}
-	}
-	if b.surplus != 0 {
-		k.judge(findExcuses(k, b, k.rules.counts), f)
-	}
+	k.judge(findExcuses(k, b, k.rules.counts), f)
 }
 
 // listFates returns the elements of Ends or Returns that belong to a job.

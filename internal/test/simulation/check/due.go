@@ -11,7 +11,20 @@ import (
 // wasTakeoverDue reports whether a node had a reason to continue the work of one that it could not reach. A cut alone is none.
 func (k *checker) wasTakeoverDue(d duplicate) bool {
 	apart := k.findSeparation(d.First().At, d.second.At)
+	if d.isJob() {
+		return k.wereJobsReleased(apart)
+	}
 	return k.hasNodeEnded(apart) || apart.To-apart.From >= k.findTakeoverTime() || k.hasClientChangedSides(d, apart)
+}
+
+// isJob reports whether a message waits in a group, as a delayed one does too.
+func (d delivery) isJob() bool { return d.to.isGroup() || d.Delay > 0 }
+
+// wereJobsReleased reports whether an operator has accepted the repeat of jobs, or a firewall has made a running node look like an ended one.
+func (k *checker) wereJobsReleased(apart record.Interval) bool {
+	limit, err := time.ParseDuration(k.Settings["message_store.reassign_after"])
+	return err == nil && apart.To-apart.From >= limit ||
+		k.hasTrouble(apart.From, apart.To, func(t trouble) bool { return t.Has(record.Removed, record.Rejected) })
 }
 
 // findSeparation extends an interval to the beginning of the troubles that it overlaps, because a takeover can precede the message.
@@ -24,7 +37,7 @@ func (k *checker) findSeparation(from, to record.Time) record.Interval {
 	return record.Interval{From: from, To: to}
 }
 
-// findTakeoverTime returns the time after which sessions or jobs of a silent node move without their clients.
+// findTakeoverTime returns the time after which the sessions of a silent node move without their clients.
 func (k *checker) findTakeoverTime() time.Duration {
 	if k.Nodes > 2 || slices.ContainsFunc(k.Faults, func(f record.Fault) bool { return f.Kind == "join" }) {
 		return 0 // a majority moves the offline workers as soon as it has declared the node down
@@ -44,16 +57,15 @@ func (k *checker) hasNodeEnded(in record.Interval) bool {
 }
 
 // hasClientChangedSides reports whether the publisher has resent the message to another node, or a session with the message
-// has moved. With reassign_on_reconnect, the move of any worker counts for all jobs and delayed messages.
+// has moved.
 func (k *checker) hasClientChangedSides(d duplicate, in record.Interval) bool {
 	if len(slices.Compact(listOrigins(d.Message))) > 1 {
 		return true
 	}
-	followsWorkers := d.to.isGroup() && !k.IsSet("message_store.reassign_on_reconnect", "off")
 	steps := k.listSteps(d.delivery, d.second.At)
 	return slices.ContainsFunc(k.Subscribers, func(s *record.Subscriber) bool {
 		hadMessage := slices.ContainsFunc(steps, func(x step) bool { return x.client == s.ID })
-		return (hadMessage || followsWorkers && s.Group != "") && k.hasMoved(&s.Client, in)
+		return hadMessage && k.hasMoved(&s.Client, in)
 	})
 }
 

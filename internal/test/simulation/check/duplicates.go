@@ -30,12 +30,9 @@ func (k *checker) checkDuplicates(d delivery) {
 	}
 	for _, again := range d.listDuplicates() {
 		f := d.describe(record.KindTwice, "%v got %s again at %.3f", d.to, d.Payload, again.second.At.Seconds())
-		switch defect := k.findDefect(again); {
-		case defect != "":
-			k.reportDefect(defect, f)
-		case d.QoS == 2 || len(k.listDispatches(d, again.second.At)) > 1:
+		if d.QoS == 2 || len(k.listDispatches(d, again.second.At)) > 1 {
 			k.judge(findExcuses(k, again, k.rules.twice), f)
-		default:
+		} else {
 			k.judge(nil, f)
 		}
 	}
@@ -131,6 +128,9 @@ func (k *checker) wasHandledOnBothSides(d duplicate) bool {
 // wasAcceptedAgain reports whether a node has accepted a resent PUBLISH, although it could not learn the outcome of the earlier
 // attempt from that node or from a copy that is known to be complete.
 func (k *checker) wasAcceptedAgain(d duplicate) bool {
+	if d.to.isGroup() && !k.wasTakeoverDue(d) {
+		return false
+	}
 	return k.hasRepeatedStep(d, func(first, again step) bool {
 		if first.action != accepted {
 			return false

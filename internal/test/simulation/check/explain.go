@@ -29,21 +29,7 @@ func (r Result) Summary() string {
 	return strings.Join(words, ", ")
 }
 
-// DescribeDefects returns one line for each known defect of the run, with the number of its violations and the first of them.
-func (r Result) DescribeDefects() (lines []string) {
-	for _, name := range knownDefects {
-		if own := r.selectDefect(name); len(own) > 0 {
-			lines = append(lines, fmt.Sprintf("known defect %s ×%d (%s: %s)", name, len(own), own[0].Kind, own[0].Text))
-		}
-	}
-	return lines
-}
-
-func (r Result) selectDefect(name Defect) []Occurrence {
-	return slices.DeleteFunc(slices.Clone(r.Defects), func(o Occurrence) bool { return o.Defect != name })
-}
-
-// Explain prints the plan, the faults, the outages, the first findings of each kind with the events of one, and the known defects.
+// Explain prints the plan, the faults, the outages, and the first findings of each kind with the events of one.
 func Explain(r *record.Run, result Result) string {
 	var b strings.Builder
 	verdict := cmp.Or(result.Summary(), "no findings")
@@ -60,12 +46,6 @@ func Explain(r *record.Run, result Result) string {
 			fmt.Fprintf(&b, "%s: %s\n", kind, f.Text)
 		}
 		b.WriteString(formatTrail(r.Events, kinds[kind][0]))
-	}
-	for _, line := range result.DescribeDefects() {
-		fmt.Fprintln(&b, line)
-	}
-	if len(result.Defects) > 0 {
-		b.WriteString(formatTrail(r.Events, result.Defects[0].Finding))
 	}
 	return b.String()
 }

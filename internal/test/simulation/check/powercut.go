@@ -38,22 +38,6 @@ func (k *checker) wasHandledDuring(d delivery, a absence) bool {
 	return slices.ContainsFunc(steps, func(s step) bool { return s.node != a.node && a.Contains(s.at) })
 }
 
-// wasOpenOnMissingNode reports whether the exchange with the publisher or the subscriber was open when its node died, and another
-// node has handled the message before that one was back.
-func (k *checker) wasOpenOnMissingNode(d duplicate) bool {
-	return k.hasAbsence(func(a absence) bool {
-		// A simulated node still reads and writes while its disk is copied.
-		mayHaveArrived := func(x record.Attempt) bool { return x.Node == a.node && x.At < a.died+transit }
-		wasPublishing := d.Completed > a.died && slices.ContainsFunc(d.Attempts, mayHaveArrived)
-		wasDelivering := d.first.Node == a.node && d.first.At < a.died+transit && d.first.Completed > a.died-transit
-		return (wasPublishing || wasDelivering) && k.wasHandledDuring(d.delivery, a)
-	})
-}
-
-func (k *checker) wasRepeatedForMissingNode(d delivery) bool {
-	return slices.ContainsFunc(d.listDuplicates(), k.wasOpenOnMissingNode)
-}
-
 // wasOvertakenOnMissingNode reports whether a step of the message was only on a missing node while another one handled the later message.
 func (k *checker) wasOvertakenOnMissingNode(s swap) bool {
 	return k.hasAbsence(func(a absence) bool {
@@ -85,14 +69,7 @@ func (k *checker) findStart(a absence) record.Time {
 	return a.To
 }
 
-// hasComeFromMissingNode applies the rule for repeats if the old value had been processed before, and otherwise that for order.
+// hasComeFromMissingNode applies the rules for order to an old value that has not been processed before.
 func (k *checker) hasComeFromMissingNode(r relapse) bool {
-	if r.isRepeat() {
-		return k.wasRepeatedForMissingNode(r.delivery)
-	}
-	return k.wasOvertakenOnMissingNode(r.swap) || k.wasHeldForMissingNode(r.swap)
-}
-
-func (k *checker) wasCountedOnMissingNode(b imbalance) bool {
-	return b.isWithin(k.wasRepeatedForMissingNode)
+	return !r.isRepeat() && (k.wasOvertakenOnMissingNode(r.swap) || k.wasHeldForMissingNode(r.swap))
 }

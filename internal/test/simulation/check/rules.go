@@ -76,7 +76,6 @@ func newRules() rules {
 		},
 		twice: []rule[duplicate]{
 			impossible("twice/destroyed", (*checker).wasProgressDestroyed),
-			chosen("twice/power-cut", limitEarlyService, (*checker).wasOpenOnMissingNode),
 			chosen("twice/split-brain", limitSplitBrain, (*checker).wasHandledOnBothSides),
 			chosen("twice/resent", limitResent, (*checker).wasAcceptedAgain),
 			chosen("twice/reset", limitReset, (*checker).wasInFlightAtReset),
@@ -96,7 +95,6 @@ func newRules() rules {
 		retained:   []rule[staleValue]{impossible("retained/destroyed", (*checker).wasRetainedInLostMetadata)},
 		counts: []rule[imbalance]{
 			impossible("counts/destroyed", (*checker).wasCountedOnLostDisk),
-			chosen("counts/power-cut", limitEarlyService, (*checker).wasCountedOnMissingNode),
 			chosen("counts/unknown-outcome", limitCounts, (*checker).wasCountedWithoutOutcome),
 		},
 		will: []rule[willFault]{

@@ -164,14 +164,9 @@ func listDuplicateExamples() []example {
 			func(s story) { clear(s.Settings) },
 		},
 		{
-			"twice/split-brain", // the move of another worker is no reason
-			func(s story) {
-				other := &record.Subscriber{Client: newClient("other", "n1"), Group: "g"}
-				other.Connections = append(other.Connections, record.Connection{Interval: record.Interval{From: 102 * sec}, Node: "n2"})
-				s.Subscribers = append(s.Subscribers, other)
-				s.redispatch()
-			},
-			func(s story) { s.Settings["message_store.reassign_on_reconnect"] = "off" },
+			"twice/split-brain", // the move of a worker releases no job
+			func(s story) { s.redispatch().move().Settings["message_store.reassign_after"] = "2s" },
+			func(s story) { clear(s.Settings) },
 		},
 		{
 			"twice/split-brain", // only the majority of three serves

@@ -44,11 +44,7 @@ func (k *checker) checkLastValues(deliveries []delivery) {
 			r := relapse{swap{values[processed], values[acknowledged]}, final}
 			f := r.describe(record.KindLastValue, "%v ends with %s instead of %s", r.to, r.Payload, r.later.Payload)
 			f.Payloads = append(f.Payloads, r.later.Payload)
-			if r.isRepeat() && k.hasRepeatedInKeptWrite(r.delivery) {
-				k.reportDefect(KeptWrite, f)
-			} else {
-				k.judge(findExcuses(k, r, k.rules.lastValue), f)
-			}
+			k.judge(findExcuses(k, r, k.rules.lastValue), f)
 		}
 	}
 }

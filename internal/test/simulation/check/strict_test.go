@@ -39,16 +39,6 @@ func (s story) shareByTopic(policy string) {
 func listPowerCutExamples() []example {
 	return []example{
 		{
-			"twice/power-cut", // the exchange had ended
-			func(s story) { s.cutPower(100*sec + 2*ms).move().repeat("m9") },
-			func(s story) { s.cutPower(102 * sec) },
-		},
-		{
-			"twice/power-cut", // n2 was back
-			func(s story) { s.cutPower(100*sec + 2*ms).move().repeat("m9") },
-			func(s story) { s.Faults[1].To = 101 * sec },
-		},
-		{
 			"order/power-cut", // n1 had the message
 			func(s story) { s.strand().receive("m9", 94*sec); s.sub.QoS = 1 },
 			func(s story) { s.pub.Messages[8].Attempts[0].Node = "n1" },
@@ -64,14 +54,9 @@ func listPowerCutExamples() []example {
 			func(s story) { s.Starts[0].At = 110 * sec },
 		},
 		{
-			"last-value/power-cut", // the exchange had ended
-			func(s story) { s.cutPower(90*sec + 2*ms).repeatAtQoS1("m8") },
-			func(s story) { s.cutPower(95 * sec) },
-		},
-		{
-			"counts/power-cut", // only one job was repeated
-			func(s story) { s.dispatch().cutPower(100*sec + 2*ms).move().repeat("m9").Groups["g"].Completed = 11 },
-			func(s story) { s.Groups["g"].Completed = 12 },
+			"last-value/power-cut", // the old value is a repeat
+			func(s story) { s.strand().sub.QoS = 1 },
+			func(s story) { s.receive("m8", 103*sec) },
 		},
 	}
 }

@@ -21,7 +21,6 @@ const (
 type Tally struct {
 	runs, failed, overlapping, messages, wills int
 	usage                                      map[string]usage // by the name of the rule
-	defects                                    map[Defect]occurrences
 	// invented has all runs, and planned those with only planned stops.
 	invented, planned samples
 }
@@ -29,14 +28,10 @@ type Tally struct {
 // usage counts the violations that a rule has excused, those among them to which no other rule applied, and the runs with the latter.
 type usage struct{ used, sole, runs int }
 
-// occurrences counts the violations that a known defect has caused, and the runs with them.
-type occurrences struct{ violations, runs int }
-
-// sample counts the verdicts on invented faults of one kind. One that is taken for a known defect would not fail its run either, so it
-// counts against the checker like one that a rule excuses.
+// sample counts the verdicts on invented faults of one kind.
 type sample struct {
 	total, noticed, passed int
-	causes                 map[string]int // by the name of the rule or defect
+	causes                 map[string]int // by the name of the rule
 }
 
 type samples map[invention]*sample
@@ -48,10 +43,7 @@ func (all samples) add(kind invention, verdict Result) {
 	s := all[kind]
 	s.total++
 	s.noticed += len(verdict.Findings)
-	s.passed += len(verdict.Excuses) + len(verdict.Defects)
-	for _, o := range verdict.Defects {
-		s.causes["known defect "+string(o.Defect)]++
-	}
+	s.passed += len(verdict.Excuses)
 	for _, name := range slices.Concat(verdict.Excuses...) {
 		s.causes[name]++
 	}
@@ -62,7 +54,7 @@ func (s *sample) percent(n int) float64 { return 100 * float64(n) / float64(s.to
 // Add counts a run with its result.
 func (t *Tally) Add(r *record.Run, result Result) {
 	if t.runs == 0 {
-		*t = Tally{usage: map[string]usage{}, defects: map[Defect]occurrences{}, invented: samples{}, planned: samples{}}
+		*t = Tally{usage: map[string]usage{}, invented: samples{}, planned: samples{}}
 	}
 	t.runs++
 	for _, p := range r.Publishers {
@@ -73,11 +65,6 @@ func (t *Tally) Add(r *record.Run, result Result) {
 		t.overlapping++
 	}
 	t.countUsage(result)
-	for _, name := range knownDefects {
-		if n := len(result.selectDefect(name)); n > 0 {
-			t.defects[name] = occurrences{t.defects[name].violations + n, t.defects[name].runs + 1}
-		}
-	}
 	if len(result.Findings) > 0 {
 		t.failed++
 		return
@@ -135,10 +122,6 @@ func (t *Tally) String() string {
 	for _, r := range listRules() {
 		u := t.usage[r.Name]
 		fmt.Fprintf(&b, "%-22s %-10s %8d %8d %8d\n", r.Name, r.Label, u.used, u.sole, u.runs)
-	}
-	fmt.Fprintf(&b, "%-33s %8s %17s\n", "known defect", "found", "in runs")
-	for _, name := range knownDefects {
-		fmt.Fprintf(&b, "%-33s %8d %17d\n", name, t.defects[name].violations, t.defects[name].runs)
 	}
 	t.invented.format(&b, "")
 	t.planned.format(&b, " with only planned stops")

@@ -71,10 +71,7 @@ func checkFiles(args []string, explains, printsEvents bool) error {
 			failure = errors.New("some histories have findings")
 			fmt.Printf("%s: %s (%s)\n", path, result.Summary(), r.Plan)
 		}
-		for _, line := range result.DescribeDefects() {
-			fmt.Printf("%s: %s\n", path, line)
-		}
-		if explains && len(result.Findings)+len(result.Defects) > 0 {
+		if explains && len(result.Findings) > 0 {
 			fmt.Println(check.Explain(r, result))
 		}
 	}

@@ -1,0 +1,44 @@
+package broker
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/admin/waitreport"
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/engine/waits"
+)
+
+const (
+	waitPoll = 5 * time.Second
+	// waitReminder is the time after which a wait that needs an operator is logged again.
+	waitReminder = 10 * time.Minute
+)
+
+// logWaits warns of each wait that may last until an operator ends it.
+func logWaits(ctx context.Context, b *Broker) {
+	var logged waits.List
+	for since := time.Now(); cadence.Sleep(ctx, waitPoll); {
+		if time.Since(since) >= waitReminder {
+			logged, since = nil, time.Now()
+		}
+		present := slices.DeleteFunc(b.listWaits(), func(w waits.Wait) bool { return !w.NeedsProof && w.Kind != waits.HeldWork || !w.CanBeReleased() })
+		for i, w := range waitreport.DescribeAll(b.name, present) {
+			if !slices.ContainsFunc(logged, present[i].IsSameAs) {
+				b.log.Warn("work waits for an unreachable node", "reason", w.GetText(), "help", w.GetHelp(), "command", w.GetCommand())
+			}
+		}
+		logged = present
+	}
+}
+
+// holderWait is the part of a start during which replica.Primary.AwaitsHolder is true.
+type holderWait struct{ b *Broker }
+
+// describe returns the text and the help of a readiness.Check.
+func (w holderWait) describe() (text, help string) {
+	holder := w.b.replica.NameAwaitedHolder()
+	return "After a crash, the node waits for " + holder + ", which may have continued its work",
+		"Start " + holder + ". If it will stay off, run on this node: mqadmin node release-held"
+}

@@ -1,0 +1,126 @@
+package queue
+
+import (
+	"errors"
+	"sync"
+
+	"github.com/mqadmin/mqadmin/internal/base/fields"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// A publisher may leave this node with an open packet identifier, and resend that PUBLISH to a node that cannot reach this one. That
+// node asks later whether this one had accepted the message. By then the queue may have dropped the identifier for those of a later
+// connection, or may have moved, so the Manager remembers it.
+
+// Attempt identifies a repeated QoS 2 PUBLISH.
+type Attempt struct {
+	Session  message.SessionID
+	PacketID uint16
+	Sum      uint32
+	// At is the stamp of its connection. After is that of the last earlier one whose QoS 2 packets its node knows. The client may have
+	// reused the identifier there for the same content, so an identifier from before After belongs to another message.
+	After, At uint64
+}
+
+// AppendBinary appends the encoding that ReadAttempt reads.
+func (a Attempt) AppendBinary(b []byte) []byte {
+	b = fields.AppendStrings(b, a.Session.Mountpoint, a.Session.ClientID)
+	return fields.AppendNumbers(b, uint64(a.PacketID), uint64(a.Sum), a.After, a.At)
+}
+
+// ReadAttempt reverses AppendBinary.
+func ReadAttempt(r *fields.Reader) Attempt {
+	id := message.SessionID{Mountpoint: r.Text(), ClientID: r.Text()}
+	return Attempt{Session: id, PacketID: uint16(r.Number()), Sum: uint32(r.Number()), After: r.Number(), At: r.Number()}
+}
+
+// DescribeAttempt follows a ReceivePublish with the result InboundNew. It returns nil for a first attempt.
+func (a *Attachment) DescribeAttempt(p Incoming) *Attempt {
+	if !p.Dup {
+		return nil
+	}
+	a.q.lock()
+	defer a.q.mu.Unlock()
+	return &Attempt{Session: a.q.sessionID(), PacketID: p.PacketID, Sum: p.Sum, After: a.formerConnection, At: a.q.ledger.connectedAt}
+}
+
+// abandoned has the identifiers that connections have left open. It is not stored, because the queues have them until they are asked for.
+type abandoned struct {
+	mu  sync.Mutex // is taken after Queue.mu
+	ids map[abandonedKey]abandonedID
+}
+
+// maxAbandoned is far above the windows of the publishers that change nodes during one outage. Further messages can repeat.
+const maxAbandoned = 1 << 18
+
+type abandonedKey struct {
+	session message.SessionID
+	pid     uint16
+	sum     uint32
+}
+
+type abandonedID struct {
+	message message.ID
+	// acceptedAt is the stamp of the connection that has sent the PUBLISH. releasedAt is that of a later one that has sent the PUBREL, or 0.
+	acceptedAt, releasedAt uint64
+}
+
+// rememberInbound precedes each step that can drop identifiers without a PUBREL. The caller has locked q.mu.
+func (q *Queue) rememberInbound() {
+	if q.inbound.len() == 0 {
+		return
+	}
+	all := &q.m.abandoned
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if all.ids == nil {
+		all.ids = map[abandonedKey]abandonedID{}
+	}
+	for _, m := range q.inbound.byID.all() {
+		key := abandonedKey{q.sessionID(), m.pid, m.sum}
+		if m.stored && all.ids[key].message != m.id && len(all.ids) < maxAbandoned {
+			all.ids[key] = abandonedID{message: m.id, acceptedAt: q.ledger.connectedAt}
+		}
+	}
+}
+
+// rememberRelease is called for each PUBREL. The caller has locked q.mu.
+func (q *Queue) rememberRelease(pid uint16) {
+	m := q.inbound.byID.find(pid)
+	if m == nil || !m.isOld {
+		return
+	}
+	all, key := &q.m.abandoned, abandonedKey{q.sessionID(), pid, m.sum}
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if id, ok := all.ids[key]; ok {
+		id.releasedAt = q.ledger.connectedAt
+		all.ids[key] = id
+	}
+}
+
+// HasAccepted reports whether this node had accepted a message, and still awaited its PUBREL, when another node got it again. Of two
+// nodes that ask each other, only the later one gets true.
+func (m *Manager) HasAccepted(a Attempt) (bool, error) {
+	if q := m.Get(a.Session); q != nil {
+		q.lock()
+		err := errors.Join(q.loadExtent(), q.loadInbound())
+		q.rememberInbound()
+		q.mu.Unlock()
+		if err != nil {
+			return false, err
+		}
+	}
+	m.abandoned.mu.Lock()
+	defer m.abandoned.mu.Unlock()
+	id, ok := m.abandoned.ids[abandonedKey{a.Session, a.PacketID, a.Sum}]
+	wasOpen := id.acceptedAt < a.At && (id.releasedAt == 0 || a.At < id.releasedAt)
+	return ok && wasOpen && a.After <= id.acceptedAt, nil
+}
+
+// ForgetAbandoned is called when no node can still need HasAccepted for the identifiers that the queues have dropped.
+func (m *Manager) ForgetAbandoned() {
+	m.abandoned.mu.Lock()
+	defer m.abandoned.mu.Unlock()
+	m.abandoned.ids = nil
+}
