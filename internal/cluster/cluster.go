@@ -73,7 +73,9 @@ type Cluster struct {
 	reconciling       *semaphore.Weighted // locked by reconcile
 	willReconcile     atomic.Bool         // see reconcileLater
 	hasUnreadSessions atomic.Bool         // see HasUnreadSessions
-	reconciled        chan struct{}       // closed once this start is announced and reconcile has run
+	// awaitsStore: the metadata is new, and must not get the sessions of a store that may still be replaced.
+	awaitsStore atomic.Bool
+	reconciled  chan struct{} // closed once this start is announced and reconcile has run
 }
 
 // New returns a Cluster; Run starts it.
@@ -86,6 +88,7 @@ func New(cfg Config) *Cluster {
 		Offset: cfg.Offset,
 	})
 	c.ctx = c.node.Context()
+	c.awaitsStore.Store(cfg.WasWiped)
 	c.Failover = failover.New(failover.Config{
 		Node: c.node, Txns: cfg.Txns, Queues: cfg.Queues, Outboxes: cfg.Outboxes, Groups: cfg.Groups, Primary: cfg.Replicas, StandIns: cfg.StandIns,
 		Sessions: failoverSessions{c}, Remnants: cfg.Remnants, Settings: cfg.Settings, Stalls: cfg.Stalls,
@@ -156,6 +159,9 @@ func (c *Cluster) announceStart() {
 		cadence.Sleep(c.ctx, time.Second)
 	}
 	c.cfg.Router.AnnounceAgain()
+	if c.awaitsStore.Load() && c.cfg.Replicas.AwaitChecked(c.ctx) == nil {
+		c.awaitsStore.Store(false)
+	}
 	c.reconcile()
 	close(c.reconciled)
 	c.node.Go(c.Membership.Remover.ReassignUnowned)

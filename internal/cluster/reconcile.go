@@ -36,7 +36,7 @@ func (c *Cluster) OnMerged(registered map[message.SessionID]message.Epoch) {
 }
 
 // HasUnreadSessions reports whether the last reconcile could not read or register all sessions on the disk.
-func (c *Cluster) HasUnreadSessions() bool { return c.hasUnreadSessions.Load() }
+func (c *Cluster) HasUnreadSessions() bool { return c.hasUnreadSessions.Load() || c.awaitsStore.Load() }
 
 // syncConnections compares the connections of this node with the registry, after the view was
 // replaced or this node was declared down. A session that was registered without quorum gets its
@@ -92,8 +92,8 @@ func (c *Cluster) reconcile() {
 		return
 	}
 	defer c.reconciling.Release(1)
-	if !c.cfg.Meta.Status().IsCurrent() {
-		return // Reset or the end of the merge calls again, with the complete registry
+	if !c.cfg.Meta.Status().IsCurrent() || c.awaitsStore.Load() {
+		return // Reset, the end of the merge or announceStart calls again
 	}
 	c.cfg.Queues.OutdateSubscriptions()
 	var gone []message.SessionID

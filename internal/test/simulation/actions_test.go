@@ -284,6 +284,17 @@ func (w *workload) wipeAll(nodes []*simulation.Node, rng *rand.Rand) {
 	for _, n := range nodes {
 		w.restart(n)
 	}
+	for _, n := range nodes {
+		w.repeat("comparing the store of "+n.Name, func() error {
+			if _, err := n.Ended(); errors.Is(err, broker.ErrCopyUsed) { // the program would restart by itself
+				w.restart(n)
+			}
+			if p, ok := n.Inspect(); !ok || !p.Replica.AcceptsMessages() {
+				return simulation.ErrDown
+			}
+			return nil
+		})
+	}
 	for _, n := range nodes[1:] {
 		w.rejoin(n, nodes[:1])
 		n.ShutOutClients(true) // until every node has brought its sessions
