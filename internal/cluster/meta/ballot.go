@@ -20,6 +20,8 @@ const (
 	voteMargin = 3
 	// maxExtension, in leader timeouts, keeps a disk that has hung once from delaying the next attempts for as long.
 	maxExtension = 10
+	// othersTurn, in leader timeouts, is long enough for a voter whose first attempt was refused to try again.
+	othersTurn = 3
 )
 
 // ballot has the durations of the votes since this node last had a leader.
@@ -28,6 +30,9 @@ type ballot struct {
 	open []*openVote
 	// own is the slowest vote of this node, and others that of any other voter.
 	own, others time.Duration
+	// lastWrite is the duration of the last write to the log, and ledAt the last time at which this node had a leader.
+	lastWrite time.Duration
+	ledAt     time.Time
 }
 
 // openVote is a request for a vote that has no answer yet.
@@ -61,7 +66,15 @@ func (b *ballot) recordOwn(vote time.Duration) {
 func (b *ballot) forget() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.own, b.others = 0, 0
+	b.own, b.others, b.ledAt = 0, 0, time.Now()
+}
+
+// letsOthersStand reports whether the disk of this node is too slow for an election, and the other voters have not had their turn. As a
+// candidate it would answer no request for seconds, and would then have given its vote for that term to itself.
+func (b *ballot) letsOthersStand(usual time.Duration) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return writesPerVote*b.lastWrite > usual && time.Since(b.ledAt) < othersTurn*usual
 }
 
 // chooseTimeouts is for a node without a leader. One whose own votes are slow lets the others stand first.
@@ -101,5 +114,21 @@ func (v timedVotes) SetUint64(key []byte, value uint64) error {
 	began := time.Now()
 	err := v.StableStore.SetUint64(key, value)
 	v.ballot.recordOwn(writesPerVote * time.Since(began))
+	return err
+}
+
+// timedLog measures the writes to the log of this node.
+type timedLog struct {
+	*logCache
+	ballot *ballot
+}
+
+// StoreLogs implements raft.LogStore.
+func (l timedLog) StoreLogs(entries []*raft.Log) error {
+	began := time.Now()
+	err := l.logCache.StoreLogs(entries)
+	l.ballot.mu.Lock()
+	defer l.ballot.mu.Unlock()
+	l.ballot.lastWrite = time.Since(began)
 	return err
 }

@@ -104,7 +104,7 @@ func (s *Store) startNode(dir string, bootstrap bool) (_ *node, err error) {
 			return nil, fmt.Errorf("creating a single-node cluster: %w", err)
 		}
 	}
-	n.raft, err = raft.NewRaft(conf, n, cache, timedVotes{n.log, &n.ballot}, n.snaps, n.trans)
+	n.raft, err = raft.NewRaft(conf, n, timedLog{cache, &n.ballot}, timedVotes{n.log, &n.ballot}, n.snaps, n.trans)
 	if err != nil {
 		return nil, fmt.Errorf("starting raft: %w", err)
 	}

@@ -113,11 +113,14 @@ func (n *node) standInsteadOfWitness(rpc raft.RPC) bool {
 // RequestPreVote implements raft.WithPreVote. It asks a witness that has refused once more when standInsteadOfWitness shows that
 // it has given its leader up. Raft would only do so after an election timeout.
 func (t *transport) RequestPreVote(id raft.ServerID, at raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	stood := t.witnessStood.Next()
+	stood, n := t.witnessStood.Next(), t.node.Load()
+	if n != nil && !n.store.cfg.IsWitness && n.ballot.letsOthersStand(n.store.cfg.LeaderTimeout) {
+		resp.Term = req.Term // a refusal
+		return nil
+	}
 	if err := t.preVoter.RequestPreVote(id, at, req, resp); err != nil || resp.Granted || resp.Term > req.Term {
 		return err
 	}
-	n := t.node.Load()
 	voter, _ := message.ParseNodeID(string(id)) // 0 is no witness
 	if n == nil || !n.store.IsWitness(voter) {
 		return nil

@@ -70,6 +70,33 @@ func TestVoterWithASlowDiskElectsALeader(t *testing.T) {
 	}
 }
 
+// The slow voter hears the last heartbeat later, so it refuses the first attempt of the other, and would then stand itself.
+func TestVoterWithASlowDiskLetsTheOtherStand(t *testing.T) {
+	t.Parallel()
+	const write = 1500 * time.Millisecond
+	for seed := range uint64(4) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			bubble(t, simulation.Options{Seed: seed, Nodes: 3}, func(c *simulation.Cluster) {
+				leader, followers := splitRoles(c)
+				followers[1].SlowDownMetadata(write)
+				connect(c, "writer", 5, true, leader)
+				time.Sleep(10 * time.Second)
+				leader.PowerOff()
+				began := time.Now()
+				c.Await("the election", func() error {
+					if !followers[0].Parts().Meta.Status().Leads && !followers[1].Parts().Meta.Status().Leads {
+						return simulation.ErrDown
+					}
+					return nil
+				})
+				if took := time.Since(began); took > 13*time.Second {
+					c.T.Errorf("the election has taken %v", took)
+				}
+			})
+		})
+	}
+}
+
 func TestDistantWitnessKeepsItsLinksAfterAStart(t *testing.T) {
 	t.Parallel()
 	runWitnessedPair(t, nil, func(c witnessedPair) {
