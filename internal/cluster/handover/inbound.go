@@ -68,11 +68,13 @@ func (t *transfer) recordInbound(source message.NodeID) {
 	t.hasInbound[source] = true
 }
 
-// IsFetchingInbound reports whether the first request for the inbound packet identifiers of a session is still running. A new
-// registration would begin it again.
+// IsFetchingInbound reports whether the first request for the inbound packet identifiers of a session is still running, or this node has
+// links to all its sources. A new registration would then only begin the fetch again.
 func (r *Receiver) IsFetchingInbound(id message.SessionID) bool {
+	s, ok := r.cfg.Metadata.Session(id)
+	hasLinks := ok && !slices.ContainsFunc(listSources(s, r.cfg.Self), func(node message.NodeID) bool { return !r.cfg.Nodes.IsUp(node) })
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	t := r.transfers[id]
-	return t != nil && !t.hasAsked
+	return t != nil && (!t.hasAsked || hasLinks)
 }

@@ -22,9 +22,9 @@ type InboundOutlook uint8
 const (
 	// InboundSettled means that they have arrived, or are not worth waiting for.
 	InboundSettled InboundOutlook = iota
-	// InboundFetching means that a request for them is running. It may take any time, and a new connection would begin it again.
+	// InboundFetching means that their node is being asked. That may take any time, and a new connection would not shorten it.
 	InboundFetching
-	// InboundMissing means that a request has failed, and will be repeated.
+	// InboundMissing means that a request has failed, and that their node has no link to this one.
 	InboundMissing
 )
 

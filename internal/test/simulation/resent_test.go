@@ -76,9 +76,12 @@ func TestResentPublishWaitsForANodeWithABadDisk(t *testing.T) {
 		subscribe(c, worker, "$share/g/t", 2)
 		leaveBeforePubrec(c, pub, worker)
 		former.FailStore(100, 100)
-		time.AfterFunc(time.Second, func() { former.FailStore(0, 0) })
+		time.AfterFunc(8*time.Second, func() { former.FailStore(0, 0) })
 		if _, err := pub.Connect(c.Nodes[1]); err != nil {
 			c.T.Fatal(err)
+		}
+		if time.Sleep(7 * time.Second); pub.Connected() == nil {
+			c.T.Fatal("the publisher was sent away, although no other node could serve it sooner")
 		}
 		publish(c, pub, "t", "next", 2, false)
 		expectOnly(c, worker, "once", "next")
