@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/broker"
@@ -311,10 +312,15 @@ func (w *workload) renumber(nodes []*simulation.Node, downtime time.Duration) {
 		n.Renumber()
 	}
 	time.Sleep(downtime)
+	var starts sync.WaitGroup // a node may wait for the holder of its second copy
 	for _, n := range nodes {
-		n.HasSeeds = len(nodes) > 1
-		w.restart(n)
-		n.HasSeeds = false
+		starts.Go(func() {
+			n.HasSeeds = len(nodes) > 1
+			w.restart(n)
+			n.HasSeeds = false
+		})
+		time.Sleep(3 * time.Second)
 	}
+	starts.Wait()
 	w.repeat("finding the new addresses", w.c.CheckSettled)
 }
