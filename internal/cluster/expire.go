@@ -22,7 +22,7 @@ const (
 // ExpireSession implements queue.Cluster. The metadata orders the deletion with the registrations of all nodes, so a client that
 // connects at the same time gets either its whole session or a new one.
 func (c *Cluster) ExpireSession(id message.SessionID, epoch message.Epoch) (subs []message.Subscription, hasEnded bool) {
-	if !c.Failover.KnowsAllRegistrations() && !c.Failover.IsLastNode() {
+	if !c.Failover.KnowsAllRegistrations() && !c.Failover.IsLastNode() || c.Failover.AwaitsCluster() {
 		return nil, false
 	}
 	s, ok := c.cfg.Meta.Session(id)

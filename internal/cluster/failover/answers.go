@@ -102,7 +102,7 @@ func (f *Failover) HasLatestState(id message.SessionID, exceptSources bool) bool
 	p := f.Phase()
 	s, isRegistered := f.cfg.Meta.Session(id)
 	switch {
-	case !p.ServesClients() || f.isBetweenClusters():
+	case !p.ServesClients() || f.AwaitsCluster():
 		return false
 	case f.cfg.WasWiped && !f.isReconciled(): // a member looks online while it is registered again
 		return false
@@ -118,6 +118,9 @@ func (f *Failover) HasLatestState(id message.SessionID, exceptSources bool) bool
 // isBetweenClusters reports whether this node was given up or is joining. Its metadata then does not show which of its queues other
 // nodes have fetched from the replica. A job that left such a queue would get a new ticket, and be delivered a second time.
 func (f *Failover) isBetweenClusters() bool { return !f.cfg.Meta.Stage().IsSettled() }
+
+// AwaitsCluster is isBetweenClusters, and includes the time before the join of a node that has lost its metadata.
+func (f *Failover) AwaitsCluster() bool { return f.isBetweenClusters() || f.expectsJoin.Load() }
 
 // isAwaited reports whether the messages of a source can still arrive.
 func (f *Failover) isAwaited(src state.Source) bool {

@@ -148,7 +148,7 @@ func New(cfg Config) *Failover {
 	f.downs = cfg.Metrics.Counter("cluster_nodes_down", "Number of times that this node, as the cluster leader, declared another node down.")
 	f.yields = disorder.NewCounters(cfg.Metrics)
 	hasJobs := cfg.Groups.CountWaiting()+cfg.Groups.CountDelayed()+cfg.Outboxes.CountDispatched() > 0
-	f.expectsJoin.Store(cfg.WasWiped && hasJobs)
+	f.expectsJoin.Store(cfg.WasWiped && (hasJobs || cfg.Groups.HasQueuedJobs()))
 	if hasJobs || f.hasWorkers() { // other nodes may still offer jobs for those workers
 		f.ExpectWorkers()
 	}

@@ -98,3 +98,33 @@ func TestPassedJobsStayDoneAfterAllMetadataIsWiped(t *testing.T) {
 		expectShared(c, []*simulation.Client{worker}, jobs, 2)
 	})
 }
+
+// The job is in the queue of a worker whose session expires when its removed node has started again.
+func TestQueuedJobOfARemovedNodeStaysUntilItsJoin(t *testing.T) {
+	t.Parallel()
+	bubble(t, pairWith(), func(c *simulation.Cluster) {
+		home, holder := c.Nodes[0], c.Nodes[1]
+		awaitCopies(c)
+		declareJobs(c)
+		absent, jobs := c.Client("absent", 5, true), []string{"job"}
+		absent.Expiry, absent.AckOnly = 2, -1
+		reconnectAll(c, home, absent)
+		subscribe(c, absent, "$share/g/jobs", 2)
+		publish(c, connect(c, "pub", 4, true, home), "jobs", "job", 1, false)
+		time.Sleep(2 * time.Second)
+		home.Kill()
+		c.Await("the recovery", func() error { return holder.GiveUp(home.FullName()) })
+		worker := newWorker(c, "worker", true, holder)
+		expectOnly(c, worker, jobs...)
+
+		if err := home.WipeMetadata(); err != nil {
+			c.T.Fatal(err)
+		}
+		mustStart(c, home)
+		if time.Sleep(5 * time.Second); !home.Parts().Groups.HasQueuedJobs() {
+			c.T.Error("the job has left its queue, and has lost the ticket by which the cluster knows it")
+		}
+		c.Await("the join", func() error { return home.Join(holder) })
+		expectOnly(c, worker, jobs...)
+	})
+}
