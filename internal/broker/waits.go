@@ -40,5 +40,5 @@ type holderWait struct{ b *Broker }
 func (w holderWait) describe() (text, help string) {
 	holder := w.b.replica.NameAwaitedHolder()
 	return "After a crash, the node waits for " + holder + ", which may have continued its work",
-		"Start " + holder + ". If it will stay off, run on this node: mqadmin node release-held"
+		"Start " + holder + `. If it will stay off, "mqadmin node release-held" continues without it.`
 }

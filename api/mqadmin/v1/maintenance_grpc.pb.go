@@ -52,8 +52,8 @@ type MaintenanceServiceClient interface {
 	//   - ABORTED, with the error reason OPERATION_RUNNING
 	UncordonNode(ctx context.Context, in *UncordonNodeRequest, opts ...grpc.CallOption) (*UncordonNodeResponse, error)
 	// ReleaseHeldWork makes the node that handles the call stop waiting for the nodes that it cannot
-	// reach. It delivers its old jobs and QoS 2 messages, and takes over the work of those nodes as it
-	// would after message_store.reassign_after. Work may then be done twice or out of order.
+	// reach. It delivers its old jobs and QoS 2 messages, and takes over all work of those nodes.
+	// Work may then be done twice or out of order.
 	//
 	// The call can fail with the status code UNAVAILABLE and the error reason NO_QUORUM.
 	ReleaseHeldWork(ctx context.Context, in *ReleaseHeldWorkRequest, opts ...grpc.CallOption) (*ReleaseHeldWorkResponse, error)
@@ -245,8 +245,8 @@ type MaintenanceServiceServer interface {
 	//   - ABORTED, with the error reason OPERATION_RUNNING
 	UncordonNode(context.Context, *UncordonNodeRequest) (*UncordonNodeResponse, error)
 	// ReleaseHeldWork makes the node that handles the call stop waiting for the nodes that it cannot
-	// reach. It delivers its old jobs and QoS 2 messages, and takes over the work of those nodes as it
-	// would after message_store.reassign_after. Work may then be done twice or out of order.
+	// reach. It delivers its old jobs and QoS 2 messages, and takes over all work of those nodes.
+	// Work may then be done twice or out of order.
 	//
 	// The call can fail with the status code UNAVAILABLE and the error reason NO_QUORUM.
 	ReleaseHeldWork(context.Context, *ReleaseHeldWorkRequest) (*ReleaseHeldWorkResponse, error)

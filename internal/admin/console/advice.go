@@ -33,6 +33,7 @@ var rewordings = []rewording{
 	{"To find it, run on that node: mqadmin listener show", "The [list of listeners](nodes#listeners) shows which one it is."},
 	{`Run "mqadmin doctor" to see why`, "The [overview](./) says why"},
 	{`"mqadmin node release-held" treats`, "[releasing the held work](manual/fault-details#work-that-waits-for-another-node) treats"},
+	{`"mqadmin node release-held" continues`, "[releasing the held work](manual/two-nodes#when-a-node-is-silent) continues"},
 	{`or "mqadmin node release-held" also`, "or [releasing the held work](manual/fault-details#work-that-waits-for-another-node) also"},
 
 	// The cluster.
