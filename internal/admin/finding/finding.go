@@ -136,6 +136,7 @@ const (
 	NotReadyDamaged            Kind = "not_ready.damaged"
 	NotReadyStoreUnwritable    Kind = "not_ready.store_unwritable"
 	NotReadyCopyMissing        Kind = "not_ready.copy_missing"
+	NotReadyPartnerMissing     Kind = "not_ready.partner_missing"
 )
 
 // The findings in the verdict of a group; see OfGroup.

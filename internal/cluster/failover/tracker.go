@@ -223,7 +223,7 @@ func (f *Failover) askTimer(s snapshot) {
 	if !f.awaitEndOfWithholding(s.round, func() bool { return true }) {
 		return
 	}
-	isReleased := func() bool { return f.report.isWaived.Load() || f.cfg.Settings.HasChosenReassignAfter() }
+	isReleased := func() bool { return f.report.isWaived.Load() || !f.needsProofOfHolder() }
 	if !isReleased() {
 		if err := f.cfg.Groups.ReleaseRepeatable(s.round); err != nil && s.round.Err() == nil {
 			f.cfg.Log.Warn("could not read the held jobs, so those of QoS 1 keep waiting too; check the disk", "error", err)
@@ -232,6 +232,13 @@ func (f *Failover) askTimer(s snapshot) {
 	if f.awaitEndOfWithholding(s.round, isReleased) {
 		f.answer(s, phase.Overdue)
 	}
+}
+
+// needsProofOfHolder reports whether held jobs of QoS 0 and 2 outlast the timer. The replica of an accounted holder has its report.
+func (f *Failover) needsProofOfHolder() bool {
+	r, _ := f.cfg.Meta.Replica(f.cfg.Self)
+	absent := f.findAwaited(r, f.cfg.Port.IsUp)
+	return !f.cfg.Settings.HasChosenReassignAfter() && f.contacts.findVerdict(absent) != phase.Accounted
 }
 
 // awaitEndOfWithholding returns true when that time has come while the limit applies, and false if ctx ends first.

@@ -42,7 +42,7 @@ func (f *Failover) ListHeldWork() waits.List {
 	w := f.cfg.Groups.DescribeHeldJobs()
 	w.Name, w.Until = f.DescribeHold()
 	w.For, w.Obstacle = cmp.Or(absent, r.Holder), obstacle
-	w.NeedsProof = (r.MayGoAlone || awaitsComparison) && !f.cfg.Settings.HasChosenReassignAfter()
+	w.NeedsProof = (r.MayGoAlone || awaitsComparison) && f.needsProofOfHolder()
 	w.RefusesClients = awaitsComparison
 	return waits.List{w}
 }

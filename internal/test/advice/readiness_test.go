@@ -102,6 +102,17 @@ func listReadinessRows() []row {
 			s.await("the publishers' sessions have ended", func() error { return s.n1.Parts().Meta.BeginRestore(s.t.Context(), 1) })
 			s.find().do("cancel it", func() { s.run("mqadmin restore --cancel") })
 		}},
+		{kind: finding.NotReadyPartnerMissing, way: "start", run: func(s *site) {
+			s.startAloneAfterPowerCut()
+			s.find().do("Start "+s.n2.FullName(), func() { s.start(s.n2) })
+		}},
+		{kind: finding.NotReadyPartnerMissing, way: "release", run: func(s *site) {
+			s.startAloneAfterPowerCut()
+			s.find().do(`"mqadmin node release-held"`, func() { s.run("mqadmin node release-held") })
+			s.publishJobs(s.n1, 3)
+			s.expectJobsDoneSoon()
+			s.start(s.n2)
+		}},
 		{kind: finding.NotReadyCopyMissing, settings: map[string]string{"message_store.without_copy": "refuse"}, run: func(s *site) {
 			s.n2.Kill()
 			s.find().do("Check the node that holds the copy", func() { s.start(s.n2) })

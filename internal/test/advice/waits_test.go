@@ -20,7 +20,9 @@ func listWaitRows() []row {
 		{kind: finding.WorkWaiting, way: "release", run: func(s *site) {
 			s.n2.PowerOff()
 			a := s.find()
-			a.expectWords("It waits for " + s.n2.FullName() + " for at most another 10 min")
+			a.expectWords("5 jobs of " + s.n2.FullName())
+			a.expectWords("QoS 0 and 2 wait for " + s.n2.FullName() + " without a time limit")
+			s.expectOutput("mqadmin cluster show", a.command)
 			a.runCommand()
 			s.expectJobsDoneSoon()
 			s.start(s.n2)
@@ -43,15 +45,19 @@ func listWaitRows() []row {
 		{kind: finding.WorkHeld, way: "by_topic", run: func(s *site) {
 			s.run("mqadmin group set billing policy=by_topic")
 			s.publishJobs(s.n1, 3)
-			s.n1.PowerOff()
-			s.n2.PowerOff()
-			s.start(s.n1)
-			s.publishJobs(s.n1, 3)
+			s.startAloneAfterPowerCut()
 			s.find().runCommand()
+			s.publishJobs(s.n1, 3)
 			s.expectJobsDoneSoon()
 			s.start(s.n2)
 		}},
 	}
+}
+
+func (s *site) startAloneAfterPowerCut() {
+	s.n1.PowerOff()
+	s.n2.PowerOff()
+	s.start(s.n1)
 }
 
 // stopGroupByTopic leaves three jobs and an idle worker on n1. The worker is clean, so that it causes no takeover.

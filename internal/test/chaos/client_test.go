@@ -33,8 +33,6 @@ type publisher struct {
 	dials atomic.Int32 // connections so far
 	open  []*sending   // in the order of their PUBLISHes
 	last  uint16
-	// interrupted may be read when run has returned.
-	interrupted interruptions
 
 	mu      sync.Mutex // guards the fields below
 	acked   []bool     // by number, of all that were sent
@@ -43,16 +41,6 @@ type publisher struct {
 	// longestPause is the longest time between two acknowledgements, and lastAck is the time of the latest one.
 	longestPause time.Duration
 	lastAck      time.Time
-}
-
-// interruptions has the payloads whose exchange was open when a connection ended, by the address of the node.
-type interruptions map[string][]string
-
-func (i *interruptions) add(address, payload string) {
-	if *i == nil {
-		*i = interruptions{}
-	}
-	(*i)[address] = append((*i)[address], payload)
 }
 
 // defaultRoot is the first level of the topics.
@@ -104,9 +92,6 @@ func (p *publisher) run(ctx context.Context) error {
 		done, err := p.session(c)
 		unhook()
 		c.nc.Close()
-		for _, s := range p.open {
-			p.interrupted.add(p.addrs[0], string(p.payload(s.n)))
-		}
 		if done || err != nil {
 			return err
 		}
@@ -217,15 +202,12 @@ type subscriber struct {
 	n    int
 	// repeatable has the payloads that had arrived when the client last had to forget its session.
 	repeatable map[string]bool
-	// unreleased has the payloads of the QoS 2 messages on this connection that have had no PUBREL.
-	unreleased  map[uint16]string
-	interrupted interruptions
 }
 
 func newSubscriber(id string, version byte, h *referee, progress func(), addrs ...string) *subscriber {
 	return &subscriber{
 		id: id, addrs: addrs, filter: "k/#", version: version, h: h, progress: progress, connected: make(chan struct{}, 1),
-		have: map[uint16]bool{}, got: map[string][]string{}, repeatable: map[string]bool{}, unreleased: map[uint16]string{},
+		have: map[uint16]bool{}, got: map[string][]string{}, repeatable: map[string]bool{},
 	}
 }
 
@@ -277,20 +259,10 @@ func (s *subscriber) run(ctx context.Context, limit int) error {
 		err := s.receive(c, end)
 		unhook()
 		c.nc.Close()
-		s.recordInterruptions()
 		if err != nil || ctx.Err() != nil || end > 0 && s.count() >= end {
 			return err
 		}
 	}
-}
-
-func (s *subscriber) recordInterruptions() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, payload := range s.unreleased {
-		s.interrupted.add(s.addrs[0], payload)
-	}
-	clear(s.unreleased)
 }
 
 // forget discards the state of the session [MQTT-3.2.2-5].
@@ -352,13 +324,11 @@ func (s *subscriber) handle(c *conn, in packet.Packet) error {
 		kind := packet.TypePuback
 		if p.QoS == 2 {
 			kind, s.have[p.PacketID] = packet.TypePubrec, true
-			s.unreleased[p.PacketID] = string(p.Payload)
 		}
 		_ = c.send(ack(kind, p.PacketID)) // a connection that has ended shows when reading
 	case *packet.Ack:
 		s.h.add("%s gets %v (%d)", s.id, p.Kind, p.PacketID)
 		delete(s.have, p.PacketID)
-		delete(s.unreleased, p.PacketID)
 		_ = c.send(ack(packet.TypePubcomp, p.PacketID))
 	default:
 		return fmt.Errorf("%s got %#v", s.id, in)

@@ -15,7 +15,7 @@ import (
 
 var powerCuts = flag.Bool("power-cuts", false, "kill all nodes of a pair, with and without a witness, and start them in each order")
 
-// startGap is the time between two starts. A node of a pair begins to serve alone within it.
+// startGap is the time between two starts. A node with a majority begins to serve within it.
 const startGap = 12 * time.Second
 
 // TestPowerCuts kills all nodes under load. The seed chooses the order in which they die.
@@ -67,16 +67,12 @@ func (r *ring) cutPower(ctx context.Context, gap time.Duration, startOrder strin
 			backlog.receive(ctx)
 		}
 	}
-	var late *clustertest.Node // the data node that starts last
 	var starting sync.WaitGroup
 	for i, letter := range startOrder {
 		if i > 0 {
 			time.Sleep(startGap)
 		}
 		n := nodes[letter]
-		if !isWitness(n) {
-			late = n
-		}
 		r.h.add("FAULT ends for %s", n.Name)
 		starting.Go(func() { steady.report(n.Start(ctx)) })
 	}
@@ -84,8 +80,8 @@ func (r *ring) cutPower(ctx context.Context, gap time.Duration, startOrder strin
 	r.whole(ctx)
 	r.awaitCopies(ctx)
 	time.Sleep(calmTime)
-	steady.checkPowerCut(ctx, late)
-	backlog.checkPowerCut(ctx, late)
+	steady.checkPowerCut(ctx)
+	backlog.checkPowerCut(ctx)
 }
 
 // declareWorkQueue returns a declared group with a QoS 2 publisher and a worker on each data node. They use another node when theirs is down.
@@ -99,51 +95,29 @@ func (r *ring) declareWorkQueue(ctx context.Context, settings ...string) *traffi
 	return f
 }
 
-// checkPowerCut expects each job once, at the workers and in the counts. A job may arrive a second time if its exchange was open on the
-// node that started late.
-func (f *traffic) checkPowerCut(ctx context.Context, late *clustertest.Node) {
+// checkPowerCut expects each job once, at the workers and in the counts.
+func (f *traffic) checkPowerCut(ctx context.Context) {
 	f.stopSending()
 	f.awaitEmpty(ctx, f.name)
 	o := f.finish(ctx)
-	var wereOpen []string
 	arrivals := map[string]int{}
-	for _, s := range f.subs {
-		wereOpen = append(wereOpen, s.interrupted[late.MQTT]...)
-	}
 	for _, p := range f.pubs {
-		wereOpen = append(wereOpen, p.interrupted[late.MQTT]...)
 		for _, s := range f.subs {
 			for _, payload := range s.of(p.topic()) {
 				arrivals[payload]++
 			}
 		}
 	}
-	repeats := 0
-	for payload, count := range arrivals {
-		if count == 2 && slices.Contains(wereOpen, payload) {
-			arrivals[payload] = 1
-			repeats++
-		}
-	}
-	f.t.Logf("%s: %d exchanges were open on %s, and %d of them have repeated", f.name, len(wereOpen), late.Name, repeats)
 	f.checkOnce("the group "+f.name, arrivals, func(string) bool { return true })
 	if f.t.Failed() {
 		f.t.Log(o.Wrong)
 		return
 	}
-	f.awaitCounts(ctx, f.name, o.Acked, o.Acked+repeats)
-}
-
-// awaitCounts expects that a group has accepted and completed a number of jobs within a range, and has no others.
-func (r *ring) awaitCounts(ctx context.Context, name string, least, most int) {
-	r.t.Helper()
-	isInRange := func(count uint64) bool { return least <= int(count) && int(count) <= most }
-	r.await(ctx, func(context.Context) error {
-		g, err := r.nodes[0].Group(ctx, name)
+	f.await(ctx, func(context.Context) error {
+		g, err := f.nodes[0].Group(ctx, f.name)
 		hasOthers := g.GetUnfinished() > 0 || g.GetDead()+g.GetDropped() > 0
-		isRight := isInRange(g.GetAccepted()) && isInRange(g.GetCompleted()) && !hasOthers
-		if err == nil && !isRight {
-			return fmt.Errorf("want %d to %d accepted and completed jobs, got %v", least, most, g)
+		if err == nil && (int(g.GetAccepted()) != o.Acked || int(g.GetCompleted()) != o.Acked || hasOthers) {
+			return fmt.Errorf("want %d accepted and completed jobs, got %v", o.Acked, g)
 		}
 		return err
 	})

@@ -57,6 +57,7 @@ func TestAbandonedConnectionHasNoEffect(t *testing.T) {
 					worker, watcher := newWorker(c, "worker", true, next), connect(c, "watcher", 5, true, next)
 					subscribe(c, watcher, "state", 1)
 					device := connectWithStatus(c, isDurable, former)
+					time.Sleep(time.Second) // until both sides know the session
 					c.Split(c.Nodes[:1], c.Nodes[1:])
 					c.Net.Partition("client", former.Name)
 					device.Publish("state", "old", 1, true)
