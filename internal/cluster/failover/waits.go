@@ -198,8 +198,9 @@ func (f *Failover) judgeOrderWait(m *state.Member) (until time.Time, _ waits.Obs
 func (f *Failover) findObstacleToDeclaration(w waits.Wait, m *state.Member) waits.Obstacle {
 	role := f.findRole()
 	isPossible := !m.Up || role == phase.Survivor
+	isDue := f.isReleased(m.ID) || f.isOverdue(m.ID) && !w.NeedsProof
 	switch {
-	case isPossible && (f.isReleased(m.ID) || f.isOverdue(m.ID) && !w.NeedsProof):
+	case isPossible && isDue:
 		return waits.Ending
 	case isPossible:
 		return waits.NoObstacle

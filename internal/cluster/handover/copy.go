@@ -76,7 +76,8 @@ func (r *Receiver) pullCopy(ctx context.Context, s *state.Session, node, holder 
 func (r *Receiver) findSilentUntil(s *state.Session, drained []message.NodeID) (until uint64) {
 	for _, src := range s.Sources {
 		q, _ := s.CopiedFrom(src.Node)
-		hasAnswered := src.Node == r.cfg.Self || slices.Contains(drained, src.Node) || src.Copied && q.Exact
+		isCopiedExactly := src.Copied && q.Exact
+		hasAnswered := src.Node == r.cfg.Self || slices.Contains(drained, src.Node) || isCopiedExactly
 		if !hasAnswered && !r.cfg.Failover.IsAccounted(src.Node) {
 			until = max(until, src.UntilStamp)
 		}

@@ -66,7 +66,8 @@ func (b *ballot) recordOwn(vote time.Duration) {
 func (b *ballot) forget() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.own, b.others, b.ledAt = 0, 0, time.Now()
+	b.own, b.others = 0, 0
+	b.ledAt = time.Now()
 }
 
 // letsOthersStand reports whether the disk of this node is too slow for an election, and the other voters have not had their turn. As a

@@ -59,7 +59,8 @@ func (p *Primary) callHold(ctx context.Context, holder message.NodeID, req *clus
 		return nil, err
 	}
 	l := p.cfg.Store.Lineage()
-	req.Store, req.Copied, req.FormerNode = uint64(l.Store), uint64(l.Copied), p.formerID()
+	req.Store, req.Copied = uint64(l.Store), uint64(l.Copied)
+	req.FormerNode = p.formerID()
 	resp, err := clusterpb.NewReplicaServiceClient(conn).Hold(ctx, req)
 	if err != nil {
 		return nil, err

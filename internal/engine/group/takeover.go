@@ -312,7 +312,8 @@ func (m *Manager) ReleaseRepeatable(ctx context.Context) error {
 		reading, stop := context.WithCancel(ctx)
 		mayRepeat := true
 		err := c.visitRest(reading, func(it *disklist.Item) {
-			if mayRepeat = MayRepeat(it.Message); !mayRepeat {
+			mayRepeat = mayRepeat && MayRepeat(it.Message)
+			if !mayRepeat {
 				stop()
 			}
 		})

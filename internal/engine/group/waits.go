@@ -42,7 +42,10 @@ func (m *Manager) CountAdopted(node message.NodeID) (jobs map[Key]int64, ok bool
 	m.cfg.Txns.Do(func(*txn.Tx) {
 		_, ok = m.peers.adopted[node]
 		for _, p := range m.partitions {
-			jobs[p.key] = p.measure(func(s *segment) bool { return !s.isOwn() && s.taken.node == node && (s.hasJobs() || s.isDelayed()) }).count
+			jobs[p.key] = p.measure(func(s *segment) bool {
+				isFromNode := !s.isOwn() && s.taken.node == node
+				return isFromNode && (s.hasJobs() || s.isDelayed())
+			}).count
 		}
 	})
 	return jobs, ok

@@ -28,7 +28,10 @@ type move struct {
 // isInDoubt reports whether a message must wait, because a former owner that is still missing may have delivered it. A job
 // waits at any QoS, because both nodes would count it, and a merge would not recognize it after a return to its group.
 func (v move) isInDoubt(e *entry) bool {
-	return (e.qos == 2 || e.isJob()) && v.mayBeDelivered(e) || e.isJob() && e.seq != 0 && v.mayBeDoneUnseen(e.qos, e.stamp)
+	if e.isJob() && e.seq != 0 && v.mayBeDoneUnseen(e.qos, e.stamp) {
+		return true
+	}
+	return (e.qos == 2 || e.isJob()) && v.mayBeDelivered(e)
 }
 
 // mayBeDoneUnseen reports whether a job must not be done twice, and was with a former owner that may have continued after its replica.

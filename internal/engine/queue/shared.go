@@ -89,7 +89,8 @@ func (q *Queue) Join(expiry uint32, o Options) (*Queue, error) {
 	own := q.sessionQueue()
 	own.lock()
 	r := OpenRequest{ID: own.id, Epoch: own.epoch, Durable: true, Expiry: expiry, UpperHalf: own.inflight.upperHalf, Options: o}
-	r.Stamp, r.SourcesUntil, r.SilentUntil = own.move.stamp, own.move.missing, own.move.silent
+	r.Stamp, r.SourcesUntil = own.move.stamp, own.move.missing
+	r.SilentUntil = own.move.silent
 	r.WillFetch, r.MayHaveSources = own.move.isFetching, own.move.doubtsRestored
 	own.mu.Unlock()
 	return q.m.Open(r)

@@ -96,7 +96,8 @@ const (
 // Judge returns the verdict on the member.
 func (o Outage) Judge() Verdict {
 	hasMajority := o.Role == Follower || o.Role == Leader
-	isDown := o.HasEnded && o.HadLink || hasMajority && o.IsDeclared && !o.MayGoAlone
+	isOutvoted := hasMajority && o.IsDeclared && !o.MayGoAlone
+	isDown := isOutvoted || o.HasEnded && o.HadLink
 	switch {
 	case o.IsReleased, o.Use == UsedInFull:
 		return Accounted

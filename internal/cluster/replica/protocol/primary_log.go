@@ -38,7 +38,8 @@ func (s *primaryStep) giveUpReplica() {
 // continueLog begins a log that follows the last group of the previous process, so a holder that has the same group needs no
 // snapshot. A store that is neither sealed nor in step may have been repaired.
 func (s *primaryStep) continueLog() {
-	if at := s.opening.OpenedAt; at != 0 && s.v.HasRecord && (s.inStep.log != 0 || s.opening.IsSealed) {
+	wasInStep := s.inStep.log != 0 || s.opening.IsSealed
+	if at := s.opening.OpenedAt; at != 0 && s.v.HasRecord && wasInStep {
 		s.log = ownLog{id: s.v.UnusedLog, holder: s.v.Record.Holder}
 		s.do(StartLog{Holder: s.log.holder, Log: s.log.id, After: at})
 	}

@@ -10,7 +10,8 @@ import (
 
 // checkStore reports whether the store may be used, and may replace the replica.
 func (s *primaryStep) checkStore() bool {
-	if (s.v.HasRecord || s.v.HasFormerHolder) && !(s.compareStore() && s.checkTakeover()) {
+	hasHolder := s.v.HasRecord || s.v.HasFormerHolder
+	if hasHolder && !(s.compareStore() && s.checkTakeover()) {
 		return false
 	}
 	// Nothing speaks against the store, so the node may serve, even if the holder could not be asked.
