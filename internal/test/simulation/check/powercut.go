@@ -38,6 +38,23 @@ func (k *checker) wasHandledDuring(d delivery, a absence) bool {
 	return slices.ContainsFunc(steps, func(s step) bool { return s.node != a.node && a.Contains(s.at) })
 }
 
+// wasOpenOnMissingNode reports whether the exchange with the publisher or the subscriber was open when its node died, and another
+// node has handled the message before that one was back. Only a majority serves then, and it repeats no job.
+func (k *checker) wasOpenOnMissingNode(d duplicate) bool {
+	mustWait := k.Nodes == 2 || d.QoS == 2 && d.to.isGroup()
+	return !mustWait && k.hasAbsence(func(a absence) bool {
+		// A simulated node still reads and writes while its disk is copied.
+		mayHaveArrived := func(x record.Attempt) bool { return x.Node == a.node && x.At < a.died+transit }
+		wasPublishing := d.Completed > a.died && slices.ContainsFunc(d.Attempts, mayHaveArrived)
+		wasDelivering := d.first.Node == a.node && d.first.At < a.died+transit && d.first.Completed > a.died-transit
+		return (wasPublishing || wasDelivering) && k.wasHandledDuring(d.delivery, a)
+	})
+}
+
+func (k *checker) wasRepeatedForMissingNode(d delivery) bool {
+	return slices.ContainsFunc(d.listDuplicates(), k.wasOpenOnMissingNode)
+}
+
 // wasOvertakenOnMissingNode reports whether a step of the message was only on a missing node while another one handled the later message.
 func (k *checker) wasOvertakenOnMissingNode(s swap) bool {
 	return k.hasAbsence(func(a absence) bool {
@@ -69,7 +86,10 @@ func (k *checker) findStart(a absence) record.Time {
 	return a.To
 }
 
-// hasComeFromMissingNode applies the rules for order to an old value that has not been processed before.
+// hasComeFromMissingNode applies the rule for repeats if the old value had been processed before, and otherwise that for order.
 func (k *checker) hasComeFromMissingNode(r relapse) bool {
-	return !r.isRepeat() && (k.wasOvertakenOnMissingNode(r.swap) || k.wasHeldForMissingNode(r.swap))
+	if r.isRepeat() {
+		return k.wasRepeatedForMissingNode(r.delivery)
+	}
+	return k.wasOvertakenOnMissingNode(r.swap) || k.wasHeldForMissingNode(r.swap)
 }

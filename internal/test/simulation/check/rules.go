@@ -76,6 +76,7 @@ func newRules() rules {
 		},
 		twice: []rule[duplicate]{
 			impossible("twice/destroyed", (*checker).wasProgressDestroyed),
+			chosen("twice/power-cut", limitEarlyService, (*checker).wasOpenOnMissingNode),
 			chosen("twice/split-brain", limitSplitBrain, (*checker).wasHandledOnBothSides),
 			chosen("twice/resent", limitResent, (*checker).wasAcceptedAgain),
 			chosen("twice/reset", limitReset, (*checker).wasInFlightAtReset),

@@ -8,7 +8,7 @@ import (
 
 // cutPower lets n1 die at 85 s, and n2 a little later. n1 is back after a moment, and n2 at 120 s.
 func (s story) cutPower(secondDeath record.Time) story {
-	s.IsStrict = true
+	s.IsStrict, s.Nodes = true, 3
 	down := []record.Effect{record.Down}
 	s.Faults = []record.Fault{
 		{Interval: record.Interval{From: 85 * sec, To: secondDeath + 100*ms}, Kind: record.PowerCut, Nodes: []string{"n1"}, Effects: down},
@@ -39,6 +39,16 @@ func (s story) shareByTopic(policy string) {
 func listPowerCutExamples() []example {
 	return []example{
 		{
+			"twice/power-cut", // the exchange had ended
+			func(s story) { s.cutPower(100*sec + 2*ms).move().repeat("m9") },
+			func(s story) { s.cutPower(102 * sec) },
+		},
+		{
+			"twice/power-cut", // n2 was back
+			func(s story) { s.cutPower(100*sec + 2*ms).move().repeat("m9") },
+			func(s story) { s.Faults[1].To = 101 * sec },
+		},
+		{
 			"order/power-cut", // n1 had the message
 			func(s story) { s.strand().receive("m9", 94*sec); s.sub.QoS = 1 },
 			func(s story) { s.pub.Messages[8].Attempts[0].Node = "n1" },
@@ -54,9 +64,19 @@ func listPowerCutExamples() []example {
 			func(s story) { s.Starts[0].At = 110 * sec },
 		},
 		{
-			"last-value/power-cut", // the old value is a repeat
-			func(s story) { s.strand().sub.QoS = 1 },
-			func(s story) { s.receive("m8", 103*sec) },
+			"last-value/power-cut", // the exchange had ended
+			func(s story) { s.cutPower(90*sec + 2*ms).repeatAtQoS1("m8") },
+			func(s story) { s.cutPower(95 * sec) },
+		},
+		{
+			"twice/power-cut", // a node of a pair waits for its partner
+			func(s story) { s.cutPower(100*sec + 2*ms).move().repeat("m9") },
+			func(s story) { s.Nodes = 2 },
+		},
+		{
+			"twice/power-cut", // a job waits for the missing node
+			func(s story) { s.cutPower(100*sec + 2*ms).move().repeat("m9") },
+			func(s story) { s.dispatch() },
 		},
 	}
 }
