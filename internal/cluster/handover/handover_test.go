@@ -122,6 +122,22 @@ func TestClientConnectsWhileItsOfflineSessionMoves(t *testing.T) {
 	}
 }
 
+// The client has begun to register while the node was adopting its session.
+func TestAdoptionLeavesTheQueueToAConnectingClient(t *testing.T) {
+	w := newWorld(t)
+	a, b := w.nodes[1], w.nodes[2]
+	a.connect()
+	w.register(b)
+	w.change(func(s *state.Session) { s.OfflineSince = 1 })
+	endAdoption, endClient := b.receiver.BeginRegistration(sid), b.receiver.BeginRegistration(sid)
+	if err := b.receiver.FetchOffline(t.Context(), sid); err != nil || b.receiver.cfg.Queues.HasQueue(sid) {
+		t.Errorf("the adoption has opened the queue, and could overwrite the epoch of the client: %v", err)
+	}
+	endAdoption()
+	b.connect()
+	endClient()
+}
+
 // The client is told to discard its messages in flight if missing nodes have used both halves of the
 // packet identifiers.
 func TestMissingNodesUsedAllPacketIDs(t *testing.T) {

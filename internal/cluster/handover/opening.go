@@ -119,14 +119,13 @@ func (r *Receiver) Expect(id message.SessionID) {
 	}
 }
 
-// beginOpening reports whether openExpected may open the queue of a session, because no registration will
-// do so. Registrations that begin later wait until end is called; otherwise openExpected would take the
-// queue from their client.
-func (r *Receiver) beginOpening(id message.SessionID) (end func(), ok bool) {
+// beginOpening reports whether the caller may open the queue of a session, because no registration but its own will do so.
+// Registrations that begin later wait until end is called; otherwise the caller would take the queue from their client.
+func (r *Receiver) beginOpening(id message.SessionID, ownRegistrations int) (end func(), ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.awaitOpening(id)
-	if r.registrations[id] > 0 {
+	if r.registrations[id] > ownRegistrations {
 		return nil, false
 	}
 	r.opening[id] = true
@@ -138,7 +137,7 @@ func (r *Receiver) beginOpening(id message.SessionID) (end func(), ok bool) {
 	}, true
 }
 
-// awaitOpening waits until openExpected does not run for a session. The caller has locked r.mu; the wait unlocks it.
+// awaitOpening waits until no queue is being opened without its client. The caller has locked r.mu; the wait unlocks it.
 func (r *Receiver) awaitOpening(id message.SessionID) {
 	for r.opening[id] {
 		r.opened.Wait()
@@ -157,13 +156,28 @@ func (r *Receiver) isOpen(s *state.Session) bool {
 	return ok && q.State != queue.Drain && !(s.HasSource(r.cfg.Self) && isOfFormerStay(q, s))
 }
 
+// openAdopted opens the queue of an offline session that the caller has registered. It returns nil if its client is connecting or has
+// connected. If both opened the queue, it could end up with the older registration, and the client would later lose its connection.
+func (r *Receiver) openAdopted(id message.SessionID) (*state.Session, error) {
+	end, ok := r.beginOpening(id, 1)
+	if !ok {
+		return nil, nil
+	}
+	defer end()
+	s, ok := r.cfg.Metadata.Session(id)
+	if !ok || s.Owner != r.cfg.Self || s.IsConnected() {
+		return nil, nil
+	}
+	return s, r.openOffline(s)
+}
+
 // reopenPause is the pause after the queue of an expected session could not be opened.
 const reopenPause = 2 * time.Second
 
 // openExpected opens the queue of an expected session, unless a running registration
 // will do so.
 func (r *Receiver) openExpected(id message.SessionID) {
-	end, ok := r.beginOpening(id)
+	end, ok := r.beginOpening(id, 0)
 	if !ok {
 		return
 	}

@@ -58,11 +58,8 @@ func NewReceiver(ctx context.Context, cfg Config) *Receiver {
 // FetchOffline fetches the messages of a session without a connection from all sources that are
 // reachable. It returns when they are here.
 func (r *Receiver) FetchOffline(ctx context.Context, id message.SessionID) error {
-	s, ok := r.cfg.Metadata.Session(id)
-	if !ok || s.Owner != r.cfg.Self || s.IsConnected() { // its client has connected meanwhile
-		return nil
-	}
-	if err := r.openOffline(s); err != nil {
+	s, err := r.openAdopted(id)
+	if s == nil || err != nil {
 		return err
 	}
 	var answers firstAnswers
