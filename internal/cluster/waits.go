@@ -55,12 +55,17 @@ func (c *Cluster) registerWaitMetrics() {
 }
 
 func (c *Cluster) countStrandedJobs() (n int64) {
+	var doubtful int64 // the same jobs wait for each absent node
 	for _, w := range c.ListWaits() {
-		if w.NeedsProof && len(w.Groups) > 0 {
+		switch {
+		case !w.NeedsProof || len(w.Groups) == 0:
+		case w.Kind == waits.DoubtfulJobs:
+			doubtful = w.Count
+		default:
 			n += w.Count
 		}
 	}
-	return n
+	return n + doubtful
 }
 
 // ListWaits returns the work on this node that waits for other nodes. It must be called outside of a transaction.

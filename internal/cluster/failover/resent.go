@@ -82,7 +82,7 @@ func (f *Failover) settleResent(ctx context.Context) {
 		for i, isAccepted := range resp.GetAccepted()[:min(len(resp.GetAccepted()), len(jobs))] {
 			jobs[i].IsRepeat = jobs[i].IsRepeat || isAccepted
 		}
-		if status.Code(err) == codes.Unimplemented { // the previous release cannot tell
+		if status.Code(err) == codes.Unimplemented && !f.cfg.Meta.IsFinalized() { // the previous release cannot tell
 			return nil
 		}
 		return err

@@ -65,8 +65,10 @@ func (f *Failover) describeBacklog(node message.NodeID) waits.Wait {
 		stored, ok := f.contacts.backlogs.Load(node)
 		counts, _ = stored.(map[group.Key]int64)
 		if !ok {
-			counts, _ = f.cfg.StandIns.CountJobs(node) // the wait is reported without a number
-			f.contacts.backlogs.Store(node, counts)
+			var err error
+			if counts, err = f.cfg.StandIns.CountJobs(node); err == nil { // otherwise the wait is reported without a number
+				f.contacts.backlogs.Store(node, counts)
+			}
 		}
 	}
 	for k, count := range counts {
