@@ -1,7 +1,6 @@
 package webhooks
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -10,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/textfile"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/plugin/vernemq"
 )
@@ -32,7 +32,7 @@ func parseAnswer(body []byte) (*answer, error) {
 		Modifiers any   `json:"modifiers"`
 		Topics    []any `json:"topics"`
 	}
-	if err := json.Unmarshal(bytes.TrimPrefix(body, []byte("\ufeff")), &parsed); err != nil {
+	if err := json.Unmarshal(textfile.Decode(body), &parsed); err != nil {
 		return nil, fmt.Errorf("decoding the JSON response: %w", err)
 	}
 	a := &answer{topics: parsed.Topics}

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/mqadmin/mqadmin/internal/base/textfile"
 )
 
 // document is one level of a JSON object or array. Its values stay text, so that numbers keep all their digits.
@@ -22,7 +24,7 @@ var errNoDocument = errors.New("the statement uses fields of the payload, but th
 var errPlainPayload = fmt.Errorf("%w; to leave out such topics, set skip", errNoDocument)
 
 func parseDocument(text []byte) (*document, error) {
-	text = bytes.TrimLeft(text, "\uFEFF \t\r\n")
+	text = bytes.TrimSpace(textfile.Decode(text))
 	d := &document{}
 	var err error
 	switch {
