@@ -39,19 +39,20 @@ type groupMembers struct {
 	turn int
 }
 
-// saveJob omits a job whose group would not exist after a restore. The waiting jobs of an undeclared group are listed under its
+// saveJob omits a waiting job whose group would not exist after a restore. The waiting jobs of an undeclared group are listed under its
 // members.
 func (w *saver) saveJob(s *msgstore.Stored) error {
 	q := backupfile.Queued{Message: s.Message, Entry: encodeEntry(&s.Entry)}
 	if s.Entry.Job.IsHistory && !w.cut.view.Declaration(groupOf(q)).IsHistory() { // the history has been deleted
 		return nil
 	}
-	g, needsNoMember := w.findGroup(groupOf(q)), q.IsDelayed() || w.cut.view.Declaration(groupOf(q)) != nil
+	g := w.findGroup(groupOf(q))
+	needsNoMember := q.IsDelayed() || s.Entry.Job.Death != nil || w.cut.view.Declaration(groupOf(q)) != nil
 	if g == nil && !needsNoMember {
 		w.file.CountOmitted()
 		return nil
 	}
-	q.WithoutSession = needsNoMember || s.Entry.Job.Death != nil
+	q.WithoutSession = needsNoMember
 	if !q.WithoutSession {
 		g.turn = (g.turn + 1) % len(g.list)
 		sub := g.list[g.turn].Subscription
@@ -90,36 +91,12 @@ func groupOf(q backupfile.Queued) group.Key {
 }
 
 func encodeEntry(e *msgstore.Entry) backupfile.Entry {
-	saved := backupfile.Entry{QoS: e.QoS, Retain: e.Retain, SubscriptionIDs: e.SubscriptionIDs, Group: e.Group, Filter: e.Filter}
-	if j := &e.Job; j.Since != 0 {
-		saved.Job = &clusterpb.BackupJob{Since: uint64(j.Since), Policy: j.Policy, Failures: uint32(j.Failures), Due: uint64(j.Due), WasRefused: j.WasRefused}
-		saved.Job.ReceivedAt, saved.Job.IsHistory = uint64(j.ReceivedAt), j.IsHistory
-		saved.Job.IsCopy = j.IsCopy
-		if d := j.Death; d != nil {
-			saved.Job.DeathError = d.Error
-			saved.Job.DeathReason = d.Reason
-			saved.Job.DeathMember = d.Member
-			saved.Job.DeathTime = uint64(d.At)
-			saved.Job.DeathCode = uint32(d.Code)
-		}
-	}
-	return saved
+	return backupfile.Entry{QoS: e.QoS, Retain: e.Retain, SubscriptionIDs: e.SubscriptionIDs, Group: e.Group, Filter: e.Filter, Job: e.Job.WithoutAttempt()}
 }
 
-// decodeJob returns a new job if saved is nil.
-func (l *loader) decodeJob(saved *clusterpb.BackupJob) msgstore.Job {
-	j := msgstore.Job{
-		Since:  ticket.Time(cmp.Or(saved.GetSince(), uint64(l.began.UnixMicro()))),
-		Policy: cmp.Or(saved.GetPolicy(), l.s.cfg.Policy()), Failures: uint16(saved.GetFailures()),
-	}
-	if saved.GetDeathReason() != "" {
-		j.Death = &msgstore.Death{Reason: saved.GetDeathReason(), Member: saved.GetDeathMember(), At: ticket.Time(saved.GetDeathTime())}
-	}
-	j.Due, j.WasRefused = ticket.Time(saved.GetDue()), saved.GetWasRefused()
-	j.ReceivedAt, j.IsHistory = ticket.Time(saved.GetReceivedAt()), saved.GetIsHistory()
-	j.IsCopy = saved.GetIsCopy()
-	if j.Death != nil {
-		j.Death.Code, j.Death.Error = byte(saved.GetDeathCode()), saved.GetDeathError()
-	}
-	return j
+// completeJob returns a job of a file, in which the first versions have saved neither a time nor a policy.
+func (l *loader) completeJob(saved msgstore.Job) msgstore.Job {
+	saved.Since = cmp.Or(saved.Since, ticket.Time(l.began.UnixMicro()))
+	saved.Policy = cmp.Or(saved.Policy, l.s.cfg.Policy())
+	return saved.WithoutAttempt()
 }

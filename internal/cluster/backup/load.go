@@ -147,7 +147,7 @@ func (l *loader) addQueued(ctx context.Context, q backupfile.Queued) error {
 		if err := l.awaitDeclarations(); err != nil {
 			return fmt.Errorf("reading the restored groups: %w", err)
 		}
-		e.Job = l.decodeJob(q.Entry.Job)
+		e.Job = l.completeJob(q.Entry.Job)
 	}
 	l.page, l.pageOf = append(l.page, queue.Stored{Message: q.Message, Entry: e}), q.Session
 	l.pageBytes += q.Message.Size() + recordCost

@@ -1,11 +1,11 @@
 package backup
 
 import (
-	"cmp"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/backup/backupfile"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
 // timeShift converts the times of records. A file has those of the wall clock, because each cluster has its own steady clock.
@@ -18,11 +18,11 @@ func (by timeShift) applyToMillis(ms int64) int64 {
 	return ms + time.Duration(by).Milliseconds()
 }
 
-func (by timeShift) applyToMicros(us uint64) uint64 {
-	if us == 0 {
+func (by timeShift) applyToTime(t ticket.Time) ticket.Time {
+	if t == 0 {
 		return 0
 	}
-	return uint64(int64(us) + time.Duration(by).Microseconds())
+	return ticket.Time(int64(t) + time.Duration(by).Microseconds())
 }
 
 func (by timeShift) applyToMessage(m *message.Message) *message.Message {
@@ -34,12 +34,11 @@ func (by timeShift) applyToMessage(m *message.Message) *message.Message {
 	return &shifted
 }
 
-// applyToQueued changes the job of q in place.
 func (by timeShift) applyToQueued(q backupfile.Queued) backupfile.Queued {
 	q.Message = by.applyToMessage(q.Message)
-	if j := q.Entry.Job; j != nil && by != 0 {
-		j.ReceivedAt = cmp.Or(j.GetReceivedAt(), j.GetSince())
-		j.Since, j.Due = by.applyToMicros(j.GetSince()), by.applyToMicros(j.GetDue())
+	if j := &q.Entry.Job; by != 0 {
+		j.ReceivedAt = j.FirstReceived()
+		j.Since, j.Due = by.applyToTime(j.Since), by.applyToTime(j.Due)
 	}
 	return q
 }

@@ -838,12 +838,14 @@ type BackupMessage struct {
 	// The shared subscription that chose the session; empty otherwise.
 	Group  string `protobuf:"bytes,6,opt,name=group,proto3" json:"group,omitempty"`
 	Filter string `protobuf:"bytes,7,opt,name=filter,proto3" json:"filter,omitempty"`
-	// Set for a job of a shared group, except in the files of older versions.
+	// Replaces stored_job up to format 7. The files of the first versions have neither.
 	Job *BackupJob `protobuf:"bytes,8,opt,name=job,proto3" json:"job,omitempty"`
 	// The message belongs only to its group, and not to the session that was named last. It needs format 2.
 	WithoutSession bool `protobuf:"varint,9,opt,name=without_session,json=withoutSession,proto3" json:"without_session,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Set for a job of a shared group: a record of internal/storage/storedjob. It needs format 8.
+	StoredJob     []byte `protobuf:"bytes,10,opt,name=stored_job,json=storedJob,proto3" json:"stored_job,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BackupMessage) Reset() {
@@ -950,6 +952,13 @@ func (x *BackupMessage) GetWithoutSession() bool {
 	return false
 }
 
+func (x *BackupMessage) GetStoredJob() []byte {
+	if x != nil {
+		return x.StoredJob
+	}
+	return nil
+}
+
 type isBackupMessage_Body interface {
 	isBackupMessage_Body()
 }
@@ -968,7 +977,7 @@ func (*BackupMessage_Message) isBackupMessage_Body() {}
 
 func (*BackupMessage_SameAs) isBackupMessage_Body() {}
 
-// BackupJob mirrors msgstore.Job. Times are in Unix microseconds.
+// BackupJob is a job in the formats up to 7. Times are in Unix microseconds.
 type BackupJob struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Since    uint64                 `protobuf:"varint,1,opt,name=since,proto3" json:"since,omitempty"`
@@ -1219,7 +1228,7 @@ const file_backup_proto_rawDesc = "" +
 	"\n" +
 	"last_login\x18\f \x01(\tH\x01R\tlastLogin\x88\x01\x01B\a\n" +
 	"\x05_userB\r\n" +
-	"\v_last_login\"\xab\x02\n" +
+	"\v_last_login\"\xca\x02\n" +
 	"\rBackupMessage\x12\x1a\n" +
 	"\amessage\x18\x01 \x01(\fH\x00R\amessage\x12\x19\n" +
 	"\asame_as\x18\x02 \x01(\fH\x00R\x06sameAs\x12\x10\n" +
@@ -1229,7 +1238,10 @@ const file_backup_proto_rawDesc = "" +
 	"\x05group\x18\x06 \x01(\tR\x05group\x12\x16\n" +
 	"\x06filter\x18\a \x01(\tR\x06filter\x12/\n" +
 	"\x03job\x18\b \x01(\v2\x1d.mqadmin.cluster.v1.BackupJobR\x03job\x12'\n" +
-	"\x0fwithout_session\x18\t \x01(\bR\x0ewithoutSessionB\x06\n" +
+	"\x0fwithout_session\x18\t \x01(\bR\x0ewithoutSession\x12\x1d\n" +
+	"\n" +
+	"stored_job\x18\n" +
+	" \x01(\fR\tstoredJobB\x06\n" +
 	"\x04body\"\x86\x03\n" +
 	"\tBackupJob\x12\x14\n" +
 	"\x05since\x18\x01 \x01(\x04R\x05since\x12\x16\n" +

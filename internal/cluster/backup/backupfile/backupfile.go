@@ -20,13 +20,14 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/storedjob"
 )
 
 // These values are part of the format. Changing one needs a new format number.
 const (
 	magic = "MQBACKUP"
 	// All formats up to this one have the same structure. Each number keeps a file from the releases that would ignore a part of it.
-	format = 7
+	format = 8
 	// window is the size of the zstd window in bytes.
 	window = 1 << 20
 	// maxRecord is the size limit of a record. A message may have 256 MiB, the limit of MQTT.
@@ -72,8 +73,8 @@ type Entry struct {
 	SubscriptionIDs []uint32
 	// Group and Filter name the shared subscription that chose the session, if any.
 	Group, Filter string
-	// Job is nil outside of groups, and in the files of older versions.
-	Job *clusterpb.BackupJob
+	// Job is zero outside of groups, and in the files of the first versions.
+	Job storedjob.Job
 }
 
 func newContents(h *Header, fileFormat byte) *pb.BackupContents {

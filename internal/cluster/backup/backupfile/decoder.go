@@ -152,8 +152,11 @@ func (d *decoder) decodeQueued(r *clusterpb.BackupMessage) (err error) {
 		return damaged("a queued message is invalid")
 	}
 	q := Queued{WithoutSession: r.GetWithoutSession(), Entry: Entry{
-		QoS: byte(r.GetQos()), Retain: r.GetRetain(), SubscriptionIDs: r.GetSubscriptionIds(), Group: r.GetGroup(), Filter: r.GetFilter(), Job: r.GetJob(),
+		QoS: byte(r.GetQos()), Retain: r.GetRetain(), SubscriptionIDs: r.GetSubscriptionIds(), Group: r.GetGroup(), Filter: r.GetFilter(),
 	}}
+	if q.Entry.Job, err = decodeJob(r); err != nil {
+		return err
+	}
 	if !q.WithoutSession {
 		q.Session = *d.queue
 	}
