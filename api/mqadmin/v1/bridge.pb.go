@@ -121,8 +121,8 @@ type Bridge struct {
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// Address of the remote broker.
 	Endpoint string `protobuf:"bytes,2,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
-	// State of the bridge: connecting, connected, stalled, waiting, standby or
-	// stopped. A stalled bridge is connected, but one of the two brokers accepts
+	// State of the bridge: connecting, connected, stalled, waiting, standby,
+	// stopped or removed. Of a removed bridge, only the queue is left. A stalled bridge is connected, but one of the two brokers accepts
 	// no messages. A waiting bridge is waiting for its next connection attempt.
 	// The state standby means that another node runs the bridge.
 	State string `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`
@@ -147,8 +147,13 @@ type Bridge struct {
 	Losses []*BridgeLoss `protobuf:"bytes,11,rep,name=losses,proto3" json:"losses,omitempty"`
 	// Subscriptions that the remote broker has not confirmed on the current connection.
 	MissingSubscriptions []*BridgeSubscription `protobuf:"bytes,12,rep,name=missing_subscriptions,json=missingSubscriptions,proto3" json:"missing_subscriptions,omitempty"`
-	unknownFields        protoimpl.UnknownFields
-	sizeCache            protoimpl.SizeCache
+	// Number of messages that the remote broker has refused. They stay in the
+	// bridge's queue, and are not included in waiting.
+	SetAside uint64 `protobuf:"varint,13,opt,name=set_aside,json=setAside,proto3" json:"set_aside,omitempty"`
+	// Mountpoint of the bridge's topics on this broker.
+	Mountpoint    string `protobuf:"bytes,14,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Bridge) Reset() {
@@ -263,6 +268,20 @@ func (x *Bridge) GetMissingSubscriptions() []*BridgeSubscription {
 		return x.MissingSubscriptions
 	}
 	return nil
+}
+
+func (x *Bridge) GetSetAside() uint64 {
+	if x != nil {
+		return x.SetAside
+	}
+	return 0
+}
+
+func (x *Bridge) GetMountpoint() string {
+	if x != nil {
+		return x.Mountpoint
+	}
+	return ""
 }
 
 // BridgeLoss counts the messages that a bridge has dropped for one reason.
@@ -592,7 +611,7 @@ const file_mqadmin_v1_bridge_proto_rawDesc = "" +
 	"\abridges\x18\x01 \x03(\v2\x12.mqadmin.v1.BridgeR\abridges\x12\x1d\n" +
 	"\awitness\x18\x02 \x01(\bH\x00R\awitness\x88\x01\x01B\n" +
 	"\n" +
-	"\b_witness\"\xbf\x03\n" +
+	"\b_witness\"\xfc\x03\n" +
 	"\x06Bridge\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\bendpoint\x18\x02 \x01(\tR\bendpoint\x12\x14\n" +
@@ -608,7 +627,11 @@ const file_mqadmin_v1_bridge_proto_rawDesc = "" +
 	"\adropped\x18\n" +
 	" \x01(\x04R\adropped\x12.\n" +
 	"\x06losses\x18\v \x03(\v2\x16.mqadmin.v1.BridgeLossR\x06losses\x12S\n" +
-	"\x15missing_subscriptions\x18\f \x03(\v2\x1e.mqadmin.v1.BridgeSubscriptionR\x14missingSubscriptions\"@\n" +
+	"\x15missing_subscriptions\x18\f \x03(\v2\x1e.mqadmin.v1.BridgeSubscriptionR\x14missingSubscriptions\x12\x1b\n" +
+	"\tset_aside\x18\r \x01(\x04R\bsetAside\x12\x1e\n" +
+	"\n" +
+	"mountpoint\x18\x0e \x01(\tR\n" +
+	"mountpoint\"@\n" +
 	"\n" +
 	"BridgeLoss\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x1a\n" +

@@ -353,7 +353,7 @@ type CloseSessionsResult struct {
 	Failures []*NodeFailure `protobuf:"bytes,5,rep,name=failures,proto3" json:"failures,omitempty"`
 	// The call was a dry run.
 	DryRun bool `protobuf:"varint,6,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	// Number of jobs that were deleted because an undeclared group lost its last member.
+	// Number of jobs that became dead letters because an undeclared group lost its last member.
 	DeletedJobs uint64 `protobuf:"varint,7,opt,name=deleted_jobs,json=deletedJobs,proto3" json:"deleted_jobs,omitempty"`
 	// The groups that lose members on this node. Only the response to a request with local_only has
 	// this field.

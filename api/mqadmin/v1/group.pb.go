@@ -1199,7 +1199,7 @@ type GroupJob struct {
 	// Number of failed deliveries.
 	Attempts int64 `protobuf:"varint,7,opt,name=attempts,proto3" json:"attempts,omitempty"`
 	// Why the job is a dead letter: delivery_limit, rejected, session_ended, unconfirmed,
-	// ack_timeout, not_authorized, too_large or operator.
+	// ack_timeout, not_authorized, too_large, operator or no_member.
 	Reason string `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
 	// Client id of the member that last held the dead letter.
 	Member string `protobuf:"bytes,9,opt,name=member,proto3" json:"member,omitempty"`

@@ -355,7 +355,10 @@ type ReadHistoryResponse struct {
 	// Nodes that are down, and whose part was read from their second copy.
 	TakenOverNodes []string `protobuf:"bytes,4,rep,name=taken_over_nodes,json=takenOverNodes,proto3" json:"taken_over_nodes,omitempty"`
 	// Reasons why the history may lack selected messages. Only the first page has them.
-	Warnings      []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Warnings []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// True if the history does not cover the selected period, or if the clocks of the nodes make that doubtful.
+	// The warnings say why. Only the first page has it.
+	Incomplete    bool `protobuf:"varint,6,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -423,6 +426,13 @@ func (x *ReadHistoryResponse) GetWarnings() []string {
 		return x.Warnings
 	}
 	return nil
+}
+
+func (x *ReadHistoryResponse) GetIncomplete() bool {
+	if x != nil {
+		return x.Incomplete
+	}
+	return false
 }
 
 // CopyHistoryRequest selects the messages of a history that meet all given conditions, and names the
@@ -721,7 +731,10 @@ type CopyHistoryResult struct {
 	// Number of messages that left the history, or their node, before the call reached them.
 	Missed uint64 `protobuf:"varint,6,opt,name=missed,proto3" json:"missed,omitempty"`
 	// Number of messages that were not reached because of a failure, whatever their topics.
-	Left          uint64 `protobuf:"varint,7,opt,name=left,proto3" json:"left,omitempty"`
+	Left uint64 `protobuf:"varint,7,opt,name=left,proto3" json:"left,omitempty"`
+	// True if the history does not cover the selected period, if the clocks of the nodes make that doubtful, or
+	// if messages were missed. The warnings of the effect say why.
+	Incomplete    bool `protobuf:"varint,8,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -805,6 +818,13 @@ func (x *CopyHistoryResult) GetLeft() uint64 {
 	return 0
 }
 
+func (x *CopyHistoryResult) GetIncomplete() bool {
+	if x != nil {
+		return x.Incomplete
+	}
+	return false
+}
+
 var File_mqadmin_v1_history_proto protoreflect.FileDescriptor
 
 const file_mqadmin_v1_history_proto_rawDesc = "" +
@@ -848,13 +868,16 @@ const file_mqadmin_v1_history_proto_rawDesc = "" +
 	"page_token\x18\b \x01(\tR\tpageToken\x12\x1d\n" +
 	"\n" +
 	"local_only\x18\t \x01(\bR\tlocalOnlyB\x10\n" +
-	"\x0e_message_topic\"\xf0\x01\n" +
+	"\x0e_message_topic\"\x90\x02\n" +
 	"\x13ReadHistoryResponse\x126\n" +
 	"\bmessages\x18\x01 \x03(\v2\x1a.mqadmin.v1.HistoryMessageR\bmessages\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x123\n" +
 	"\bfailures\x18\x03 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\x12(\n" +
 	"\x10taken_over_nodes\x18\x04 \x03(\tR\x0etakenOverNodes\x12\x1a\n" +
-	"\bwarnings\x18\x05 \x03(\tR\bwarnings\"\xfe\x02\n" +
+	"\bwarnings\x18\x05 \x03(\tR\bwarnings\x12\x1e\n" +
+	"\n" +
+	"incomplete\x18\x06 \x01(\bR\n" +
+	"incomplete\"\xfe\x02\n" +
 	"\x12CopyHistoryRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -878,7 +901,7 @@ const file_mqadmin_v1_history_proto_rawDesc = "" +
 	"\x05event\"?\n" +
 	"\x13CopyHistoryProgress\x12\x12\n" +
 	"\x04done\x18\x01 \x01(\x04R\x04done\x12\x14\n" +
-	"\x05total\x18\x02 \x01(\x04R\x05total\"\xfe\x01\n" +
+	"\x05total\x18\x02 \x01(\x04R\x05total\"\x9e\x02\n" +
 	"\x11CopyHistoryResult\x12*\n" +
 	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\x123\n" +
 	"\bfailures\x18\x02 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\x12(\n" +
@@ -886,7 +909,10 @@ const file_mqadmin_v1_history_proto_rawDesc = "" +
 	"\askipped\x18\x04 \x01(\x04R\askipped\x12\x18\n" +
 	"\aexpired\x18\x05 \x01(\x04R\aexpired\x12\x16\n" +
 	"\x06missed\x18\x06 \x01(\x04R\x06missed\x12\x12\n" +
-	"\x04left\x18\a \x01(\x04R\x04leftB5Z3github.com/mqadmin/mqadmin/api/mqadmin/v1;mqadminv1b\x06proto3"
+	"\x04left\x18\a \x01(\x04R\x04left\x12\x1e\n" +
+	"\n" +
+	"incomplete\x18\b \x01(\bR\n" +
+	"incompleteB5Z3github.com/mqadmin/mqadmin/api/mqadmin/v1;mqadminv1b\x06proto3"
 
 var (
 	file_mqadmin_v1_history_proto_rawDescOnce sync.Once

@@ -203,7 +203,10 @@ type ShowLossesResponse struct {
 	// does not include them.
 	LostDisks []*LostDisk `protobuf:"bytes,7,rep,name=lost_disks,json=lostDisks,proto3" json:"lost_disks,omitempty"`
 	// Nodes that did not respond or failed. The result does not cover them.
-	Failures      []*NodeFailure `protobuf:"bytes,8,rep,name=failures,proto3" json:"failures,omitempty"`
+	Failures []*NodeFailure `protobuf:"bytes,8,rep,name=failures,proto3" json:"failures,omitempty"`
+	// True if the request names a client, and a node no longer knows all of that
+	// client's losses in the period, because too many other clients have lost more.
+	Partial       bool `protobuf:"varint,9,opt,name=partial,proto3" json:"partial,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -292,6 +295,13 @@ func (x *ShowLossesResponse) GetFailures() []*NodeFailure {
 		return x.Failures
 	}
 	return nil
+}
+
+func (x *ShowLossesResponse) GetPartial() bool {
+	if x != nil {
+		return x.Partial
+	}
+	return false
 }
 
 // LostDisk describes a node whose queued messages were lost. The node was
@@ -554,7 +564,7 @@ const file_mqadmin_v1_loss_proto_rawDesc = "" +
 	"mountpoint\x18\x05 \x01(\tR\n" +
 	"mountpoint\x12\x1d\n" +
 	"\n" +
-	"local_only\x18\x06 \x01(\bR\tlocalOnly\"\xe6\x02\n" +
+	"local_only\x18\x06 \x01(\bR\tlocalOnly\"\x80\x03\n" +
 	"\x12ShowLossesResponse\x12(\n" +
 	"\x06losses\x18\x01 \x03(\v2\x10.mqadmin.v1.LossR\x06losses\x12(\n" +
 	"\x06others\x18\x02 \x01(\v2\x10.mqadmin.v1.LossR\x06others\x12\x14\n" +
@@ -564,7 +574,8 @@ const file_mqadmin_v1_loss_proto_rawDesc = "" +
 	"\x0eoutdated_nodes\x18\x06 \x03(\tR\routdatedNodes\x123\n" +
 	"\n" +
 	"lost_disks\x18\a \x03(\v2\x14.mqadmin.v1.LostDiskR\tlostDisks\x123\n" +
-	"\bfailures\x18\b \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"j\n" +
+	"\bfailures\x18\b \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\x12\x18\n" +
+	"\apartial\x18\t \x01(\bR\apartial\"j\n" +
 	"\bLostDisk\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1a\n" +
 	"\bsessions\x18\x02 \x01(\x04R\bsessions\x12.\n" +

@@ -936,7 +936,7 @@ type DisconnectSessionResponse struct {
 	Cleaned bool `protobuf:"varint,2,opt,name=cleaned,proto3" json:"cleaned,omitempty"`
 	// Node that held the session. The field is empty if no node held the session.
 	Node string `protobuf:"bytes,3,opt,name=node,proto3" json:"node,omitempty"`
-	// Number of jobs that were deleted because an undeclared group lost its last member.
+	// Number of jobs that became dead letters because an undeclared group lost its last member.
 	DeletedJobs   uint64 `protobuf:"varint,4,opt,name=deleted_jobs,json=deletedJobs,proto3" json:"deleted_jobs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1282,7 +1282,7 @@ type DisconnectResult struct {
 	// The nodes that failed. If individual sessions could not be disconnected, the list also has an
 	// entry for the first of them, with its node and the error.
 	Failures []*NodeFailure `protobuf:"bytes,5,rep,name=failures,proto3" json:"failures,omitempty"`
-	// Number of jobs that were deleted because an undeclared group lost its last member. With a count,
+	// Number of jobs that became dead letters because an undeclared group lost its last member. With a count,
 	// it omits a group whose members were on several nodes.
 	DeletedJobs   uint64 `protobuf:"varint,6,opt,name=deleted_jobs,json=deletedJobs,proto3" json:"deleted_jobs,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1737,7 +1737,7 @@ type ReauthorizeSessionResponse struct {
 	Removed []string `protobuf:"bytes,1,rep,name=removed,proto3" json:"removed,omitempty"`
 	// Filters whose subscription was replaced.
 	Replaced []string `protobuf:"bytes,2,rep,name=replaced,proto3" json:"replaced,omitempty"`
-	// Number of jobs that were deleted because an undeclared group lost its last member.
+	// Number of jobs that became dead letters because an undeclared group lost its last member.
 	DeletedJobs   uint64 `protobuf:"varint,3,opt,name=deleted_jobs,json=deletedJobs,proto3" json:"deleted_jobs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
