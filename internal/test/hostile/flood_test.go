@@ -163,7 +163,7 @@ func TestFloods(t *testing.T) {
 // TestSlowReaders: subscribers that never read, or a byte at a time, use the memory of
 // max_online_messages, and delay neither publisher nor others.
 func TestSlowReaders(t *testing.T) {
-	s := serve(t)
+	s := serve(t, "max_online_messages = 1000") // without a count, their publisher would have to wait
 	p := startProbe(t, s.addr)
 	before := measure()
 	const size, limit = 1 << 10, 1000
