@@ -67,7 +67,6 @@ func (s *Server) readConfig(dir string, settings []string) (*config.Config, erro
 		"data_dir = '" + filepath.Join(dir, "data") + "'", "run_dir = '" + dir + "'", "log_dir = '" + dir + "'",
 		"plugins.vmq_passwd = off", "plugins.vmq_acl = off",
 		"topic_max_depth = 0", "max_client_id_size = 65535", // as in mochi
-		"max_online_messages = auto", "max_offline_messages = auto", "retry_interval = 0", // as in the file of broker init
 	}
 	for _, m := range mapOptions(s.Options) {
 		defaults = append(defaults, m.setting+" = "+m.value)

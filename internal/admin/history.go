@@ -104,7 +104,8 @@ func (v groupService) ReadHistory(ctx context.Context, req *pb.ReadHistoryReques
 		resp.NextPageToken += "." + strconv.FormatInt(end.UnixMicro(), 16)
 	}
 	if req.GetPageToken() == "" {
-		resp.Warnings = groupstats.WarnOfReach(g.figures, period.Since)
+		resp.Warnings = v.listDoubts(ctx, g, period)
+		resp.Incomplete = len(resp.GetWarnings()) > 0
 	}
 	if l := limitsOf(ctx); l.MaxBytes > 0 && proto.Size(resp) > l.MaxBytes {
 		return nil, l.Refuse("the messages", "request fewer rows, or use the operator role")

@@ -68,6 +68,7 @@ func (c historyCopy) runOnNodes(ctx context.Context) (*pb.CopyHistoryResult, err
 	if groupstats.IsHistory(target) {
 		return nil, invalidArgument("to", fmt.Sprintf("the group %.200q is a history; copy the messages to a group that can have workers", groupspec.KeyOf(target)))
 	}
+	doubts := c.v.listDoubts(ctx, from, c.period)
 	c.req = proto.CloneOf(c.req)
 	c.req.Name, c.req.Topic, c.req.Mountpoint = from.Name, from.Filter, from.Mountpoint
 	c.req.ToTopic, c.req.LocalOnly = target.GetTopic(), true
@@ -81,7 +82,8 @@ func (c historyCopy) runOnNodes(ctx context.Context) (*pb.CopyHistoryResult, err
 		return c.runOn(ctx, name)
 	}))
 	sum := c.sumResults(parts, failures)
-	sum.Effect.Warnings = append(groupstats.WarnOfReach(from.figures, c.period.Since), listCopyWarnings(sum, failures)...)
+	sum.Effect.Warnings = append(doubts, listCopyWarnings(sum, failures)...)
+	sum.Incomplete = len(doubts) > 0 || sum.GetMissed() > 0
 	return sum, nil
 }
 

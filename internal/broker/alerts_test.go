@@ -68,7 +68,7 @@ func listAlertCases(t *testing.T) []alertCase {
 			l.loseJob()
 			l.awaitMetric("group_dead_letters_full")
 		}},
-		{name: "interrupted worker", alerts: "GroupJobsUnconfirmed", cause: (*alertLab).interruptWorker},
+		{name: "interrupted worker", alerts: "GroupHasDeadLetters GroupJobsUnconfirmed", cause: (*alertLab).interruptWorker},
 		{name: "sink", alerts: "SinkUnavailable", cause: func(l *alertLab) { addBrokenSink(l.t, l.Broker) }},
 		{name: "failing worker", alerts: "GroupWorkerFailing", cause: (*alertLab).failWorker},
 		{name: "webhook", alerts: "LoginsFailBehindBroker", continues: true, settings: webhookLines(hangUp.URL), cause: logIn},

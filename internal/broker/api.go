@@ -49,7 +49,7 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 		Plugins:      adapter.Plugins{All: b.pluginStates, Turn: b.switchPlugin},
 		Webhooks:     adapter.Webhooks{Find: func() *webhooks.Plugin { return findRunning[*webhooks.Plugin](b) }},
 		Scripts:      adapter.Scripts{Find: func() *lua.Engine { return findRunning[*lua.Engine](b) }},
-		Bridges:      adapter.Bridges{Name: b.name, Find: b.bridgeSet},
+		Bridges:      adapter.Bridges{Name: b.name, Find: b.bridgeSet, ListRemoved: b.bridgeSessions.listRemoved},
 		Logs:         adapter.Logs{Log: b.log, Settings: settings},
 		Certificates: adapter.Certificates{Secrets: b.listSecrets, ReloadFiles: b.reloadSecrets},
 		Console:      consoleLinks{b},

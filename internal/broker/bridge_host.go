@@ -111,7 +111,20 @@ func (h bridgeHost) Subscriptions(id message.SessionID) []message.Subscription {
 // Waiting implements bridge.Broker.
 func (h bridgeHost) Waiting(id message.SessionID) int {
 	i, _ := h.b.queues.Info(id)
-	return i.Pending + i.Inflight
+	return i.Pending + i.Inflight - i.SetAside
+}
+
+// CountSetAside implements bridge.Broker.
+func (h bridgeHost) CountSetAside(id message.SessionID) int {
+	i, _ := h.b.queues.Info(id)
+	return i.SetAside
+}
+
+// RetrySetAside implements bridge.Broker.
+func (h bridgeHost) RetrySetAside(id message.SessionID) {
+	if q := h.b.queues.Get(id); q != nil {
+		q.RetrySetAside()
+	}
 }
 
 // IsIncomplete implements bridge.Broker.

@@ -31,7 +31,7 @@ func TestNewDenyRuleAppliesToWaitingMessages(t *testing.T) {
 			b.applyDenyRules()
 			own.consume("open", "open")
 			member.consume("open", "open")
-			poll.Until(t, "the denied jobs are dropped, as no member may read them", func() bool { return b.groups.Reports()[0].Dropped == 2 })
+			poll.Until(t, "the jobs that no member may read are dead letters", func() bool { return b.groups.Reports()[0].Dead == 2 })
 			eve, _ := b.join("eve", "eve", expiry)
 			eve.write(&packet.Subscribe{PacketID: 1, Subscriptions: b.router.Subscriptions(message.SessionID{ClientID: "member"})})
 			eve.read() // SUBACK

@@ -55,15 +55,20 @@ func TestSysTopics(t *testing.T) {
 						want["$SYS/"+b.name+"/"+strings.ReplaceAll(v.Name, "_", "/")] = true
 					}
 				}
-				// One that may not publish there, and one with a filter without $.
+				// A filter that begins with a wildcard matches none of them.
 				other := dialClient(t, "tcp", addressOf(t, b, "listener.tcp.default"))
 				if r := other.connect(version, "other", "", ""); r.Failed() {
 					t.Fatal(r)
 				}
 				other.watch("#", "+/+/mqtt/#")
 				forged := "$SYS/" + b.name + "/forged"
-				other.write(&packet.Publish{Topic: forged, Payload: []byte("1"), QoS: 1, PacketID: 9})
-				if ack, ok := other.read().(*packet.Ack); !ok || ack.Kind != packet.TypePuback || version == 5 && ack.Reason != packet.NotAuthorized {
+				forger := dialClient(t, "tcp", addressOf(t, b, "listener.tcp.default"))
+				if r := forger.connect(version, "forger", "", ""); r.Failed() {
+					t.Fatal(r)
+				}
+				forger.write(&packet.Publish{Topic: forged, Payload: []byte("1"), QoS: 1, PacketID: 9})
+				// MQTT 3 can refuse only by closing the connection.
+				if ack, ok := forger.read().(*packet.Ack); ok != (version == 5) || ok && ack.Reason != packet.NotAuthorized {
 					t.Errorf("PUBLISH to $SYS is answered with %+v", ack)
 				}
 				for len(want) > 0 {

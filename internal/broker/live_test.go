@@ -91,7 +91,7 @@ func bridgeLiveCases() map[string]liveCase {
 	}
 	options := map[string]string{
 		"": "127.0.0.1:2", ".cleansession": "on", ".client_id": "me", ".inet_version": "inet6", ".keepalive_interval": "7",
-		".max_outgoing_buffered_messages": "9", ".mountpoint": "mp", ".mqtt_version": "5", ".password": "secret", ".restart_timeout": "7",
+		".max_outgoing_buffered_messages": "9", ".mountpoint": "mp", ".mqtt_version": "4", ".password": "secret", ".restart_timeout": "7",
 		".topic.$topic_id": "a in", ".try_private": "off", ".username": "user",
 		".max_inflight_messages": "7", ".max_message_rate": "7", ".answer_timeout": "7", ".max_attempts": "7",
 	}
@@ -144,7 +144,7 @@ func liveCases(dir string) map[string]liveCase {
 		"allow_unsubscribe_during_netsplit":     atConnect("on", "AllowUnsubscribe"),
 		"authentication_max_rounds":             atConnect("3", "AuthMaxRounds"),
 		"authentication_methods":                atConnect("SCRAM-SHA-256", "AuthMethods"),
-		"disconnect_on_unauthorized_publish_v3": atConnect("on", "DisconnectUnauthorizedV3"),
+		"disconnect_on_unauthorized_publish_v3": atConnect("off", "DisconnectUnauthorizedV3"),
 		"max_client_id_size":                    atConnect("23", "MaxClientIDSize"),
 		"max_connect_size":                      atConnect("1KB", "MaxConnectSize"),
 		"max_inflight_messages":                 atConnect("7", "MaxInflight"),
@@ -161,6 +161,7 @@ func liveCases(dir string) map[string]liveCase {
 		"max_declared_groups":                   {"9", func(b *Broker) any { return b.live.Config().Int("max_declared_groups") }},
 		"max_dead_letters":                      {"9", func(b *Broker) any { return b.routing.Load().Groups.MaxDeadLetters }},
 		"max_dead_letter_bytes":                 {"9MB", func(b *Broker) any { return b.routing.Load().Groups.MaxDeadLetterBytes }},
+		"undeclared_dead_letter_expiry":         {"9m", func(b *Broker) any { return b.routing.Load().Groups.UndeclaredDeadExpiry }},
 		"shared_subscription_look_ahead":        {"9", func(b *Broker) any { return b.routing.Load().Groups.LookAhead }},
 		"shared_subscription_overflow":          {"refuse", func(b *Broker) any { return b.routing.Load().Groups.Refuses }},
 		"queue_overflow":                        {"refuse", func(b *Broker) any { return b.routing.Load().QueuesRefuse }},

@@ -74,8 +74,9 @@ func sessionSettings(c *config.Config) *session.Settings {
 			OverrideMaxOnline: c.Flag("override_max_online_messages"),
 			RetryInterval:     c.Duration("retry_interval"),
 
-			OnlineFollowsDisk:   c.IsAuto("max_online_messages"),
-			OfflineFollowsDisk:  c.IsAuto("max_offline_messages"),
+			HasAutoOnline:       c.IsAuto("max_online_messages"),
+			HasAutoOffline:      c.IsAuto("max_offline_messages"),
+			HasAutoOnlineBytes:  !c.IsSet("max_online_bytes"),
 			HasLiveOfflineCount: true,
 			HasLiveOfflineBytes: true,
 		},

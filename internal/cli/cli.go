@@ -180,7 +180,7 @@ func newTree(f *command.Factory) *cobra.Command {
 	root.SetUsageFunc(func(cmd *cobra.Command) error { help(cmd, f.IO.Err, measureHelpRoom(f.IO)); return nil })
 	root.SetFlagErrorFunc(flagError)
 	globals(f, root)
-	kv.ExtendDurations(root.PersistentFlags())
+	kv.ExtendFlags(root.PersistentFlags())
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
 		f.TimeoutSet = root.PersistentFlags().Changed("timeout")
 		if f.TimeoutSet && f.Timeout <= 0 {

@@ -162,6 +162,7 @@ func TestFollowingMessagesOnAPair(t *testing.T) {
 	shop := connectDevice(t, a, newHello("shop", true))
 
 	t.Run("fates", func(t *testing.T) {
+		const tooLarge = "the message is too large to be retained; see max_retained_message_size"
 		for _, c := range []struct {
 			publish packet.Publish
 			want    []string
@@ -181,10 +182,10 @@ func TestFollowingMessagesOnAPair(t *testing.T) {
 				packet.Publish{Topic: "state", QoS: 1, Retain: true, Payload: []byte("on")},
 				[]string{"payload: on", "matched by nobody", `given to group "past" for "state"`, "retained"},
 			},
-			{packet.Publish{Topic: "state", QoS: 1, Retain: true, Payload: []byte("far too long")}, []string{"refused: the message is too large to be retained"}},
+			{packet.Publish{Topic: "state", QoS: 1, Retain: true, Payload: []byte("far too long")}, []string{"refused: " + tooLarge}},
 			{
 				packet.Publish{Topic: "state", Retain: true, Payload: []byte("far too long")},
-				[]string{"not retained: the message is too large to be retained; see max_retained_message_size"},
+				[]string{"not retained: " + tooLarge},
 			},
 			{packet.Publish{Topic: "small", QoS: 1}, []string{`given to group "small" for "small" (no worker)`}},
 			{packet.Publish{Topic: "small", QoS: 1}, []string{"refused: the group $share/small/small is full; try again later"}},
@@ -215,8 +216,8 @@ func TestFollowingMessagesOnAPair(t *testing.T) {
 	t.Run("unmatched", func(t *testing.T) {
 		connectDevice(t, b, newHello("till", false)).publish(packet.Publish{Topic: "Jobs/invoice", QoS: 2})
 		shop.publish(packet.Publish{Topic: "/plant/7", QoS: 1})
-		const want = "Jobs/invoice\t2\t$share/billing/jobs/#\tcase\nstate\t2\t\t\n/plant/7\t1\tplant/#\tslash\n"
-		if got := run(t, b, "unmatched", "show", "--no-headers"); !strings.HasPrefix(got, want) || !strings.HasSuffix(got, ": 5\n") {
+		const want = "Jobs/invoice\t2\t$share/billing/jobs/#\tcase\n/plant/7\t1\tplant/#\tslash\nstate\t1\t\t\n"
+		if got := run(t, b, "unmatched", "show", "--no-headers"); !strings.HasPrefix(got, want) || !strings.HasSuffix(got, ": 4\n") {
 			t.Errorf("got:\n%swant:\n%s", got, want)
 		}
 		if got := run(t, a, "losses", "show", "by=topic"); strings.Contains(got, "Jobs") {

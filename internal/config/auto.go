@@ -1,30 +1,21 @@
 package config
 
 const (
-	// Auto is the value of a limit that follows the size of the disk.
+	// Auto is the value of a limit that follows the room on the disks and in memory.
 	Auto = "auto"
 	// ReservedSpace is the key of the disk space that is kept for short queues.
 	ReservedSpace = "message_store.reserved_space"
+	// autoQueueLimit applies to QoS 0 messages, whose publishers cannot be refused.
+	autoQueueLimit = 1000
 )
 
-// ListAutoKeys returns the settings that are Auto in a new installation. Their defaults differ, so that an existing file keeps its meaning.
-func ListAutoKeys() []string {
-	return []string{"max_online_messages", "max_offline_messages", ReservedSpace}
-}
+// IsAuto reports whether a limit follows the available room.
+func (c *Config) IsAuto(key string) bool { return c.String(key) == Auto }
 
-// IsAuto reports whether a limit follows the size of the disk.
-func (c *Config) IsAuto(key string) bool {
-	if key == ReservedSpace && c.entries[key] == nil { // otherwise nothing would limit such queues
-		return c.IsAuto("max_online_messages") || c.IsAuto("max_offline_messages")
-	}
-	return c.String(key) == Auto
-}
-
-// QueueLimit returns a number of messages. For Auto it is the default, which applies wherever the disk cannot take them.
+// QueueLimit returns a number of messages. For Auto it is the limit for QoS 0.
 func (c *Config) QueueLimit(key string) int {
-	if !c.IsAuto(key) {
-		return c.Int(key)
+	if c.IsAuto(key) {
+		return autoQueueLimit
 	}
-	s, _, _ := c.value(key)
-	return c.defaultOf(s).(int)
+	return c.Int(key)
 }

@@ -2,18 +2,29 @@ package config
 
 import "testing"
 
-func TestAutoLimits(t *testing.T) {
-	for text, want := range map[string]bool{
-		"": false, "max_offline_messages = -1": false, "max_offline_messages = auto": true,
-		"max_offline_messages = auto\nmessage_store.reserved_space = 0": false,
-	} {
-		c, err := Parse("broker.conf", []byte(text), Options{})
-		if err != nil || c.IsAuto(ReservedSpace) != want || c.IsAuto("max_online_messages") {
-			t.Errorf("%q: want an automatic reserve: %v; error: %v", text, want, err)
+func TestEveryFileHasTheSameDefaults(t *testing.T) {
+	withoutFile, err := Default(Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, c := range map[string]*Config{"no file": withoutFile, "an empty file": parse(t, ""), "a short file": parse(t, "allow_anonymous = on")} {
+		for _, key := range []string{"max_online_messages", "max_offline_messages", ReservedSpace} {
+			if !c.IsAuto(key) {
+				t.Errorf("with %s, %s is %s, want auto", name, key, c.String(key))
+			}
+		}
+		if got := c.Duration("retry_interval"); got != 0 {
+			t.Errorf("with %s, retry_interval is %v, want 0", name, got)
 		}
 	}
-	c, err := Default(Options{Environ: []string{"BROKER_MAX_OFFLINE_MESSAGES=7"}})
-	if err != nil || !c.IsAuto("max_online_messages") || c.QueueLimit("max_online_messages") != 1000 || c.QueueLimit("max_offline_messages") != 7 {
-		t.Errorf("wrong limits without a file; error: %v", err)
+}
+
+func TestChosenLimitIsNotAuto(t *testing.T) {
+	c := parse(t, "max_offline_messages = 7")
+	if c.IsAuto("max_offline_messages") || c.QueueLimit("max_offline_messages") != 7 || c.QueueLimit("max_online_messages") != 1000 {
+		t.Errorf("the limits are %d offline and %d online", c.QueueLimit("max_offline_messages"), c.QueueLimit("max_online_messages"))
+	}
+	if !c.IsAuto(ReservedSpace) {
+		t.Error("a chosen limit has turned the reserve off")
 	}
 }

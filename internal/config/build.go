@@ -68,7 +68,6 @@ func (b *builder) build(statements []statement, file string) (*Config, error) {
 	for _, key := range keys {
 		b.parse(b.c.entries[key])
 	}
-	b.chooseShippedValues()
 	b.defaultListeners()
 	b.resolveListeners()
 	b.warnOfUnreachableNode()
@@ -154,6 +153,11 @@ func (b *builder) chooseDirectories(file string) {
 // parse reads the text of e.
 func (b *builder) parse(e *entry) {
 	if e.bad {
+		return
+	}
+	if err := e.checkUnit(); err != nil {
+		e.bad = true
+		b.report.add(e.valueAt, "%s: %v", e.key, err)
 		return
 	}
 	v, err := e.set.parse(e.value)

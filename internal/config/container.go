@@ -89,7 +89,6 @@ func (k *container) readFiles() {
 				return strings.Repeat("\n", strings.Count(block, "\n")) // later lines keep their numbers
 			})
 		}
-		k.forgetShippedValues()
 		k.applyStatements(r.file(name, []byte(text)))
 	}
 	k.readErlangFiles(k.path("etc"))

@@ -4,8 +4,11 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
+
+	"github.com/mqadmin/mqadmin/internal/base/textfile"
 )
 
 // Live holds the settings in force: those of the file, and over them those that were set at
@@ -120,7 +123,7 @@ func (l *Live) Share(all map[string]string) error {
 		if old, had := l.shared[key]; had && old == all[key] {
 			continue
 		}
-		c, err := after.With(key, all[key], true)
+		c, err := after.With(key, convertStored(key, all[key]), true)
 		if err != nil {
 			errs = append(errs, err)
 			continue
@@ -155,4 +158,16 @@ func (l *Live) apply(c *Config) {
 	for _, fn := range l.followers {
 		fn(before, c)
 	}
+}
+
+// convertStored returns a value with the meaning that it had when the cluster stored it, in a spelling that is still accepted.
+func convertStored(key, value string) string {
+	switch s, ok := lookup(canonicalKey(key)); {
+	case !ok:
+	case (&entry{set: s, value: value}).checkUnit() != nil:
+		return value + "s"
+	case s.Form == fixedPatterns && slices.ContainsFunc(textfile.SplitList(value), isMistakenFilter):
+		return strings.Join(slices.DeleteFunc(textfile.SplitList(value), isMistakenFilter), ", ")
+	}
+	return value
 }

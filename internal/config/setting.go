@@ -35,6 +35,16 @@ const (
 // topicPatterns is the Form of settings that checkPatterns checks.
 const topicPatterns = "topic filters, separated by commas; quote the value if it contains #, which otherwise starts a comment: 'a/#, b/+'"
 
+// fixedPatterns is the Form of settings that checkFixedPatterns checks.
+const fixedPatterns = "topic filters, separated by commas, without brackets, $share or $queue; " +
+	"quote the value if it contains #, which otherwise starts a comment: 'a/#, b/+'"
+
+// IsList reports whether the value of a setting has elements that commas separate.
+func IsList(key string) bool {
+	s, ok := lookup(canonicalKey(key))
+	return ok && (s.Type == TypeList || strings.Contains(s.Form, "separated by commas"))
+}
+
 // Unit is the unit of a TypeDuration setting for numbers without one.
 type Unit uint8
 

@@ -57,7 +57,7 @@ func bridgeOptions(bridgeType string) []Setting {
 		{
 			Key: ".topic.$topic_id",
 			Doc: "A forwarding rule: PATTERN [out|in|both] [QOS] [retain] [LOCAL_PREFIX REMOTE_PREFIX]. " +
-				"Specify both LOCAL_PREFIX and REMOTE_PREFIX, or omit both. Write $empty for an empty prefix. " +
+				"Without QOS, each message keeps its own. Specify both LOCAL_PREFIX and REMOTE_PREFIX, or omit both. Write $empty for an empty prefix. " +
 				"An asterisk (*) at the end of the pattern is treated as the MQTT wildcard #.",
 		},
 		{
@@ -70,8 +70,8 @@ func bridgeOptions(bridgeType string) []Setting {
 				"The bridge variant tells the remote broker not to send the bridge's own messages back.",
 		},
 		{
-			Key: ".mqtt_version", Type: TypeEnum, Words: []string{"3", "4", "5"}, Default: "3",
-			Doc: "The MQTT version: 3 is MQTT 3.1, 4 is MQTT 3.1.1, and 5 is MQTT 5.",
+			Key: ".mqtt_version", Type: TypeEnum, Words: []string{"3", "4", "5"}, Default: "5",
+			Doc: "The MQTT version that the bridge tries first: 3 is MQTT 3.1, 4 is MQTT 3.1.1, and 5 is MQTT 5.",
 		},
 		{
 			Key: ".max_outgoing_buffered_messages", Type: TypeInt, Min: 0, Max: atLeast, Default: "0",
@@ -97,9 +97,9 @@ func bridgeOptions(bridgeType string) []Setting {
 		{
 			Key: ".max_attempts", Type: TypeInt, Min: 3, Max: 1000, Default: "5",
 			Doc: "How many times the bridge tries to send a message that the remote broker refuses. " +
-				"After the last attempt, the bridge drops the message. " +
+				"After the last attempt, the bridge sets the message aside in its queue. " +
 				"If the remote broker reports an exceeded quota, the bridge makes twice as many attempts. " +
-				"The bridge drops a refused message only if the remote broker is accepting other messages.",
+				"The bridge sets a message aside only if the remote broker is accepting other messages.",
 		},
 		{
 			Key: ".pubrel_queue_ratio", Type: TypePercent, Min: 0, Max: 100, Default: "0", Status: NoEffect, Reason: stored,

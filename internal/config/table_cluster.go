@@ -377,10 +377,9 @@ func checkMemoryBudget(v any) bool {
 
 func reservedSpaceSetting() Setting {
 	return Setting{
-		Key: ReservedSpace, Type: TypeBytes, Words: []string{Auto}, Default: "0", Runtime: true,
+		Key: ReservedSpace, Type: TypeBytes, Words: []string{Auto}, Default: Auto, Runtime: true,
 		Doc: "The disk space, in addition to message_store.min_free_space, that the largest backlogs leave to the short queues. " +
 			"It applies to the disk of this node and to that of its second copy. The value `auto` is 5 % of the disk, between 64MB and 4GB, " +
-			"and never more than a quarter of the disk. With 0, one backlog can fill the disk. " +
-			"If this is not set, it is `auto` while max_online_messages or max_offline_messages is.",
+			"and never more than a quarter of the disk. With 0, one backlog can fill the disk.",
 	}
 }

@@ -36,20 +36,19 @@ func flowControlSettings() []Setting {
 				"When a client reaches this limit, the broker pauses reading from the client's connection.",
 		},
 		{
-			Key: "max_online_messages", Type: TypeInt, Min: -1, Max: atLeast, Words: []string{Auto}, Default: "1000", Runtime: true, Connect: true,
+			Key: "max_online_messages", Type: TypeInt, Min: -1, Max: atLeast, Words: []string{Auto}, Default: Auto, Runtime: true, Connect: true,
 			Doc: "The maximum number of queued messages for a connected client, not counting the messages in flight. " +
 				"The value -1 means no limit. With the value 0, every message that would have to be queued is dropped. " +
 				"On each node, a shared group that is not declared holds as many messages as the queues of all its members together. " +
-				"With `auto`, durable sessions and groups keep QoS 1 and 2 messages while the disks have room, and the limit for all other messages is 1000. " +
-				"New configuration files have `auto`, and so has a broker without a file.",
+				"With `auto`, no QoS 1 or 2 message is dropped: its publisher waits when the disk or the memory has no room. The limit for QoS 0 is then 1000.",
 		},
 		{
-			Key: "max_offline_messages", Type: TypeInt, Min: -1, Max: atLeast, Words: []string{Auto}, Default: "1000", Runtime: true,
+			Key: "max_offline_messages", Type: TypeInt, Min: -1, Max: atLeast, Words: []string{Auto}, Default: Auto, Runtime: true,
 			Doc: "The maximum number of queued messages for an offline client. The value -1 means no limit. " +
 				"With the value 0, no messages are queued for offline clients. For `auto` and for shared groups, see max_online_messages.",
 		},
 		{
-			Key: "online_only_topics", Form: topicPatterns, check: checkFixedPatterns, Runtime: true,
+			Key: "online_only_topics", Form: fixedPatterns, check: checkFixedPatterns, Runtime: true,
 			Doc: "Messages on these topics are not queued for offline clients, regardless of their QoS. " +
 				"The metric queue_message_unhandled counts the messages that are not queued. " +
 				"Connected clients receive messages on these topics as usual. " +
@@ -60,7 +59,8 @@ func flowControlSettings() []Setting {
 			Doc: "The maximum total size of the messages that the broker holds in memory for one connected client; 0 means no limit. " +
 				"The limit covers both queued and in-flight messages. " +
 				"When the limit is reached, further QoS 1 and 2 messages of a durable session wait on disk. " +
-				"The broker drops any other message that does not fit within the limit, and counts it in the metric queue_message_drop_bytes. " +
+				"Those of a clean session make their publishers wait, unless you have set this limit; see queue_overflow. " +
+				"The broker drops QoS 0 messages that do not fit, and counts them in the metric queue_message_drop_bytes. " +
 				"The broker always accepts at least one message for a client, even if that message is larger than the limit.",
 		},
 		{
@@ -126,8 +126,9 @@ func overloadSettings() []Setting {
 			Key: "memory_budget", Type: TypeBytes, Words: []string{"auto"}, Default: "auto", Form: "auto, or a size of at least 128MB", check: checkMemoryBudget,
 			Doc: "The memory that the node may use. The value `auto` is 80 % of GOMEMLIMIT, the cgroup's limit or the machine's memory, " +
 				"whichever is lowest, and follows a limit that changes while the node runs. " +
-				"Close to the budget, the node slows down publishers, drops waiting messages that are not on disk " +
-				"from its largest queues, and finally refuses new sessions and large messages. No packet may exceed a sixteenth of the budget.",
+				"Close to the budget, the node slows down publishers, and its largest queues drop QoS 0 messages and stop growing. " +
+				"Finally it disconnects the clean sessions with the largest queues, and refuses new sessions and large messages. " +
+				"No packet may exceed a sixteenth of the budget.",
 		},
 		{
 			Key: "max_bans", Type: TypeInt, Min: 0, Max: atLeast, Default: "10000", Runtime: true,
@@ -147,7 +148,13 @@ func jobSettings() []Setting {
 			Key: "max_dead_letters", Type: TypeInt, Min: 0, Max: atLeast, Default: "10000", Runtime: true,
 			Doc: "The maximum number of dead letters that a node keeps for each shared group. At this limit, a group that refuses publishers " +
 				"when it is full sends no more jobs to the members on that node. Any other group deletes its oldest dead letters. " +
-				"With 0, no group keeps dead letters.",
+				"With 0, no group keeps dead letters. The default does not apply to groups that are not declared.",
+		},
+		{
+			Key: "undeclared_dead_letter_expiry", Type: TypeDuration, Unit: Seconds, Words: []string{"never"}, Default: "7d", Runtime: true,
+			Form: lifetimeForm, check: checkLifetime,
+			Doc: "How long the dead letters of a shared group that is not declared are kept while the group has no members. " +
+				"The time of each letter begins when it is made. All of them stay for ten minutes after the last member has left.",
 		},
 		{
 			Key: "max_dead_letter_bytes", Type: TypeBytes, Default: "1GB", Runtime: true,
@@ -167,12 +174,14 @@ func jobSettings() []Setting {
 		{
 			Key: "shared_subscription_overflow", Type: TypeEnum, Words: []string{"drop", "refuse"}, Default: "drop", Runtime: true,
 			Doc: "What the broker does with a QoS 1 or 2 message for a full shared group that is not declared. With `refuse`, the publisher " +
-				"waits for up to `overflow_wait` and is then refused. On each node, such a group holds as much as the queues of all its members could.",
+				"waits for up to `overflow_wait` and is then refused. On each node, such a group holds as much as the limits that you have set " +
+				"allow the queues of all its members.",
 		},
 		{
 			Key: "queue_overflow", Type: TypeEnum, Words: []string{"drop", "refuse"}, Default: "drop", Runtime: true,
-			Doc: "What the broker does with a QoS 1 or 2 message for a client whose queue is full. With `refuse`, the publisher waits for up to " +
-				"`overflow_wait` and is then refused, so one slow or offline client stops its topics for all subscribers. " +
+			Doc: "What the broker does with a QoS 1 or 2 message for a client whose queue has reached a limit that you have set. " +
+				"With `refuse`, the publisher waits for up to `overflow_wait` and is then refused, " +
+				"so one slow or offline client stops its topics for all subscribers. " +
 				"Messages that other nodes have already accepted are kept, and can exceed the limit of the queue.",
 		},
 		{

@@ -3,12 +3,15 @@ package config
 import (
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/textfile"
 )
 
 func jwtSettings() []Setting {
-	list := "a comma-separated list of names"
+	list := "names, separated by commas"
 	rows := []Setting{
 		{
 			Key: "key_file", Type: TypeFile,
@@ -118,7 +121,17 @@ func checkKeyURL(v any) bool {
 }
 
 // checkFixedPatterns is checkPatterns for settings without placeholders, which would match no topic.
-func checkFixedPatterns(v any) bool { return !strings.Contains(v.(string), "%{") && checkPatterns(v) }
+func checkFixedPatterns(v any) bool {
+	return !strings.Contains(v.(string), "%{") && checkPatterns(v) && !slices.ContainsFunc(textfile.SplitList(v.(string)), isMistakenFilter)
+}
+
+// isMistakenFilter reports whether a filter is the value of a flag, the end of a list in brackets, or a subscription. It would
+// match none of the topics that are meant.
+func isMistakenFilter(filter string) bool {
+	isFlag := slices.Contains([]string{on, off, "true", "false"}, strings.ToLower(filter))
+	isBracketed := strings.HasPrefix(filter, "[") || strings.HasSuffix(filter, "]") && !strings.Contains(filter, "[")
+	return isFlag || isBracketed || strings.HasPrefix(filter, "$share/") || strings.HasPrefix(filter, "$queue/")
+}
 
 // claimPlaceholder matches %{claim}. The name of a claim may be a URL, with slashes.
 var claimPlaceholder = regexp.MustCompile(`%\{[^{}]+\}`)

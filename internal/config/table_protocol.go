@@ -98,7 +98,7 @@ func protocolSettings() []Setting {
 				"After an upgrade, the setting has no effect until you run `mqadmin cluster finalize`.",
 		},
 		{
-			Key: "origin_properties", Form: topicPatterns, check: checkFixedPatterns, Runtime: true,
+			Key: "origin_properties", Form: fixedPatterns, check: checkFixedPatterns, Runtime: true,
 			Doc: "On these topics, the broker adds the user properties origin-client-id, origin-username and origin-time to each message. " +
 				"It removes properties of those names that the publisher has sent. " +
 				"After an upgrade, the setting has no effect until you run `mqadmin cluster finalize`.",
@@ -110,10 +110,10 @@ func protocolSettings() []Setting {
 				"After this time the broker disconnects the client, and removes the subscription when the client reconnects.",
 		},
 		{
-			Key: "disconnect_on_unauthorized_publish_v3", Type: TypeFlag, Default: off, Runtime: true, Connect: true,
-			Doc: "Close the connection of an MQTT 3.1 client that publishes to a forbidden topic, instead of acknowledging and " +
-				"dropping the message. Regardless of this setting, publishing to a forbidden topic always closes an MQTT 3.1.1 " +
-				"connection and never closes an MQTT 5 connection.",
+			Key: "disconnect_on_unauthorized_publish_v3", Type: TypeFlag, Default: on, Runtime: true, Connect: true,
+			Doc: "Close the connection of an MQTT 3.1 client that publishes to a forbidden topic, and of any MQTT 3 client that publishes " +
+				"at QoS 1 or 2 to a topic of the broker. With `off`, such a message is acknowledged and dropped. " +
+				"Publishing to a forbidden topic always closes an MQTT 3.1.1 connection, and never closes an MQTT 5 connection.",
 		},
 	}, sizeSettings()...)
 }
@@ -122,19 +122,16 @@ func protocolSettings() []Setting {
 func sizeSettings() []Setting {
 	return append([]Setting{
 		{
-			Key: "max_retained_message_size", Type: TypeBytes, Default: "1MB", Runtime: true,
+			Key: "max_retained_message_size", Type: TypeBytes, Default: "0", Runtime: true,
 			Doc: "The maximum payload size of a retained message. " +
 				"With the value 0, a retained message may be up to 32 MB, including its topic and properties. " +
-				"A message that exceeds the limit is not retained, and is counted in a metric. " +
-				"If an MQTT 5 client publishes an oversized retained message with QoS 1 or 2, the broker refuses the message with reason code 0x97. " +
-				"If the oversized message has QoS 0 or comes from an MQTT 3 client, the broker still delivers it to the current subscribers, " +
-				"and deletes the topic's retained message.",
+				"The broker refuses a larger message of QoS 1 or 2. At QoS 0, it delivers the message to the current subscribers without retaining it. " +
+				"The topic keeps its former retained message in both cases.",
 		},
 		{
 			Key: "max_retained_bytes", Type: TypeBytes, Words: []string{infinity}, Default: "1GB", Runtime: true,
 			Doc: "The maximum size of all retained messages together, including large payloads, which are kept on disk. " +
-				"When the limit is reached, the broker still delivers messages on new topics, but does not retain them, and counts them in a metric. " +
-				"Updates of existing topics may use a tenth more. An update that does not fit deletes the topic's retained message.",
+				"Updates of existing topics may use a tenth more. A message that does not fit is treated like one above max_retained_message_size.",
 		},
 		{
 			Key: "max_retained_memory", Type: TypeBytes, Words: []string{"auto", infinity}, Default: "auto", Runtime: true,

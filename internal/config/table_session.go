@@ -28,11 +28,10 @@ func sessionSettings() []Setting {
 				"With balance, each message goes to only one connection, and the connections take turns.",
 		},
 		{
-			Key: "retry_interval", Type: TypeDuration, Unit: Seconds, Default: "20", Runtime: true, Connect: true,
+			Key: "retry_interval", Type: TypeDuration, Unit: Seconds, Default: "0", Runtime: true, Connect: true,
 			Doc: "How long the broker waits before it resends an unacknowledged QoS 1 or 2 packet to an MQTT 3.1 or 3.1.1 client. " +
 				"The value 0 disables resending. MQTT 5 does not allow resending on the same connection, and the broker never does so for a " +
-				"message of a shared subscription. New configuration files have 0, and so has a broker without a file, " +
-				"because some client libraries pass each copy of a QoS 2 message to their program.",
+				"message of a shared subscription. Some client libraries pass each copy of a QoS 2 message to their program.",
 		},
 		{
 			Key: "max_client_id_size", Type: TypeInt, Min: 1, Max: 65535, Default: "100", Runtime: true, Connect: true,

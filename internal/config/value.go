@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/timetext"
 )
 
 // Infinity is the value of Int and Bytes for the word "infinity".
@@ -138,8 +140,7 @@ func (s *Setting) parseBytes(text string) (any, error) {
 	return n * factor, nil
 }
 
-// parseDuration reads a number of the setting's unit, or cuttlefish's
-// concatenation of <n>f|w|d|h|m|s|ms (f: fortnight).
+// parseDuration reads a number of the setting's unit, or a duration.
 func (s *Setting) parseDuration(text string) (any, error) {
 	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
 		unit := s.Unit.duration()
@@ -151,25 +152,11 @@ func (s *Setting) parseDuration(text string) (any, error) {
 		}
 		return time.Duration(n) * unit, nil
 	}
-	total, rest := time.Duration(0), text
-	for rest != "" {
-		n, unit, r, ok := splitAmount(rest)
-		d, known := cuttlefishUnits[unit]
-		if !ok || !known || n > int64((Never-total)/d) {
-			return nil, s.expected()
-		}
-		total += time.Duration(n) * d
-		rest = r
-	}
-	if text == "" {
+	d, err := timetext.ParseDuration(text)
+	if err != nil || d < 0 || d%time.Millisecond != 0 {
 		return nil, s.expected()
 	}
-	return total, nil
-}
-
-var cuttlefishUnits = map[string]time.Duration{
-	"ms": time.Millisecond, "s": time.Second, "m": time.Minute, "h": time.Hour,
-	"d": 24 * time.Hour, "w": 7 * 24 * time.Hour, "f": 14 * 24 * time.Hour,
+	return d, nil
 }
 
 // periodUnits are those of persistent_client_expiration: there a month has

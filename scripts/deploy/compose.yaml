@@ -11,8 +11,8 @@
 #
 #   docker compose exec broker-1 mqadmin console
 #
-# The image sets max_online_messages, max_offline_messages and message_store.reserved_space to auto, so durable sessions and
-# groups keep their messages while the volumes have room. A variable such as BROKER_MAX_OFFLINE_MESSAGES overrides that.
+# Durable sessions and groups keep their messages while the volumes have room. A variable such as BROKER_MAX_OFFLINE_MESSAGES
+# sets a limit.
 
 x-environment: &environment
   BROKER_DISTRIBUTED_COOKIE: ${COOKIE:?write COOKIE=... into .env, 16 random characters or more}

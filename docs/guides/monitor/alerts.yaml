@@ -169,7 +169,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.node }} is running out of disk space for backlogs; the largest is that of the {{ $labels.kind }} {{ $labels.backlog }}"
-          remedy: "Run mqadmin doctor. Start the consumers, purge the backlog, or add disk space"
+          remedy: "Start its consumers or add disk space before its publishers are refused. mqadmin queue purge or mqadmin group purge deletes the backlog, and mqadmin doctor prints the whole command"
           runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/disks.md#room-for-backlogs
       - alert: MemoryShort
         expr: vernemq_memory_pressure >= 1
@@ -257,7 +257,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "QoS 2 jobs on {{ $labels.node }} may not have been done, because their worker was interrupted"
-          remedy: "Run mqadmin group show --wide to find the group, and keep such jobs with mqadmin group set unconfirmed=dead"
+          remedy: "Run mqadmin group show --wide to find the group, and then mqadmin dead-letter show reason=unconfirmed"
           runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/work-queues.md#when-a-job-counts-as-done
       - alert: GroupHasDeadLetters
         expr: sum by (mountpoint, group, topic) (vernemq_group_dead_letters) > 0

@@ -80,11 +80,10 @@ func (s *Console) losses(r *request) error {
 }
 
 // lossesOf returns how many messages a client has lost within a day, by reason.
-func (r *request) lossesOf(mountpoint, id string) ([]*pb.Loss, error) {
-	resp, err := pb.NewLossServiceClient(r.conn).ShowLosses(r.Context(), &pb.ShowLossesRequest{
+func (r *request) lossesOf(mountpoint, id string) (*pb.ShowLossesResponse, error) {
+	return pb.NewLossServiceClient(r.conn).ShowLosses(r.Context(), &pb.ShowLossesRequest{
 		By: pb.LossKey_LOSS_KEY_REASON, ClientId: id, Mountpoint: mountpoint, Since: durationpb.New(24 * time.Hour),
 	})
-	return resp.GetLosses(), err
 }
 
 // words writes a reason such as queue_full for people.

@@ -206,7 +206,7 @@ func (s state) problems(node string) []problem {
 			severity: losing, amount: n, Text: node + " dropped " + countOf(n, "message") + " in the last ten minutes because queues were full",
 			Help: "Some clients read too slowly or have been offline for too long. Make them read their messages, or raise max_online_messages " +
 				"and max_offline_messages; connected clients have the new limit from their next connection. " +
-				"With auto, durable sessions drop QoS 1 and 2 only when the disks have no room. To list the clients, run:",
+				"With auto, only QoS 0 messages are dropped. To list the clients, run:",
 			Command: "mqadmin losses show by=client since=10m", Link: Path + "losses?by=client", Label: "Show the affected clients",
 		})
 	}
@@ -221,33 +221,6 @@ func (s state) problems(node string) []problem {
 			Help:    advice + " To see the reason for each refusal, run:",
 			Command: "mqadmin events type=client_refused --since 10m", Link: Path + "events?kind=refused", Label: "Show the reasons",
 		})
-	}
-	return out
-}
-
-// bridgeProblems returns the bridges that a node runs and that forward no messages. A bridge that an operator has stopped is not a problem.
-func bridgeProblems(node string, bridges []*pb.Bridge) (out []problem) {
-	for _, b := range bridges {
-		var kind finding.Kind
-		var condition string
-		switch b.GetState() {
-		case "connecting", "waiting":
-			kind, condition = finding.BridgeDisconnected, "is not connected to"
-		case "stalled":
-			kind, condition = finding.BridgeStalled, "cannot exchange messages with"
-		default:
-			continue
-		}
-		p := problem{
-			kind: kind, Manual: remedy.Bridge,
-			severity: faulty, amount: int64(b.GetWaiting()), Link: pageURL("bridges"), Label: "Show the bridges",
-			Text: fmt.Sprintf("The bridge %s on %s %s %s", name(b.GetName()), node, condition, name(b.GetEndpoint())),
-			Help: "Check the remote broker and the network.",
-		}
-		if b.GetError() != "" {
-			p.Help += " The last error was: " + name(b.GetError())
-		}
-		out = append(out, p)
 	}
 	return out
 }

@@ -23,12 +23,13 @@ import (
 func (r *request) startSurvey() <-chan []problem {
 	found := make(chan []problem, 1)
 	go func() {
-		var ofLosses []problem
+		var ofLosses, ofRefusals []problem
 		var asking sync.WaitGroup
 		asking.Go(func() { ofLosses = r.findEarlierLosses() })
+		asking.Go(func() { ofRefusals = r.findRefusedPublishers() })
 		ofGroups := r.findGroupProblems()
 		asking.Wait()
-		found <- append(ofLosses, ofGroups...)
+		found <- slices.Concat(ofRefusals, ofLosses, ofGroups)
 	}()
 	return found
 }
@@ -61,6 +62,43 @@ func (r *request) findEarlierLosses() []problem {
 		Help: "To see which clients were affected, run:", Command: "mqadmin losses show by=client since=30d",
 		Link: Path + "losses?by=client&since=30d", Label: "Show the affected clients",
 	}}
+}
+
+// findRefusedPublishers names the clients whose messages were refused lately, because several libraries hide a refusal from their programs.
+// A refusal for a missing permission, or during an outage, may be intended or is reported elsewhere, so it is only a note.
+func (r *request) findRefusedPublishers() []problem {
+	const shown = 3
+	ctx, cancel := context.WithTimeout(r.Context(), memberTimeout)
+	defer cancel()
+	resp, _ := pb.NewLossServiceClient(r.conn).ShowLosses(ctx, &pb.ShowLossesRequest{By: pb.LossKey_LOSS_KEY_CLIENT, Since: durationpb.New(recentPeriod)})
+	p := problem{
+		kind: finding.PublishersRefused, Manual: remedy.Losses, severity: noted,
+		Help: "Their programs may not have noticed it. With publish_refused, a queue, a group or the node had no room, and the reason string " +
+			"of MQTT 5 names it. To list the clients, run:",
+		Command: "mqadmin losses show by=client since=10m", Link: Path + "losses?by=client", Label: "Show the affected clients",
+	}
+	var clients []string
+	for _, l := range resp.GetLosses() {
+		for _, why := range l.GetReasons() {
+			switch why.GetReason() {
+			case loss.PublishRefused.String():
+				p.severity = minor
+			case loss.PublishDenied.String(), loss.PublishFailed.String():
+			default:
+				continue
+			}
+			p.amount += int64(why.GetMessages())
+			clients = append(clients, name(l.GetClientId())+" ("+why.GetReason()+" "+count(int64(why.GetMessages()))+")")
+		}
+	}
+	if clients == nil {
+		return nil
+	}
+	if len(clients) > shown {
+		clients = append(clients[:shown], "and others")
+	}
+	p.Text = "Publishers were refused in the last ten minutes: " + strings.Join(clients, ", ")
+	return []problem{p}
 }
 
 // findGroupProblems covers all groups.

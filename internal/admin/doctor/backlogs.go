@@ -11,12 +11,17 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/console"
 	"github.com/mqadmin/mqadmin/internal/admin/finding"
 	"github.com/mqadmin/mqadmin/internal/admin/remedy"
+	"github.com/mqadmin/mqadmin/internal/base/shellword"
 	"github.com/mqadmin/mqadmin/internal/config"
 )
 
 func describeBacklog(node string, l *pb.FullLimit) *pb.Problem {
 	owner, command := "client", "mqadmin session show --client_id --offline_messages --online_messages --order-by=-offline_messages"
-	advice := `Make the client read its messages, or delete them with "mqadmin queue purge" or "mqadmin session delete"`
+	purge := "mqadmin queue purge " + shellword.Quote("client-id="+l.GetConsumer())
+	if mountpoint := l.GetMountpoint(); mountpoint != "" {
+		purge += " " + shellword.Quote("mountpoint="+mountpoint)
+	}
+	advice := `Make the client read its messages, delete them with "` + purge + `", or end the session with "mqadmin session delete"`
 	if l.GetKind() == pb.FullLimit_KIND_GROUP_BACKLOG {
 		owner, command = "group", "mqadmin group show"
 		advice = `Start workers for the group, or delete its jobs with "mqadmin group purge"`
@@ -32,56 +37,38 @@ func describeBacklog(node string, l *pb.FullLimit) *pb.Problem {
 	return &pb.Problem{
 		Kind: string(finding.BacklogLarge), Manual: remedy.BacklogRoom, Command: command,
 		Text: fmt.Sprintf("%s %s; the largest is that of the %s, with %s", node, room, owner, console.FormatSize(l.GetConsumed())),
-		Help: "Without room, the largest backlogs refuse their publishers or drop messages. " + advice +
+		Help: "Without room, the largest backlogs refuse their publishers, which stops their topics for all subscribers. " + advice +
 			". You can also enlarge the disks of this node and of its second copy. To list the backlogs, run:",
 	}
 }
 
-// offerAutoLimits adds a note if the nodes have the limits of VerneMQ or of an earlier release. It says nothing unless all of them
-// know the new values.
+// offerAutoLimits adds a note if a node has a limit of 1,000 messages, which the files of VerneMQ contain although few people have chosen it.
 func (e *examination) offerAutoLimits(ctx context.Context) {
-	var mu sync.Mutex // guards keys and answers
-	var keys []string
-	answers := 0
+	var found sync.Map
 	onEachNode(ctx, e.dataNodes, func(ctx context.Context, _ string) {
-		resp, _ := pb.NewSettingServiceClient(e.conn).ShowSettings(ctx, &pb.ShowSettingsRequest{Keys: config.ListAutoKeys()})
-		mu.Lock()
-		defer mu.Unlock()
+		resp, _ := pb.NewSettingServiceClient(e.conn).ShowSettings(ctx, &pb.ShowSettingsRequest{Keys: []string{"max_online_messages", "max_offline_messages"}})
 		for _, n := range resp.GetNodes() {
-			if len(n.GetSettings()) == len(config.ListAutoKeys()) {
-				keys = append(keys, listFixedLimits(n.GetSettings())...)
-				answers++
+			for _, s := range n.GetSettings() {
+				if s.GetValue() == "1000" {
+					found.Store(s.GetKey()+"="+config.Auto, nil)
+				}
 			}
 		}
 	})
-	if keys == nil || answers < len(e.dataNodes) {
+	var changes []string
+	for change := range found.Range {
+		changes = append(changes, change.(string))
+	}
+	if changes == nil {
 		return
 	}
-	keys = slices.Compact(slices.Sorted(slices.Values(keys)))
-	text := "A queue holds 1,000 messages, and drops further ones although the disks have room"
-	if slices.Equal(keys, []string{config.ReservedSpace}) {
-		text = "One backlog can fill the disks and stop all other queues"
-	}
-	command := "mqadmin set " + strings.Join(keys, "=auto ") + "=auto --all"
+	slices.Sort(changes)
+	command := "mqadmin set " + strings.Join(changes, " ") + " --all"
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.result.Notes = append(e.result.Notes, &pb.Problem{
-		Kind: string(finding.LimitsFixed), Manual: remedy.OlderFiles, Check: "limits", Text: text, Command: command,
-		Help: "In a new installation, the limits follow the size of the disk. To get the same, run: " + command,
+		Kind: string(finding.LimitsFixed), Manual: remedy.FixedLimits, Check: "limits", Command: command,
+		Text: "A queue holds 1,000 messages, and drops further ones although the disks have room",
+		Help: "By default, no acknowledged message is dropped. To get the same, run: " + command,
 	})
-}
-
-// listFixedLimits takes 1,000 for a default even if a file has it, because the files of VerneMQ and of earlier packages do.
-func listFixedLimits(settings []*pb.Setting) (keys []string) {
-	hasAuto := slices.ContainsFunc(settings, func(s *pb.Setting) bool { return s.GetValue() == config.Auto })
-	for _, s := range settings {
-		isFixed := s.GetValue() == "1000"
-		if s.GetKey() == config.ReservedSpace {
-			isFixed = !hasAuto && s.GetOrigin() == pb.SettingOrigin_SETTING_ORIGIN_DEFAULT
-		}
-		if isFixed {
-			keys = append(keys, s.GetKey())
-		}
-	}
-	return keys
 }

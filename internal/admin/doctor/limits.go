@@ -78,7 +78,7 @@ func describeRetained(l *pb.FullLimit) *pb.Problem {
 	return &pb.Problem{
 		Kind: string(finding.RetainedFull), Manual: remedy.Memory, Command: command,
 		Text: "Retained messages " + describeBytes(l, topics),
-		Help: `At the limit, messages on new topics are delivered but not retained. Delete needless ones with "mqadmin retain delete", or raise ` +
+		Help: `At the limit, retained messages on new topics are refused. Delete needless ones with "mqadmin retain delete", or raise ` +
 			setting + ". To list them, run:",
 	}
 }

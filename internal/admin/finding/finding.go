@@ -73,9 +73,12 @@ const (
 	QueueFull          Kind = "queue_full"
 	MessagesDropped    Kind = "messages_dropped"
 	EarlierLosses      Kind = "earlier_losses"
+	PublishersRefused  Kind = "publishers_refused"
 	ConnectionsRefused Kind = "connections_refused"
 	BridgeDisconnected Kind = "bridge_disconnected"
 	BridgeStalled      Kind = "bridge_stalled"
+	BridgeSetAside     Kind = "bridge_set_aside"
+	BridgeRemoved      Kind = "bridge_removed"
 )
 
 // Findings of the checks that only doctor makes.

@@ -25,8 +25,7 @@ func FillDefaults(d *groupinfo.Declaration, given *pb.GroupSettings, former *gro
 		}
 	}
 	if given.GetUnconfirmed() == "" && (former == nil || former.BuriesUnconfirmed) {
-		// Nobody has asked for these dead letters, so they must not stop the group.
-		d.BuriesUnconfirmed, d.DropsOldUnconfirmed = true, given.GetUnconfirmedOverflow() != deadInherit
+		d.BuriesUnconfirmed = true
 	}
 }
 

@@ -21,7 +21,7 @@ func declareWithDefaults(t *testing.T, text *Text, former *groupinfo.Declaration
 }
 
 func TestDefaultsKeepJobsAndExportsKeepTheirMeaning(t *testing.T) {
-	const keeping = ", unconfirmed dead, unconfirmed_overflow drop_old"
+	const keeping = ", unconfirmed dead"
 	for name, c := range map[string]struct {
 		given  Text
 		former *groupinfo.Declaration
@@ -30,8 +30,7 @@ func TestDefaultsKeepJobsAndExportsKeepTheirMeaning(t *testing.T) {
 		"new":             {Text{}, nil, ", retry_delay 1s" + keeping},
 		"short pauses":    {Text{MaxRetryDelay: "200ms"}, nil, ", retry_delay 200ms, max_retry_delay 200ms" + keeping},
 		"turned off":      {Text{RetryDelay: "0", Unconfirmed: "complete"}, nil, ""},
-		"asked for":       {Text{Unconfirmed: "dead"}, nil, ", retry_delay 1s, unconfirmed dead"},
-		"never deleted":   {Text{UnconfirmedOverflow: "inherit"}, nil, ", retry_delay 1s, unconfirmed dead"},
+		"may be deleted":  {Text{UnconfirmedOverflow: "drop_old"}, nil, ", retry_delay 1s" + keeping + ", unconfirmed_overflow drop_old"},
 		"export of 0.6":   {Text{}, &groupinfo.Declaration{}, ""},
 		"key was deleted": {Text{}, declareWithDefaults(t, &Text{RetryDelay: "5s"}, nil), ", retry_delay 1s" + keeping},
 	} {

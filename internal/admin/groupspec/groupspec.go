@@ -4,6 +4,7 @@ package groupspec
 
 import (
 	"cmp"
+	"errors"
 	"strconv"
 	"strings"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/timetext"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
@@ -93,17 +95,28 @@ func (t *Text) Parse() (s *pb.GroupSettings, err error) {
 		return &n
 	}
 	count := func(key, text string) *int64 { return number(key, text, "a whole number, or 0", parseCount) }
-	duration := func(key, text string) *durationpb.Duration {
-		if n := number(key, text, "a duration such as 30s or 7d, or 0", parseDuration); n != nil {
-			return durationpb.New(time.Duration(*n))
+	timeOf := func(key, text string, parse func(string) (time.Duration, error)) *durationpb.Duration {
+		if text == "" {
+			return nil
 		}
-		return nil
+		d, parseErr := parse(text)
+		switch {
+		case err != nil:
+		case errors.Is(parseErr, timetext.ErrNoUnit):
+			err = &groupinfo.FieldError{Field: key, Rule: parseErr.Error()}
+		case parseErr != nil || d < 0:
+			err = &groupinfo.FieldError{Field: key, Rule: "must be a duration such as 30s or 7d, or 0"}
+		}
+		return durationpb.New(d)
 	}
+	// Only the times that end no job may be a bare number.
+	duration := func(key, text string) *durationpb.Duration { return timeOf(key, text, timetext.ParseDuration) }
+	pause := func(key, text string) *durationpb.Duration { return timeOf(key, text, timetext.ParseSeconds) }
 	s = &pb.GroupSettings{
 		MaxMessages: count("max_messages", t.MaxMessages), MaxBytes: number("max_bytes", t.MaxBytes, "a size such as 500MB, or 0", config.ParseSize),
 		DeliveryLimit: count("delivery_limit", t.DeliveryLimit), Window: count("window", t.Window),
 		AckTimeout: duration("ack_timeout", t.AckTimeout), MessageExpiry: duration("message_expiry", t.MessageExpiry),
-		RetryDelay: duration("retry_delay", t.RetryDelay), MaxRetryDelay: duration("max_retry_delay", t.MaxRetryDelay),
+		RetryDelay: pause("retry_delay", t.RetryDelay), MaxRetryDelay: pause("max_retry_delay", t.MaxRetryDelay),
 		History: duration("history", t.History),
 	}
 	if t.OnReject != "" {
@@ -132,14 +145,6 @@ func (t *Text) Parse() (s *pb.GroupSettings, err error) {
 func parseCount(text string) (int64, bool) {
 	n, err := strconv.ParseInt(text, 10, 64)
 	return n, err == nil && n >= 0
-}
-
-func parseDuration(text string) (int64, bool) {
-	if d, err := time.ParseDuration(text); err == nil {
-		return int64(d), d >= 0
-	}
-	d, ok := config.ParseDuration(text)
-	return int64(d), ok
 }
 
 // Format returns the text of a group's settings. It omits those that are off.

@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/mqadmin/mqadmin/internal/base/timetext"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
 
@@ -71,14 +72,11 @@ func (t SelectorText) Parse(now time.Time) (s Selector, err error) {
 	return s, err
 }
 
-// parseTime parses the value of since or until, which is a time in RFC 3339 or a duration before now. It returns a
-// *groupinfo.FieldError for any other text.
+// parseTime parses the value of since or until, or returns a *groupinfo.FieldError.
 func parseTime(key, text string, now time.Time) (*timestamppb.Timestamp, error) {
-	if t, err := time.Parse(time.RFC3339, text); err == nil {
-		return timestamppb.New(t), nil
+	m, err := timetext.ParseMoment(text)
+	if err != nil {
+		return nil, &groupinfo.FieldError{Field: key, Rule: err.Error()}
 	}
-	if age, ok := parseDuration(text); ok && age > 0 {
-		return timestamppb.New(now.Add(-time.Duration(age))), nil
-	}
-	return nil, &groupinfo.FieldError{Field: key, Rule: "must be a duration before now, such as 2h, or a time such as 2026-05-17T08:00:00Z"}
+	return timestamppb.New(m.Before(now)), nil
 }

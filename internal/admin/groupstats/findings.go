@@ -200,12 +200,12 @@ func judgeUnconfirmed(g *pb.Group) *pb.GroupFinding {
 			"A library that works before it confirms the receipt, such as paho.golang, may also have done those with outcome=failed."
 		return f
 	}
-	verb := "set"
+	verb, completed := "set", "Such jobs"
 	if !g.GetDeclared() {
-		verb = "add"
+		verb, completed = "add", "Interrupted jobs become dead letters, but jobs that were sent at QoS 0"
 	}
 	f.IsProblem = g.LastUnconfirmedSeconds != nil && g.GetLastUnconfirmedSeconds() < recentSeconds
-	f.Help = subscribeAdvice + " Such jobs count as completed. With unconfirmed=dead, they become dead letters."
+	f.Help = subscribeAdvice + " " + completed + " count as completed. With unconfirmed=dead, they become dead letters."
 	f.Command = formatCommand("group "+verb+" name", g, "unconfirmed=dead")
 	return f
 }

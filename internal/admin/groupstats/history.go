@@ -90,17 +90,25 @@ func summarizeHistory(g *pb.Group) string {
 	return "history, " + FormatSeconds(MeasureReach(g)) + " of " + formatWantedReach(g)
 }
 
-// WarnOfReach returns a warning if a history may lack messages from a time on. since is zero for all of its messages.
-func WarnOfReach(g *pb.Group, since time.Time) []string {
-	// A request for the whole time of a history always begins a little before its oldest message.
-	const tolerance = 1.05
-	wanted := time.Since(since).Seconds()
-	if gap := g.GetHistoryGap(); gap != nil && wanted >= gap.GetAgeSeconds() {
+// WarnOfReach returns a warning if a history may lack messages from a time on. since is zero for all of its messages. start is the
+// time at which it began to collect them, or zero if that is unknown.
+func WarnOfReach(g *pb.Group, since, start time.Time) []string {
+	// A request for the whole time of a history begins a little before it, and scripts note the time in whole seconds.
+	const keepTolerance, startTolerance = 10 * time.Second, time.Second
+	wanted := time.Since(since)
+	if gap := g.GetHistoryGap(); gap != nil && wanted.Seconds() >= gap.GetAgeSeconds() {
 		cause, _ := explainGap(gap)
 		return []string{"the history is complete only for the last " + FormatSeconds(gap.GetAgeSeconds()) + ", because " + cause}
 	}
-	if !since.IsZero() && g.GetWaiting() > 0 && wanted > tolerance*g.GetOldestSeconds() {
-		return []string{"the history reaches back only " + FormatSeconds(g.GetOldestSeconds())}
+	// A restore, or a change of the topic, brings messages from before the start.
+	reach := max(time.Since(start).Seconds(), g.GetOldestSeconds())
+	switch {
+	case since.IsZero():
+		return nil
+	case (wanted - startTolerance).Seconds() > reach:
+		return []string{"the history reaches back only " + FormatSeconds(reach)}
+	case wanted-keepTolerance > g.GetSettings().GetHistory().AsDuration():
+		return []string{"the history keeps its messages only for " + formatWantedReach(g)}
 	}
 	return nil
 }

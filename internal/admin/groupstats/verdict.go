@@ -216,9 +216,9 @@ func adviseWorkers(g *pb.Group) string {
 	return "To keep up, the group needs about " + plural.Count(max(int64(missing), 1), "more worker") + " of this speed."
 }
 
-// DescribeLastMember returns the warning for a command that deletes jobs by ending the last subscription of a group.
+// DescribeLastMember returns the warning for a command that ends the last subscription of a group.
 func DescribeLastMember(jobs uint64) string {
-	return "an undeclared group ends with its last member, and loses " + plural.Count(jobs, "job") + `; a group from "group add" keeps its jobs`
+	return "an undeclared group ends with its last member, which turns " + plural.Count(jobs, "job") + ` into dead letters; a group from "group add" keeps its jobs`
 }
 
 func formatRate(v float64) string {

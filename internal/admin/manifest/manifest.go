@@ -108,6 +108,8 @@ type field struct {
 	mayBeKept bool
 	// isSecret allows a text to be a Reference.
 	isSecret bool
+	// mayBeList: commas separate the elements of text, so the file may have a list instead.
+	mayBeList bool
 }
 
 // entry is a pointer to an element of a list section. fields returns its line and its fields, in the order of the file.
@@ -167,7 +169,7 @@ func (g *Group) fields() (*int, []field) {
 func (s *Sink) fields() (*int, []field) {
 	var target []field
 	for _, f := range s.Target.Fields() {
-		target = append(target, field{key: f.Key, text: f.Value, mayBeKept: f.IsSecret, isSecret: f.IsSecret})
+		target = append(target, field{key: f.Key, text: f.Value, mayBeKept: f.IsSecret, isSecret: f.IsSecret, mayBeList: f.Value == &s.Target.Skip})
 	}
 	line, group := s.Group.fields()
 	return line, slices.Insert(group, len(group)-len(s.Settings.Fields()), target...)

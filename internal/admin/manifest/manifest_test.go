@@ -10,6 +10,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"github.com/mqadmin/mqadmin/internal/base/textfile"
 )
 
 func TestRoundTrip(t *testing.T) {
@@ -58,6 +60,21 @@ func TestEmptyAndMissingSections(t *testing.T) {
 	}
 }
 
+func TestListHasTwoSpellings(t *testing.T) {
+	const pattern = "api_keys:\n- groups: %s\nsettings:\n  vmq_jwt.audience: %[1]s\n"
+	for _, list := range []string{"a,b", "a, b", "[a, b]", "\n    - a\n    - b"} {
+		m, err := Parse(fmt.Appendf(nil, pattern, list))
+		if err != nil {
+			t.Fatalf("%q: %v", list, err)
+		}
+		for _, got := range [][]string{m.APIKeys[0].Groups, textfile.SplitList(m.Settings[0].Value)} {
+			if diff := cmp.Diff([]string{"a", "b"}, got); diff != "" {
+				t.Errorf("%q: %s", list, diff)
+			}
+		}
+	}
+}
+
 func TestMistakesHaveTheirLine(t *testing.T) {
 	const ann = "# users\nusers:\n  - name: ann\n    password_hash: h\n"
 	for text, want := range map[string]string{
@@ -75,7 +92,7 @@ func TestMistakesHaveTheirLine(t *testing.T) {
 		ann + "  - name: \"b\n\n\n":              "line 5: invalid YAML",
 		ann + "  - name: j\xfcrgen\n":            "line 5: the text is not valid UTF-8",
 		ann + "---\nbans: []\n":                  "line 6: a second YAML document",
-		"api_keys:\n- groups: a,b\n":             "line 2: groups must be a list of names",
+		"api_keys:\n- groups: ' , '\n":           "line 2: groups is empty",
 		"api_keys:\n- groups: [a, [b]]\n":        "line 2: groups must be a list of names",
 		"rules:\n- user: a\n  topic: #\n":        "line 3: topic has no value",
 		"rules:\n- user: a\n  topic: %u/#\n":     "line 3: invalid YAML: found character that cannot start any token; put a value",
@@ -84,7 +101,7 @@ func TestMistakesHaveTheirLine(t *testing.T) {
 		"settings: {a:secret}\n":                 `line 1: "a:…" is not the name`,
 		"users: [{password_hash=secret}]\n":      "line 1: unknown key",
 		"rules:\n- all_clients: maybe\n":         "line 2: all_clients must be true or false",
-		"bans:\n- expires_at: 2030-01-02\n":      "line 2: expires_at must be a time",
+		"bans:\n- expires_at: 1896091200\n":      "line 2: expires_at must be a time",
 		"settings:\n  a: 1\n  methods: [x, y]\n": "line 3: methods must be a single value",
 	} {
 		_, err := Parse([]byte(text))

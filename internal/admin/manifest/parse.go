@@ -6,12 +6,13 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"go.yaml.in/yaml/v3"
 
 	"github.com/mqadmin/mqadmin/internal/base/redact"
 	"github.com/mqadmin/mqadmin/internal/base/textfile"
+	"github.com/mqadmin/mqadmin/internal/base/timetext"
+	"github.com/mqadmin/mqadmin/internal/config"
 )
 
 // Error is a mistake in a file. Its message quotes no value, because a value may be a secret.
@@ -162,6 +163,10 @@ func (f field) set(key, value *yaml.Node, read SecretReader) (err error) {
 		return errorAt(key, "%s is not a secret, so it cannot come from a file or from the environment", key.Value)
 	case f.list != nil:
 		return f.setList(key, value)
+	case f.mayBeList && value.Kind == yaml.SequenceNode:
+		var items []string
+		err = field{list: &items}.setList(key, value)
+		*f.text = strings.Join(items, ",")
 	case f.mayBeKept && isKeep(value):
 		*f.text = Kept
 	case f.isSecret && value.Kind == yaml.MappingNode:
@@ -180,14 +185,27 @@ func (f field) set(key, value *yaml.Node, read SecretReader) (err error) {
 			return errorAt(key, "%s must be true or false", key.Value)
 		}
 	default:
-		if *f.time, err = parseTime(value.Value); err != nil {
-			return errorAt(key, "%s must be a time after 1970 with a time zone, such as 2030-01-31T12:00:00Z", key.Value)
+		// A duration would name another time at each apply, and the metadata stores 0 for "never".
+		m, err := timetext.ParseMoment(value.Value)
+		if *f.time = m.At; err != nil || m.At.UnixMilli() <= 0 {
+			return errorAt(key, "%s must be a time after 1970, such as 2030-01-31T12:00:00Z, 2030-01-31 or \"@1896091200\"", key.Value)
 		}
 	}
-	return nil
+	return err
 }
 
+// setList accepts a list of YAML, and a text whose elements commas separate.
 func (f field) setList(key, value *yaml.Node) error {
+	if value.Kind == yaml.ScalarNode {
+		var text string
+		if err := (field{text: &text}).set(key, value, nil); err != nil {
+			return err
+		}
+		if *f.list = textfile.SplitList(text); *f.list == nil {
+			return errorAt(key, "%s is empty; write [] for a list without entries", key.Value)
+		}
+		return nil
+	}
 	isNested := func(item *yaml.Node) bool { return resolveAlias(item).Kind != yaml.ScalarNode }
 	if value.Kind != yaml.SequenceNode || slices.ContainsFunc(value.Content, isNested) {
 		return errorAt(key, "%s must be a list of names, such as [billing, mail]", key.Value)
@@ -199,22 +217,6 @@ func (f field) setList(key, value *yaml.Node) error {
 		}
 	}
 	return nil
-}
-
-// parseTime accepts RFC 3339, also with spaces before the time and the zone, and with the shorter zones of ISO 8601.
-func parseTime(s string) (t time.Time, err error) {
-	if day := len(time.DateOnly); len(s) > day && s[day] == ' ' {
-		s = s[:day] + "T" + s[day+1:]
-	}
-	for _, zone := range []string{"Z07:00", "Z0700", "Z07", "UTC"} {
-		if t, err = time.Parse("2006-01-02T15:04:05"+zone, strings.ToUpper(strings.Replace(s, " ", "", 1))); err == nil {
-			break
-		}
-	}
-	if err == nil && t.UnixMilli() <= 0 { // the metadata stores 0 for "never"
-		err = errors.New("too early")
-	}
-	return t, err
 }
 
 // Bool reads the value as a boolean of YAML 1.1, such as true, yes or on.
@@ -232,7 +234,7 @@ func parseSettings(section, mapping *yaml.Node, read SecretReader) ([]Setting, e
 		}
 		var err error
 		if !s.Keep {
-			err = field{text: &s.Value, isSecret: true}.set(key, value, read)
+			err = field{text: &s.Value, isSecret: true, mayBeList: config.IsList(s.Key)}.set(key, value, read)
 		}
 		out = append(out, s)
 		return err

@@ -22,7 +22,7 @@ const (
 	NotReady         = "docs/guides/load-balancers.md#why-a-node-is-not-ready"
 	Cordoned         = "docs/guides/operate.md#stop-new-connections-to-a-node"
 	BacklogRoom      = "docs/guides/disks.md#room-for-backlogs"
-	OlderFiles       = "docs/guides/sizing.md#files-without-queue-limits"
+	FixedLimits      = "docs/guides/sizing.md#fixed-queue-limits"
 	DiskFull         = "docs/guides/disks.md#a-full-disk"
 	Memory           = "docs/guides/sizing.md#the-memory-budget"
 	Quotas           = "docs/guides/users.md#quotas"

@@ -63,6 +63,11 @@ func (e *endpoint) readQuery(raw string, req proto.Message) error {
 	if err != nil {
 		return &badRequest{"the query is malformed: " + err.Error() + "; encode a semicolon as %3B and a percent sign as %25"}
 	}
+	for parameter := range strings.SplitSeq(raw, "&") {
+		if name, hasNoValue := strings.CutSuffix(parameter, "="); hasNoValue && isSafeguard(name) { // without =, it means true
+			return newEmptySafeguardError(name)
+		}
+	}
 	var empty string
 	hasText := len(e.Fields) > 0
 	for name, values := range query {

@@ -41,17 +41,25 @@ func newEmptySelectorError(name string) error {
 	return &badRequest{fmt.Sprintf("the parameter %q is empty; give it a value, or omit it", name)}
 }
 
-// checkBodySelectors refuses a body in which an optional selector is an empty string.
+// isSafeguard reports whether a field asks for a trial. An unset variable in a script must not decide that.
+func isSafeguard(name string) bool { return name == "dry_run" || name == "validate_only" }
+
+func newEmptySafeguardError(name string) error {
+	return &badRequest{fmt.Sprintf("the parameter %q has no value; write true or false", name)}
+}
+
+// checkBodySelectors refuses a body in which an optional selector is an empty string, or a safeguard is null.
 func (e *endpoint) checkBodySelectors(body []byte) error {
-	names := listOptionalSelectors(e.Call)
-	if names == nil {
-		return nil
-	}
 	var fields map[string]any
 	if err := json.Unmarshal(body, &fields); err != nil {
 		return &badRequest{"the body is not a JSON object: " + err.Error()}
 	}
-	for _, name := range names {
+	for name, value := range fields {
+		if fd := e.Call.Input().Fields().ByJSONName(name); value == nil && (isSafeguard(name) || fd != nil && isSafeguard(fd.TextName())) {
+			return newEmptySafeguardError(name)
+		}
+	}
+	for _, name := range listOptionalSelectors(e.Call) {
 		if fields[name] == "" || fields[e.Call.Input().Fields().ByTextName(name).JSONName()] == "" {
 			return newEmptySelectorError(name)
 		}

@@ -15,6 +15,7 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
 	"github.com/mqadmin/mqadmin/internal/base/redact"
+	"github.com/mqadmin/mqadmin/internal/base/timetext"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
@@ -113,12 +114,9 @@ func (t *Text) Parse() (s *pb.SinkSettings, err error) {
 	if t.Timeout == "" {
 		return s, err
 	}
-	timeout, parseErr := time.ParseDuration(t.Timeout)
+	timeout, parseErr := timetext.ParseSeconds(t.Timeout)
 	if parseErr != nil {
-		var ok bool
-		if timeout, ok = config.ParseDuration(t.Timeout); !ok {
-			return nil, &groupinfo.FieldError{Field: "timeout", Rule: "must be a duration such as 30s"}
-		}
+		return nil, &groupinfo.FieldError{Field: "timeout", Rule: "must be a duration such as 30s"}
 	}
 	s.Timeout = durationpb.New(timeout)
 	return s, err

@@ -155,9 +155,9 @@ func (w *watcher) setPressure(next Pressure) {
 	case High:
 		log.Warn("memory use is close to the budget; mqadmin node status shows what uses the memory")
 	case Shedding:
-		log.Warn("memory is short; the largest queues drop waiting messages that are not on disk")
+		log.Warn("memory is short; the largest queues drop QoS 0 messages, and make publishers wait")
 	case Exhausted:
-		log.Error("the memory budget is used up; the node refuses new sessions, and large or retained messages")
+		log.Error("the memory budget is used up; the node disconnects slow clean sessions, and refuses new sessions and large or retained messages")
 	}
 }
 

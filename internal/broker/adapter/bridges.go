@@ -16,15 +16,18 @@ type Bridges struct {
 	Name string // of this node
 	// Find returns the bridges of the settings; an empty set while the plugin is off.
 	Find func() *bridge.Set
+	// ListRemoved returns the bridges of which only a queue is left.
+	ListRemoved func() []bridge.Status
 }
 
 // List implements admin.Bridges.
 func (a Bridges) List() []*pb.Bridge {
 	var out []*pb.Bridge
-	for _, s := range a.Find().List() {
+	for _, s := range append(a.Find().List(), a.ListRemoved()...) {
 		one := &pb.Bridge{
 			Name: s.Config.Name, Endpoint: s.Config.Address, State: string(s.State), Since: timestamppb.New(s.Since), Node: s.Node,
 			Error: s.Error, Waiting: uint64(s.Waiting), MaxWaiting: uint64(max(s.Config.MaxWaiting, 0)),
+			SetAside: uint64(s.SetAside), Mountpoint: s.Config.Mountpoint,
 		}
 		for _, reason := range slices.Sorted(maps.Keys(s.Lost)) {
 			one.Dropped += s.Lost[reason]

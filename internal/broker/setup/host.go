@@ -20,7 +20,7 @@ const maxNameLength = 253
 func ParseHosts(words []string) ([]Host, error) {
 	var hosts []Host
 	for _, word := range words {
-		h, err := parseHost(word)
+		h, err := parseHost(strings.TrimSpace(word))
 		if err != nil {
 			return nil, err
 		}

@@ -13,6 +13,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/base/textfile"
+	"github.com/mqadmin/mqadmin/internal/base/timetext"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
@@ -48,18 +49,18 @@ func (o *createOptions) parse() error {
 	if o.expires == "" {
 		return nil
 	}
-	if d, ok := command.ParseAge(o.expires); ok {
-		o.expiresAt, o.lifetime = time.Now().Add(d), d
-		return nil
-	}
-	for _, form := range []string{time.RFC3339, localTime, time.DateOnly} {
+	for _, form := range []string{localTime, time.DateOnly} {
 		if t, err := time.ParseInLocation(form, o.expires, time.Local); err == nil {
 			o.expiresAt = t
 			return nil
 		}
 	}
-	return command.Usage("expires=%s is not a valid time; use a duration such as 30d or 12h, 2027-01-31T23:59:59 for local time, or "+
-		"2027-01-31T23:59:59Z for UTC", o.expires)
+	m, err := timetext.ParseMoment(o.expires)
+	if err != nil {
+		return command.Usage("expires=: %v", err)
+	}
+	o.expiresAt, o.lifetime = m.After(time.Now()), m.Distance
+	return nil
 }
 
 // lifeArgs are the keys that create and add share.

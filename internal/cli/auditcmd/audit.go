@@ -5,10 +5,8 @@ import (
 	"context"
 	"errors"
 	"io"
-	"time"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
@@ -30,7 +28,7 @@ const maxLimit = 100_000
 
 type showOptions struct {
 	limit          uint32
-	since          time.Duration
+	since          kv.Since
 	caller, method string
 	failed         bool
 }
@@ -51,15 +49,13 @@ func newShow(f *command.Factory) *cobra.Command {
 			switch {
 			case o.limit == 0:
 				return command.Usage("--limit must be a positive number of rows")
-			case o.since < 0:
-				return command.Usage("--since must be a positive duration, such as 24h")
 			}
 			return show(cmd.Context(), f, o)
 		},
 	}
 	fs := cmd.Flags()
 	fs.Uint32Var(&o.limit, "limit", 100, "maximum number of rows; the newest are shown")
-	fs.DurationVar(&o.since, "since", 0, "show only calls within this period, such as 24h")
+	fs.Var(&o.since, "since", "show only calls from this time on, such as 24h or 2026-05-17T08:00:00Z")
 	fs.StringVar(&o.caller, "caller", "", "show only callers whose name contains this text")
 	fs.StringVar(&o.method, "method", "", "show only API methods whose name contains this text")
 	fs.BoolVar(&o.failed, "failed", false, "show only calls that failed")
@@ -79,9 +75,7 @@ func show(ctx context.Context, f *command.Factory, o showOptions) error {
 		return err
 	}
 	req := &pb.ShowAuditRequest{Limit: o.limit, Caller: o.caller, Method: o.method, Failed: o.failed}
-	if o.since > 0 {
-		req.Since = timestamppb.New(time.Now().Add(-o.since))
-	}
+	req.Since = o.since.Timestamp()
 	if f.IsAPIFormat() && o.limit < maxLimit {
 		req.Limit++ // one more entry shows that the list is cut short
 	}

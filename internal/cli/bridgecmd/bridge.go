@@ -48,17 +48,19 @@ func newShow(f *command.Factory) *cobra.Command {
 			"  connecting  a connection attempt is in progress\n" +
 			"  waiting     the bridge is waiting for its next connection attempt\n" +
 			"  standby     another node, shown in the node column, runs the bridge\n" +
-			"  stopped     the bridge was stopped\n\n" +
+			"  stopped     the bridge was stopped\n" +
+			"  removed     the settings no longer have the bridge, but its queue is left\n\n" +
 			"The column \"buffer size\" shows the number of messages that are queued for the remote broker. Only\n" +
 			"the node that runs the bridge reports its buffer size. The number of dropped messages is counted\n" +
-			"separately on each node, from the time that the node started.",
+			"separately on each node, from the time that the node started. \"set aside\" counts the messages that the\n" +
+			"remote broker has refused. They stay in the queue, and \"bridge start\" sends them again.",
 		Example: "  mqadmin bridge show\n  mqadmin bridge show --all-nodes",
 		Args:    kv.NoWords,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return show(cmd.Context(), f) },
 	}
 	command.MarkPerDataNode(cmd)
 	command.MarkReading(cmd)
-	command.MarkMinor(cmd, "buffer max", "error at", "since", "dropped by reason", "missing subscriptions", "buffer dropped msgs", "node", "endpoint")
+	command.MarkMinor(cmd, "buffer max", "set aside", "error at", "since", "dropped by reason", "missing subscriptions", "buffer dropped msgs", "node", "endpoint")
 	command.MarkHTTP(cmd)
 	return cmd
 }
@@ -72,14 +74,14 @@ func show(ctx context.Context, f *command.Factory) error {
 		f.Note("this node is a witness, which runs no bridges; to list those of the data nodes, add --all-nodes")
 	}
 	t := f.Table("name", "endpoint", "state", "since", "node", "buffer size", "buffer max", "buffer dropped msgs", "last error", "error at",
-		"dropped by reason", "missing subscriptions")
+		"dropped by reason", "missing subscriptions", "set aside")
 	for _, b := range resp.GetBridges() {
 		limit := any(b.GetMaxWaiting())
 		if b.GetMaxWaiting() == 0 {
 			limit = "unlimited"
 		}
 		err := t.Row(b.GetName(), b.GetEndpoint(), b.GetState(), at(b.GetSince()), b.GetNode(), b.GetWaiting(), limit, b.GetDropped(),
-			b.GetError(), at(b.GetErrorTime()), formatLosses(b), formatMissing(b))
+			b.GetError(), at(b.GetErrorTime()), formatLosses(b), formatMissing(b), b.GetSetAside())
 		if err != nil {
 			return err
 		}
@@ -116,9 +118,10 @@ func at(t *timestamppb.Timestamp) any {
 func newStart(f *command.Factory) *cobra.Command {
 	var name string
 	cmd := &cobra.Command{
-		Use:     "start",
-		Short:   "Start or reconnect bridges",
-		Long:    "Reconnects all bridges of this node, or only the bridge that you name. Stopped bridges are started again.",
+		Use:   "start",
+		Short: "Start or reconnect bridges",
+		Long: "Reconnects all bridges of this node, or only the bridge that you name. Stopped bridges are started again,\n" +
+			"and the messages that were set aside are sent again.",
 		Example: "  mqadmin bridge start\n  mqadmin bridge start name=hq",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return command.Do(cmd.Context(), f, "VerneMQ Bridges restarted.", pb.NewBridgeServiceClient, pb.BridgeServiceClient.StartBridge,

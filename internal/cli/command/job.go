@@ -11,7 +11,6 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/base/plural"
-	"github.com/mqadmin/mqadmin/internal/cli/kv"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
 
@@ -78,12 +77,6 @@ func Tense(dryRun bool, did, would string) string {
 		return would
 	}
 	return did
-}
-
-// ParseAge parses a positive duration such as 90m, 30d or 2w.
-func ParseAge(text string) (time.Duration, bool) {
-	d, err := kv.ParseDuration(text)
-	return d, err == nil && d > 0
 }
 
 // DescribeAge returns a duration in the largest unit that divides it, such as "90 minutes".

@@ -109,7 +109,7 @@ func (f *Factory) Equip(root *cobra.Command) {
 			cmd.Flags().BoolVar(&f.MustChange, "must-change", false, "fail if there is nothing to change")
 		}
 		f.addWideFlag(cmd)
-		kv.ExtendDurations(cmd.Flags())
+		kv.ExtendFlags(cmd.Flags())
 		f.wrapRun(cmd)
 	}
 }

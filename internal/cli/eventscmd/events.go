@@ -19,6 +19,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/textfile"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
@@ -27,7 +28,8 @@ import (
 type options struct {
 	types, client, mountpoint, user, node string
 	limit                                 uint32
-	since, duration                       time.Duration
+	since                                 kv.Since
+	duration                              time.Duration
 	follow                                bool
 }
 
@@ -66,7 +68,7 @@ func newEvents(f *command.Factory) *cobra.Command {
 	fs := cmd.Flags()
 	fs.BoolVarP(&o.follow, "follow", "f", false, "keep printing new events")
 	fs.Uint32Var(&o.limit, "limit", 0, "maximum number of past events; the newest are shown")
-	fs.DurationVar(&o.since, "since", 0, "show only events within this period, such as 10m")
+	fs.Var(&o.since, "since", "show only events from this time on, such as 10m or 2026-05-17T08:00:00Z")
 	fs.DurationVar(&o.duration, "for", 0, "stop after this duration (default: when interrupted)")
 	command.MarkHTTP(cmd, "client-id", "follow", "for", "mountpoint", "since", "type", "user")
 	return cmd
@@ -108,7 +110,7 @@ func wrapped(list []string) string {
 func (o *options) request(limited bool) (*pb.WatchEventsRequest, error) {
 	req := &pb.WatchEventsRequest{Follow: o.follow, ClientId: o.client, User: o.user, Node: o.node}
 	if o.types != "" {
-		for name := range strings.SplitSeq(o.types, ",") {
+		for _, name := range textfile.SplitList(o.types) {
 			t := pb.EventType(pb.EventType_value[typePrefix+strings.ToUpper(strings.TrimSpace(name))])
 			if t == pb.EventType_EVENT_TYPE_UNSPECIFIED {
 				text := "unknown event type " + name
@@ -121,8 +123,6 @@ func (o *options) request(limited bool) (*pb.WatchEventsRequest, error) {
 		}
 	}
 	switch {
-	case o.since < 0:
-		return nil, command.Usage("--since must be a positive duration, such as 10m")
 	case o.duration < 0:
 		return nil, command.Usage("--for must be a positive duration, such as 1m")
 	case o.mountpoint != "" && o.client == "":
@@ -131,9 +131,7 @@ func (o *options) request(limited bool) (*pb.WatchEventsRequest, error) {
 	if o.client != "" {
 		req.Mountpoint = &o.mountpoint
 	}
-	if o.since > 0 {
-		req.Since = timestamppb.New(time.Now().Add(-o.since))
-	}
+	req.Since = o.since.Timestamp()
 	if limited {
 		req.Limit = &o.limit
 	}

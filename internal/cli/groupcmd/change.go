@@ -50,8 +50,8 @@ func newAdd(f *command.Factory) *cobra.Command {
 			"By default a failed job waits for a second, and twice as long after each further failure. A job that\n" +
 			"a worker rejects with an error code becomes a dead letter, unless you set on-reject=retry.\n\n" +
 			"A job that may not have been done becomes a dead letter too: its QoS 2 worker was interrupted, or its\n" +
-			"worker has subscribed with QoS 0. At max_dead_letters, the oldest of these are deleted. If you give\n" +
-			"unconfirmed=dead or unconfirmed-overflow=inherit, interrupted jobs count like other dead letters.\n\n" +
+			"worker has subscribed with QoS 0. At max_dead_letters, the group stops until you replay or delete\n" +
+			"some. With unconfirmed-overflow=drop_old, the oldest interrupted jobs are deleted instead.\n\n" +
 			"With history=, the group has no workers. It keeps the messages for that time, as far as the disks\n" +
 			"have room, for \"group copy\" and \"group read\". Only max-messages and max-bytes apply to it.",
 		Example: "  mqadmin group add name=billing topic=jobs/#\n  mqadmin group add name=mail topic=mail/+ max-bytes=500MB ack-timeout=5m delivery-limit=3\n" +

@@ -1,6 +1,7 @@
 package groupcmd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -17,7 +18,17 @@ import (
 
 const historySelectionHelp = "A message is selected if it meets all given conditions. topic= identifies the history, and\n" +
 	"message-topic= is a filter for the topics of the messages. since= and until= apply to the time at\n" +
-	"which a message was accepted. Each is a duration before now, such as 3d, or a time in RFC 3339."
+	"which a message was accepted. Each is a duration before now, such as 3d, a date, a time in RFC 3339,\n" +
+	"or @ and a Unix time. If the history does not cover the period, or the clocks of the nodes make that\n" +
+	"doubtful, the command handles the messages that it finds, and exits with code 3."
+
+// checkCoverage returns the error for a result that the history could not give completely.
+func checkCoverage(isIncomplete bool) error {
+	if !isIncomplete {
+		return nil
+	}
+	return command.Partial("the result may lack messages of the selected period")
+}
 
 // historySelection selects messages of a history.
 type historySelection struct {
@@ -64,13 +75,16 @@ func newCopy(f *command.Factory) *cobra.Command {
 					MessageTopic: s.MessageTopic, Since: s.Since, Until: s.Until, DryRun: isDryRun,
 				}
 			}
-			return jobChange{
+			var result *pb.CopyHistoryResult
+			err = jobChange{
 				question:  fmt.Sprintf("Copy these messages of %q to %q?", h.name, to),
 				unchanged: "Nothing was copied", reason: "the history has no selected message that the other group could take",
-				call: func(ctx context.Context, _ pb.GroupServiceClient, isDryRun bool) (effectResponse, error) {
-					return copyHistory(ctx, f, newRequest(isDryRun))
+				call: func(ctx context.Context, _ pb.GroupServiceClient, isDryRun bool) (_ effectResponse, err error) {
+					result, err = copyHistory(ctx, f, newRequest(isDryRun))
+					return result, err
 				},
 			}.run(cmd.Context(), f)
+			return cmp.Or(err, checkCoverage(result.GetIncomplete()))
 		},
 	}
 	bindArgs(cmd, append(h.listArgs(f),
@@ -125,7 +139,8 @@ func readHistory(cmd *cobra.Command, f *command.Factory, h historySelection, p p
 		return err
 	}
 	var takenOver []string
-	return listing[*pb.ReadHistoryResponse, *pb.HistoryMessage]{
+	var isIncomplete bool
+	err = listing[*pb.ReadHistoryResponse, *pb.HistoryMessage]{
 		field: "messages", none: "no messages were found", rowsOf: (*pb.ReadHistoryResponse).GetMessages, isLong: true,
 		columns: []string{
 			"id", "accepted_at", "node", "client_id", "topic", "qos", "retain", "expires_at", "content_type", "response_topic", "correlation_data",
@@ -137,6 +152,7 @@ func readHistory(cmd *cobra.Command, f *command.Factory, h historySelection, p p
 				Name: h.name, Topic: h.topic, Mountpoint: h.mountpoint, MessageTopic: s.MessageTopic, Since: s.Since, Until: s.Until, Limit: limit, PageToken: token,
 			})
 			f.NoteWarnings(resp.GetWarnings())
+			isIncomplete = isIncomplete || resp.GetIncomplete()
 			if !slices.Equal(takenOver, resp.GetTakenOverNodes()) {
 				takenOver = resp.GetTakenOverNodes()
 				noteTakenOver(f, takenOver)
@@ -144,6 +160,7 @@ func readHistory(cmd *cobra.Command, f *command.Factory, h historySelection, p p
 			return resp, err
 		},
 	}.printPages(cmd, f, p)
+	return cmp.Or(err, checkCoverage(isIncomplete))
 }
 
 func listMessageCells(m *pb.HistoryMessage, isShort bool) []any {

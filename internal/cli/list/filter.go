@@ -1,6 +1,7 @@
 package list
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/timetext"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 )
@@ -66,8 +68,8 @@ func (o *Selection) IsSweeping() bool {
 
 // explainAge returns a warning for a filter such as offline_since>30d, which reads like the opposite of what it selects.
 func explainAge(f *pb.Filter) []string {
-	age, isAge := command.ParseAge(f.GetValue())
-	if op := f.GetOperator(); !isAge || op != pb.Filter_OPERATOR_GREATER && op != pb.Filter_OPERATOR_GREATER_OR_EQUAL {
+	age, _ := timetext.ParseDuration(f.GetValue())
+	if op := f.GetOperator(); age <= 0 || op != pb.Filter_OPERATOR_GREATER && op != pb.Filter_OPERATOR_GREATER_OR_EQUAL {
 		return nil
 	}
 	return []string{fmt.Sprintf("%[1]s>%[2]s selects times less than %[3]s ago; for older ones write '%[1]s<%[2]s', "+
@@ -92,28 +94,26 @@ func parseFilter(field, text string) *pb.Filter {
 	return &pb.Filter{Field: field, Operator: pb.Filter_OPERATOR_EQUAL, Value: text}
 }
 
-// parseTime returns the period that a text stands for: a second, a day in UTC, or the instant that is a duration ago.
-func parseTime(text string, now time.Time) (start time.Time, length time.Duration, ok bool) {
-	if at, err := time.Parse(time.RFC3339, text); err == nil {
-		return at, time.Second, true
-	}
-	if at, err := time.Parse(time.DateOnly, text); err == nil {
-		return at, 24 * time.Hour, true
-	}
-	age, ok := command.ParseAge(strings.TrimPrefix(text, "-"))
-	return now.Add(-age), time.Millisecond, ok
+// isUnixMillis reports whether a filter has a number as the lists print it. Where vmq-admin does not define that, the number must
+// be too large for seconds.
+func isUnixMillis(f *pb.Filter) bool {
+	const firstMillis = 1e11 // in the year 1973
+	n, err := strconv.ParseInt(f.GetValue(), 10, 64)
+	isOfVerneMQ := f.GetField() == "queue_started_at" || f.GetField() == "session_started_at"
+	return err == nil && (isOfVerneMQ || n == 0 || n >= firstMillis)
 }
 
 // timeFilters converts a filter on a time to Unix milliseconds. Equality matches the entire second or day.
 func timeFilters(f *pb.Filter, now time.Time) ([]*pb.Filter, error) {
 	op := f.GetOperator()
-	if _, err := strconv.ParseInt(f.GetValue(), 10, 64); err == nil || op == pb.Filter_OPERATOR_MATCH || op == pb.Filter_OPERATOR_NOT_MATCH {
+	if isUnixMillis(f) || op == pb.Filter_OPERATOR_MATCH || op == pb.Filter_OPERATOR_NOT_MATCH {
 		return []*pb.Filter{f}, nil
 	}
-	at, length, ok := parseTime(f.GetValue(), now)
+	m, err := timetext.ParseMoment(strings.TrimPrefix(f.GetValue(), "-"))
+	at, length := m.Before(now), cmp.Or(m.Length, time.Millisecond)
 	switch {
-	case !ok:
-		return nil, fmt.Errorf("%s: %q is not a time such as 2027-01-31T23:59:59Z, a date such as 2027-01-31, or an age such as 30d", f.GetField(), f.GetValue())
+	case err != nil:
+		return nil, fmt.Errorf("%s: %w", f.GetField(), err)
 	case op == pb.Filter_OPERATOR_NOT_EQUAL && length != time.Second, op == pb.Filter_OPERATOR_EQUAL && length == time.Millisecond:
 		return nil, fmt.Errorf("%s: the time %q can be compared only with the operators < (earlier) and > (later)", f.GetField(), f.GetValue())
 	}

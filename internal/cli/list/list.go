@@ -211,7 +211,7 @@ func (o *Options) Check() error {
 		if o.orderBy == "" {
 			break
 		}
-		name, descending := strings.CutPrefix(field, "-")
+		name, descending := strings.CutPrefix(strings.TrimSpace(field), "-")
 		if name = strings.ReplaceAll(name, "-", "_"); !slices.Contains(known, name) {
 			e := fmt.Sprintf("--order-by: there is no field %q", name)
 			if s := kv.Suggest(name, known); s != "" {

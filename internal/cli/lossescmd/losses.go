@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/timetext"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
@@ -66,7 +67,7 @@ func newShow(f *command.Factory) *cobra.Command {
 	}
 	kv.Bind(cmd,
 		kv.Arg{Key: "by", Usage: "how to group the losses", Value: &o.by, Enum: []string{"reason", "client", "topic", "node"}},
-		kv.Arg{Key: "since", Usage: "period to report, such as 10m or 30d (default 1h)", Value: &o.since},
+		kv.Arg{Key: "since", Usage: "start of the period, such as 10m, 30d or 2026-05-17 (default 1h)", Value: &o.since},
 		kv.Arg{Key: "client-id", Usage: "show only the losses of this client", Value: &o.client},
 		kv.Arg{Key: "mountpoint", Usage: "mountpoint of the client", Value: &o.mountpoint})
 	fs := cmd.Flags()
@@ -81,10 +82,14 @@ func newShow(f *command.Factory) *cobra.Command {
 
 // request checks the options. For a named member the request is for that one only.
 func (o *showOptions) request(single bool) (*pb.ShowLossesRequest, error) {
-	since, err := kv.ParseDuration(cmp.Or(o.since, "1h"))
+	now := time.Now()
+	start, err := timetext.ParseMoment(cmp.Or(o.since, "1h"))
+	since := now.Sub(start.Before(now))
 	switch {
-	case err != nil || since <= 0 || since > loss.MaxSince:
-		return nil, command.Usage("since= must be a duration of at most 30d, such as 10m")
+	case err != nil:
+		return nil, command.Usage("since=: %v", err)
+	case since <= 0 || since > loss.MaxSince:
+		return nil, command.Usage("since= must be within the last 30 days, such as 10m")
 	case o.limit == 0:
 		return nil, command.Usage("--limit must be a positive number of rows")
 	case o.client != "" && (o.by == "client" || o.by == "topic"):
@@ -114,7 +119,7 @@ func show(ctx context.Context, f *command.Factory, req *pb.ShowLossesRequest) er
 		}
 	}
 	disks, empty := resp.GetLostDisks(), "no messages were lost since "
-	if len(disks) > 0 {
+	if len(disks) > 0 || resp.GetPartial() {
 		empty = "no losses were counted since "
 	}
 	if len(disks) > 0 && req.GetBy() == pb.LossKey_LOSS_KEY_REASON && req.GetClientId() == "" {
@@ -130,7 +135,10 @@ func show(ctx context.Context, f *command.Factory, req *pb.ShowLossesRequest) er
 	}
 	var missing command.Missing
 	missing.AddAll(resp.GetMissingNodes(), resp.GetOutdatedNodes())
-	return command.PartialFailures(missing)
+	if err := command.PartialFailures(missing); err != nil || !resp.GetPartial() {
+		return err
+	}
+	return command.Partial("the broker no longer knows all losses of this client, because too many other clients have lost messages; choose a shorter period")
 }
 
 // diskRow returns the row of the reason disk_lost. In machine-readable formats it has no number of messages.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/mqadmin/mqadmin/internal/base/textfile"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
@@ -167,7 +168,7 @@ func (o *options) host() (first string, _ error) {
 	return first, nil
 }
 
-func (o *options) listListeners() []string { return strings.Split(o.vernemq, ",") }
+func (o *options) listListeners() []string { return textfile.SplitList(o.vernemq) }
 
 // parseListener returns the address of a listener, and whether it uses TLS.
 func parseListener(listener string) (address string, tls bool) {

@@ -82,7 +82,7 @@ func (o *batchOptions) request() (*pb.DisconnectSessionsRequest, error) {
 	req := &pb.DisconnectSessionsRequest{Mountpoint: o.mountpoint, Cleanup: o.cleanup}
 	if o.clientIDs != "" {
 		for id := range strings.SplitSeq(o.clientIDs, ",") {
-			if id == "" {
+			if id = strings.TrimLeft(id, " "); id == "" {
 				return nil, command.Usage("client-ids %q contains an empty client id", o.clientIDs)
 			}
 			req.ClientIds = append(req.ClientIds, id)

@@ -2,6 +2,7 @@ package sessioncmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
 	"github.com/mqadmin/mqadmin/internal/base/plural"
 	"github.com/mqadmin/mqadmin/internal/base/textfile"
+	"github.com/mqadmin/mqadmin/internal/base/timetext"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/list"
 )
@@ -165,7 +167,7 @@ func describeClosed(r *pb.CloseSessionsResult) string {
 			" with "+plural.Count(r.GetDeletedMessages(), "queued message"))
 	}
 	if n := r.GetDeletedJobs(); n > 0 {
-		clauses = append(clauses, command.Tense(r.GetDryRun(), "deleted ", "would delete ")+plural.Count(n, "job"))
+		clauses = append(clauses, command.Tense(r.GetDryRun(), "turned ", "would turn ")+plural.Count(n, "job")+" into dead letters")
 	}
 	if clauses == nil {
 		clauses = append(clauses, command.Tense(r.GetDryRun(), "nothing changed", "nothing would change"))
@@ -199,9 +201,11 @@ func newDelete(f *command.Factory) *cobra.Command {
 		Args:    o.parse,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			req := &pb.CloseSessionsRequest{Action: pb.CloseAction_CLOSE_ACTION_DELETE_OFFLINE}
-			switch age, ok := command.ParseAge(offlineFor); {
-			case ok:
+			switch age, err := timetext.ParseDuration(offlineFor); {
+			case age > 0:
 				req.OfflineFor = durationpb.New(age)
+			case errors.Is(err, timetext.ErrNoUnit):
+				return command.Usage("--offline-for: %v", err)
 			case cmd.Flags().Changed("offline-for"):
 				return command.Usage("--offline-for %q is not a positive duration such as 12h or 30d", offlineFor)
 			case o.Name == "" && o.Filters == nil && !o.fromStdin:

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/mqadmin/mqadmin/internal/base/textfile"
 )
 
 // Worker is the role of a key that may only take the jobs of its groups. It is a role of its own, and not a limit on another one, so
@@ -21,6 +23,9 @@ func NormalizeGroups(role string, names []string) ([]string, error) {
 	for _, name := range names {
 		if name == "" || strings.ContainsAny(name, "/+#\x00") {
 			return nil, fmt.Errorf("%w groups: %.80q is not the name of a group, which cannot be empty or contain /, + or #", ErrInvalid, name)
+		}
+		if !slices.Equal(textfile.SplitList(name), []string{name}) {
+			return nil, fmt.Errorf("%w groups: %.80q has a comma or a space around it; give each name as an element of its own", ErrInvalid, name)
 		}
 	}
 	return slices.Compact(slices.Sorted(slices.Values(names))), nil

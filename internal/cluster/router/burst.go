@@ -30,8 +30,8 @@ func (r *Router) receiveAlone(from peer.Identity, f *peer.ReceivedEnvelope, w wa
 		return false
 	case f.Message != nil:
 		r.receiveForClean(from, f, w)
-	case len(f.Header) > 0 && f.Header[0] == noteFullFilters:
-		r.answerFrame(from.Name, f.Done, r.receiveFullFilters(from.Node, f.Header[1:]))
+	case isFullAnnouncement(f.Header):
+		r.answerFrame(from.Name, f.Done, r.receiveFullFilters(from.Node, f.Header))
 	default:
 		r.answerFrame(from.Name, f.Done, r.groups.ReceiveNotes(from.Node, f.Header, w))
 	}

@@ -58,18 +58,19 @@ func (r *Router) storeDelayed(m *message.Message, o *session.PublishOptions, p *
 }
 
 func (r *Router) checkDelayed(tx *txn.Tx, m *message.Message, o *session.PublishOptions) error {
-	err, why := r.cfg.Txns.Admit(), loss.PublishFailed
-	if err == nil && !o.IsFinal && !r.groups.Delayed().HasRoom(tx) {
-		err, why = &session.FullError{Destination: "the store for delayed messages (max_delayed_messages, max_delayed_bytes)"}, loss.QueueFull
-		if o.Full != nil { // the publisher waits for room
-			return err
+	if err := r.cfg.Txns.Admit(); err != nil {
+		if m.QoS == 0 {
+			r.recordLoss(loss.PublishFailed, m.Publisher, m)
 		}
+		return err
+	}
+	if o.IsFinal || r.groups.Delayed().HasRoom(tx) {
+		return nil
+	}
+	if o.Full == nil { // otherwise the publisher waits for room
 		r.counters.delayed.refused.Inc()
 	}
-	if err != nil && m.QoS == 0 {
-		r.recordLoss(why, m.Publisher, m)
-	}
-	return err
+	return &session.FullError{Destination: "the store for delayed messages (max_delayed_messages, max_delayed_bytes)"}
 }
 
 // Gate reports whether this node would handle the PUBLISH of a client now, and whether it would do so without a majority.

@@ -34,7 +34,7 @@ func (r *Router) ImportRetained(ctx context.Context, m *message.Message, try boo
 	if outcome == message.ImportKept || outcome == message.ImportUnchanged {
 		return outcome, nil
 	}
-	reserved, _, err := r.retain.reserveRoom(m)
+	reserved, err := r.retain.reserveRoom(m)
 	if err != nil {
 		r.counters.retainTooLarge.Inc()
 		return 0, err

@@ -10,6 +10,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/base/shellword"
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
@@ -55,25 +56,38 @@ func (a *acceptance) checkQueues() error {
 	if !a.mayRefuse() {
 		return nil
 	}
-	if a.r.cfg.Settings().QueuesRefuse || a.r.cfg.Queues.IsShortOfDisk() {
+	if a.r.cfg.Queues.MayHaveFull() {
 		for _, hits := range [...][]hit{a.hits, a.durable} {
 			if i := slices.IndexFunc(hits, func(h hit) bool { return h.sub.qos > 0 && a.r.cfg.Queues.IsFull(h.id) }); i >= 0 {
-				return &session.FullError{Destination: "the queue of client " + hits[i].id.String()}
+				return describeFullQueue(hits[i].id)
 			}
 		}
 	}
 	for i := range a.nodes {
-		if filter := a.r.findFullFilter(a.nodes[i].id, a.m); filter != "" {
-			return &session.FullError{Destination: "the queue of a subscriber of " + filter}
+		switch full := a.r.findFullFilter(a.nodes[i].id, a.m); {
+		case full.clientID != "":
+			return describeFullQueue(message.SessionID{Mountpoint: a.m.Mountpoint, ClientID: full.clientID})
+		case full.filter != "":
+			return &session.FullError{Destination: "the queue of a subscriber of " + full.filter}
 		}
 	}
 	return nil
 }
 
+func describeFullQueue(id message.SessionID) *session.FullError {
+	purge := "mqadmin queue purge " + shellword.Quote("client-id="+id.ClientID)
+	if id.Mountpoint != "" {
+		purge += " " + shellword.Quote("mountpoint="+id.Mountpoint)
+	}
+	return &session.FullError{Destination: "the queue of client " + id.String(), Purge: purge}
+}
+
 // A node does not know the clean sessions of others, so each node announces the filters of its full queues. This is a hint: if it is
 // lost or late, a queue exceeds its limit.
 const (
-	// noteFullFilters is the first byte of an announcement. No note of package group begins with it.
+	// noteFullQueues is the first byte of an announcement. No note of package group begins with it.
+	noteFullQueues = 0xff
+	// noteFullFilters replaces it until the cluster is finalized. Such an announcement has no client ids.
 	noteFullFilters  = 0
 	fullPoll         = 5 * time.Millisecond
 	restPerFullQueue = 100 * time.Microsecond
@@ -82,32 +96,43 @@ const (
 	fullValidity = 5 * fullRepeat
 )
 
+// fullFilter is a subscription of a session whose queue is full.
+type fullFilter struct{ filter, clientID string }
+
 type fullFilters struct {
-	index *topic.Index[string, string] // the filters by mountpoint
+	index *topic.Index[string, fullFilter] // by mountpoint
 	until time.Time
 }
 
-func (r *Router) findFullFilter(node message.NodeID, m *message.Message) (found string) {
+func (r *Router) findFullFilter(node message.NodeID, m *message.Message) (found fullFilter) {
 	value, _ := r.fullFilters.Load(node)
 	if f, ok := value.(*fullFilters); ok && time.Now().Before(f.until) {
-		f.index.Match(m.Topic, func(mountpoint, filter string) {
-			if mountpoint == m.Mountpoint {
-				found = max(found, filter)
+		f.index.Match(m.Topic, func(mountpoint string, full fullFilter) {
+			if mountpoint == m.Mountpoint && full.filter > found.filter {
+				found = full
 			}
 		})
 	}
 	return found
 }
 
+func isFullAnnouncement(b []byte) bool {
+	return len(b) > 0 && (b[0] == noteFullQueues || b[0] == noteFullFilters)
+}
+
 func (r *Router) receiveFullFilters(from message.NodeID, b []byte) error {
-	if len(b) == 0 {
+	in := fields.Reader{Rest: b[1:]}
+	if len(in.Rest) == 0 {
 		r.fullFilters.Delete(from)
 		return nil
 	}
-	f, in := &fullFilters{topic.NewIndex[string, string](), time.Now().Add(fullValidity)}, fields.Reader{Rest: b}
+	f := &fullFilters{topic.NewIndex[string, fullFilter](), time.Now().Add(fullValidity)}
 	for len(in.Rest) > 0 {
-		mountpoint, filter := in.Text(), in.Text()
-		f.index.Set(filter, mountpoint, filter)
+		mountpoint, full := in.Text(), fullFilter{filter: in.Text()}
+		if b[0] == noteFullQueues {
+			full.clientID = in.Text()
+		}
+		f.index.Set(full.filter, mountpoint, full)
 	}
 	r.fullFilters.Store(from, f)
 	return in.Err
@@ -117,9 +142,9 @@ func (r *Router) receiveFullFilters(from message.NodeID, b []byte) error {
 func (r *Router) AnnounceFullQueues(ctx context.Context) {
 	filled := make(chan struct{}, 1)
 	r.cfg.Queues.WatchFull(func() { latch.Signal(filled) })
-	var announced map[routeKey]bool
+	var announced map[routeKey]string
 	for sentAt := time.Now(); ctx.Err() == nil; {
-		full := r.cfg.Queues.ListFull()
+		full := r.cfg.Queues.ReviewFull()
 		if filters := r.collectFilters(full); !maps.Equal(filters, announced) || len(filters) > 0 && time.Since(sentAt) >= fullRepeat {
 			announced, sentAt = filters, time.Now()
 			r.sendFullFilters(filters)
@@ -135,22 +160,29 @@ func (r *Router) AnnounceFullQueues(ctx context.Context) {
 	}
 }
 
-func (r *Router) collectFilters(sessions []message.SessionID) map[routeKey]bool {
-	filters := map[routeKey]bool{}
+// collectFilters returns one client id for each filter of the sessions. The choice is stable, so that it causes no announcement.
+func (r *Router) collectFilters(sessions []message.SessionID) map[routeKey]string {
+	filters := map[routeKey]string{}
 	for _, id := range sessions {
 		for _, sub := range r.Subscriptions(id) {
-			if sub.QoS > 0 && !topic.IsShared(sub.Filter) {
-				filters[routeKey{id.Mountpoint, sub.Filter}] = true
+			if k := (routeKey{id.Mountpoint, sub.Filter}); sub.QoS > 0 && !topic.IsShared(sub.Filter) {
+				filters[k] = max(filters[k], id.ClientID)
 			}
 		}
 	}
 	return filters
 }
 
-func (r *Router) sendFullFilters(filters map[routeKey]bool) {
+func (r *Router) sendFullFilters(filters map[routeKey]string) {
 	b := []byte{noteFullFilters}
-	for k := range filters {
+	if r.cfg.Metadata.IsFinalized() {
+		b[0] = noteFullQueues
+	}
+	for k, clientID := range filters {
 		b = fields.AppendStrings(b, k.mountpoint, k.filter)
+		if b[0] == noteFullQueues {
+			b = fields.AppendStrings(b, clientID)
+		}
 	}
 	for _, node := range r.cfg.Links.Linked() {
 		r.SendNotes(node, b, wake.Waker{}, func() {})

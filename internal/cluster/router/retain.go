@@ -48,21 +48,13 @@ type retainedValue struct {
 
 // storeRetained proposes m as the retained message of its topic. With QoS 1 and 2 the PUBLISH is
 // acknowledged only when no member answers a SUBSCRIBE with the former message any more. QoS 0 does
-// not wait. If m exceeds a limit, the former message is deleted, because it is outdated all the same.
-// The result names that limit, and does not fail the PUBLISH.
+// not wait. If m exceeds a limit, the result names that limit, and the former message stays.
 func (r *Router) storeRetained(m *message.Message, o meta.Options, p *pending) (exceeded error) {
-	reserved, isUpdate, err := r.retain.reserveRoom(m)
+	reserved, err := r.retain.reserveRoom(m)
 	if err != nil {
 		r.counters.retainTooLarge.Inc()
-		r.recordLoss(loss.NotRetained, m.Publisher, m)
-		r.retain.limitLog.Warn("a message was routed but not retained, and its topic now has no retained message",
-			"topic", m.Topic, "client", m.Publisher, "reason", err)
-		if !isUpdate {
-			return err
-		}
-		deletion := *m
-		deletion.Payload = nil
-		m = &deletion
+		r.retain.limitLog.Warn("a message cannot be retained, and its topic keeps the former one", "topic", m.Topic, "client", m.Publisher, "reason", err)
+		return err
 	}
 	var wait func(error)
 	if m.QoS > 0 {
@@ -70,7 +62,7 @@ func (r *Router) storeRetained(m *message.Message, o meta.Options, p *pending) (
 		wait = p.finishDestination
 	}
 	r.retain.enqueueValue(m, reserved, o, wait)
-	return err
+	return nil
 }
 
 // enqueueValue makes m the next message to propose for its topic. wait, if not nil, gets the

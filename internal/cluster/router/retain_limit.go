@@ -13,11 +13,13 @@ import (
 // thus does not stop other devices from updating their state.
 const updateReserve = 10
 
+var errRetainTooLarge = fmt.Errorf("%w; see max_retained_message_size", session.ErrRetainTooLarge)
+
 // retainedLimit applies one limit to the sum of all retained messages. retainTable.mu guards its plain fields.
 type retainedLimit struct {
 	limit int64
 	// full is the sum at which the reserve for updates begins. It exceeds limit while more is stored from before that limit
-	// applied. Otherwise an upgrade or a lower setting would delete each value that grows by a byte.
+	// applied. Otherwise an upgrade or a lower setting would refuse each value that grows by a byte.
 	full int64
 	// reserved is the growth by messages that are being proposed.
 	reserved atomic.Int64
@@ -50,15 +52,14 @@ func (r *Router) isTooLarge(m *message.Message) bool {
 	return len(m.Payload) > 0 && (exceedsSetting || m.Size() > meta.MaxRetainedSize)
 }
 
-// reserveRoom counts m against the limits until releaseRoom, or returns the limit that it exceeds. isUpdate: the topic has a
-// retained message, or is about to get one.
-func (t *retainTable) reserveRoom(m *message.Message) (_ retainedGrowth, isUpdate bool, _ error) {
+// reserveRoom counts m against the limits until releaseRoom, or returns the limit that it exceeds.
+func (t *retainTable) reserveRoom(m *message.Message) (retainedGrowth, error) {
 	r, s := t.r, t.r.cfg.Settings()
 	// Without a quorum, large payloads stay in memory too.
 	g := retainedGrowth{bytes: int64(m.Size()), memory: int64(message.EstimatePacked(m, r.quorum.Load()))}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	_, isUpdate = t.next[routeKey{m.Mountpoint, m.Topic}]
+	_, isUpdate := t.next[routeKey{m.Mountpoint, m.Topic}] // the topic is about to get a retained message
 	if tb := r.tables.lookup(m.Mountpoint); tb != nil {
 		if old, ok := tb.retained.Get(m.Topic); ok {
 			isUpdate = true
@@ -70,17 +71,17 @@ func (t *retainTable) reserveRoom(m *message.Message) (_ retainedGrowth, isUpdat
 	fitsMemory := t.memory.admitGrowth(s.MaxRetainedMemory, r.tables.retainedMemory.Load(), g.memory, isUpdate)
 	switch {
 	case len(m.Payload) == 0:
-		return retainedGrowth{}, isUpdate, nil
+		return retainedGrowth{}, nil
 	case r.isTooLarge(m):
-		return retainedGrowth{}, isUpdate, fmt.Errorf("%w; see max_retained_message_size", session.ErrRetainTooLarge)
+		return retainedGrowth{}, errRetainTooLarge
 	case !fitsBytes:
-		return retainedGrowth{}, isUpdate, fmt.Errorf("%w max_retained_bytes", session.ErrRetainFull)
+		return retainedGrowth{}, fmt.Errorf("%w max_retained_bytes", session.ErrRetainFull)
 	case !fitsMemory:
-		return retainedGrowth{}, isUpdate, fmt.Errorf("%w max_retained_memory", session.ErrRetainFull)
+		return retainedGrowth{}, fmt.Errorf("%w max_retained_memory", session.ErrRetainFull)
 	}
 	t.bytes.reserved.Add(g.bytes)
 	t.memory.reserved.Add(g.memory)
-	return g, isUpdate, nil
+	return g, nil
 }
 
 func (t *retainTable) releaseRoom(g retainedGrowth) {

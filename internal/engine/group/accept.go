@@ -177,17 +177,18 @@ func (p *partition) findLimits() (count, bytes int64) {
 	return count, bytes
 }
 
-// findMemberLimits returns what each member adds to the limits of a group that is not declared. The jobs of clean members wait on disk too.
+// findMemberLimits returns what each member adds to the limits of a group that is not declared. Only the limits that the user has
+// set apply, because the jobs of clean members wait on disk too.
 func (m *Manager) findMemberLimits() queue.Options {
 	o := m.cfg.Settings.QueueOptions()
-	if o.OfflineFollowsDisk {
+	if o.HasAutoOffline {
 		o.MaxOffline = -1
 	}
-	if o.OnlineFollowsDisk {
+	if o.HasAutoOnline {
 		o.MaxOnline = -1
-		if !m.cfg.Settings.GroupSettings().HasChosenOnlineBytes {
-			o.MaxOnlineBytes = 0
-		}
+	}
+	if o.HasAutoOnlineBytes {
+		o.MaxOnlineBytes = 0
 	}
 	return o
 }

@@ -194,7 +194,7 @@ func TestUndeclaredGroupEndsWithItsLastMember(t *testing.T) {
 		c.expect(figures{waiting: 1, retrying: 1, dead: 1})
 		a.set(func(c *conditions) { c.mayLackMembers = false })
 		time.Sleep(afterlife - time.Second)
-		c.expect(figures{dropped: 2, dead: 1})
+		c.expect(figures{dead: 3})
 		awaitTicks(6)
 		a.cfg.Txns.Do(func(*txn.Tx) { expectEqual(c.t, "partitions and accounts", len(a.partitions)+len(a.accounts), 0) })
 		a.restart()

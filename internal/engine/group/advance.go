@@ -16,7 +16,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// advance dispatches jobs while members have room, and drops those that nobody will get.
+// advance dispatches jobs while members have room, and ends those that nobody will get.
 func (p *partition) advance(tx *txn.Tx) {
 	defer func() { p.isDue, p.hasFreshRoster = false, false }()
 	if !p.m.isRunning {

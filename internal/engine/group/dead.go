@@ -1,6 +1,8 @@
 package group
 
 import (
+	"cmp"
+	"math"
 	"slices"
 
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
@@ -29,6 +31,8 @@ func (p *partition) bury(tx *txn.Tx, job *msgstore.Stored, death msgstore.Death)
 		why = loss.SessionEnded
 	case groupinfo.ReasonTooLarge:
 		why = loss.TooLarge
+	case groupinfo.ReasonNoMember:
+		why = loss.NoMember
 	}
 	member := message.SessionID{Mountpoint: p.key.Mountpoint, ClientID: death.Member}
 	p.m.cfg.Losses.Add(loss.Loss{Reason: why, Client: member, Topic: job.Message.Topic, Message: job.Message})
@@ -64,16 +68,26 @@ func (p *partition) hasNoRoomForDead() bool {
 	if dead.count == 0 || !p.keepsAllDead() {
 		return false
 	}
-	s := p.m.cfg.Settings.GroupSettings()
-	return dead.count >= int64(s.MaxDeadLetters) || s.MaxDeadLetterBytes > 0 && dead.bytes >= s.MaxDeadLetterBytes
+	limit := p.findDeadLimit()
+	return dead.count >= limit.count || dead.bytes >= limit.bytes
 }
 
-// hasSurplusDead reports whether the partition has too many dead letters of the kind that s has.
+// findDeadLimit returns the room for dead letters. A group that is not declared may have to bury its whole backlog.
+func (p *partition) findDeadLimit() amount {
+	s := p.m.cfg.Settings.GroupSettings()
+	limit := amount{int64(s.MaxDeadLetters), cmp.Or(s.MaxDeadLetterBytes, math.MaxInt64)}
+	if p.declared == nil && s.HasAutoDeadLetters {
+		limit.count = math.MaxInt64
+	}
+	return limit
+}
+
+// hasSurplusDead reports whether the first dead letter of s has to be deleted.
 func (p *partition) hasSurplusDead(tx *txn.Tx, s *segment) bool {
 	switch {
-	case p.isForgettable(tx):
+	case p.isForgettable(tx) && (p.isDeleted || p.hasExpired(tx, s.findHead())):
 		return true
-	case p.roster == nil: // the declaration may only be unknown
+	case p.roster == nil && p.endedAt.IsZero(): // the declaration may only be unknown
 		return false
 	case s.isExpendable:
 		return p.exceedsDeadLimit(p.measure((*segment).isTrimmed)) || p.lacksDiskRoomForExpendable()
@@ -82,8 +96,15 @@ func (p *partition) hasSurplusDead(tx *txn.Tx, s *segment) bool {
 }
 
 func (p *partition) exceedsDeadLimit(dead amount) bool {
-	s := p.m.cfg.Settings.GroupSettings()
-	return dead.count > int64(s.MaxDeadLetters) || s.MaxDeadLetterBytes > 0 && dead.bytes > s.MaxDeadLetterBytes
+	limit := p.findDeadLimit()
+	return dead.count > limit.count || dead.bytes > limit.bytes
+}
+
+// hasExpired is for a dead letter of a group that has ended; it may be nil. Its death has only a time of the wall clock, so the age of
+// the job keeps a step of that clock from deleting it.
+func (p *partition) hasExpired(tx *txn.Tx, it *disklist.Item) bool {
+	expiry := p.m.cfg.Settings.GroupSettings().UndeclaredDeadExpiry
+	return it != nil && tx.WallTime() >= it.Entry.Job.Death.At+toTicketTime(expiry) && hasWaited(tx, it, expiry)
 }
 
 // trimDeadLetters deletes dead letters beyond the limits, if s has the oldest ones of its kind.
@@ -99,12 +120,23 @@ func (p *partition) trimDeadLetters(tx *txn.Tx, s *segment) {
 			p.continueLater(tx)
 			return
 		}
-		if s.isExpendable && !p.isForgettable(tx) {
-			p.countExpended(&s.Front()[0].Stored)
-		}
-		s.take(tx, s.Front()[0])
-		p.m.evicted.Inc()
+		p.countEvicted(s, &s.take(tx, s.Front()[0]).Stored)
 	}
+}
+
+// countEvicted counts a dead letter that has left s. The deletion of a group has announced its own losses.
+func (p *partition) countEvicted(s *segment, job *msgstore.Stored) {
+	p.m.evicted.Inc()
+	if p.isDeleted {
+		return
+	}
+	why := loss.DeadLetterDropped
+	if s.isExpendable {
+		why = loss.UnconfirmedDropped
+		p.unlogged.expended.jobs++
+	}
+	member := message.SessionID{Mountpoint: p.key.Mountpoint, ClientID: job.Entry.Job.Death.Member}
+	p.m.cfg.Losses.Add(loss.Loss{Reason: why, Client: member, Topic: job.Message.Topic, Message: job.Message})
 }
 
 func (s *segment) describeDead(it *disklist.Item) groupinfo.DeadLetter {

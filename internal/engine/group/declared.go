@@ -21,7 +21,7 @@ func (m *Manager) findDeclaration(k Key) *groupinfo.Declaration {
 // FindDeclaration implements queue.Groups.
 func (m *Manager) FindDeclaration(job *msgstore.Stored) *groupinfo.Declaration {
 	d := m.findDeclaration(keyOf(job))
-	if d != nil && d.DropsOldUnconfirmed && m.cfg.Settings.GroupSettings().MaxDeadLetters == 0 {
+	if d != nil && d.BuriesUnconfirmed && m.cfg.Settings.GroupSettings().MaxDeadLetters == 0 {
 		// The dead letter of an interrupted job would be deleted at once, so the queue has to send the job again.
 		d = new(*d)
 		d.BuriesUnconfirmed = false
@@ -72,7 +72,7 @@ func (p *partition) onGroupsChanged(tx *txn.Tx) {
 	p.schedule(tx)
 }
 
-// afterlife is how long the counters and dead letters of an undeclared group outlive its last member. If members return, either all
+// afterlife is how long the counters and the expired dead letters of an undeclared group outlive its last member. If members return, either all
 // nodes or none must have reset their counters.
 const afterlife = 10 * time.Minute
 

@@ -100,6 +100,11 @@ func (p *partition) discard(tx *txn.Tx, it *disklist.Item, why loss.Reason) {
 		end.Event, member = fate.TooLarge, p.findLastRefuser(&it.Entry.Job)
 	case loss.NotAuthorized:
 		end.Event = fate.Forbidden
+	case loss.NoMember:
+		end.Event = fate.Abandoned
+		if p.isDeleted {
+			end.Event = fate.Deleted
+		}
 	default:
 		end.Event = fate.Deleted
 	}
@@ -107,6 +112,7 @@ func (p *partition) discard(tx *txn.Tx, it *disklist.Item, why loss.Reason) {
 		p.drop(tx, it, why) // no queue has reported the loss
 	} else {
 		p.applyFate(tx, f, member, &it.Stored, end)
+		tx.Answer(it.TakeDone())
 	}
 }
 

@@ -65,7 +65,7 @@ func TestJobLeavesItsMember(t *testing.T) {
 		"ended at QoS 1":            {durable1, rules{}, []step{endSession}, figures{waiting: 1}, "", 0},
 		"ended at QoS 2":            {durable2, rules{}, []step{endSession}, dead, "session_ended", 0},
 		"ended after PUBREC":        {durable2, rules{}, []step{pubrec, endSession}, dead, "session_ended", 1},
-		"ended, not declared":       {durable2, rules{}, []step{undeclare, pubrec, endSession}, figures{completed: 1}, "", 1},
+		"ended, not declared":       {durable2, rules{}, []step{undeclare, pubrec, endSession}, dead, "session_ended", 1},
 		"timed out":                 {durable2, rules{AckTimeout: 3 * time.Second}, []step{hang, disconnect, hang}, dead, "ack_timeout", 0},
 		"offline within the time":   {durable2, rules{AckTimeout: time.Second}, []step{disconnect, hang}, figures{inFlight: 1}, "", 0},
 		"released at QoS 1":         {durable1, rules{}, []step{release}, figures{waiting: 1}, "", 0},
@@ -236,7 +236,7 @@ func TestCountOfAttemptsDoesNotOverflow(t *testing.T) {
 }
 
 func TestJobThatNoMemberMayRead(t *testing.T) {
-	for isDeclared, want := range map[bool]figures{true: {dead: 1, completed: 1}, false: {dropped: 1, completed: 1}} {
+	for _, isDeclared := range []bool{true, false} {
 		withNode(t, func(c *testCluster, a *node) {
 			w, offline := a.join("w", durable1), a.join("offline", durable1)
 			if offline.disconnect(); !isDeclared {
@@ -246,9 +246,8 @@ func TestJobThatNoMemberMayRead(t *testing.T) {
 			w.complete("open")
 			c.expect(figures{waiting: 1, completed: 1})
 			offline.endSession()
-			if c.expect(want); isDeclared {
-				a.expectDead("secret not_authorized")
-			}
+			c.expect(figures{dead: 1, completed: 1})
+			a.expectDead("secret not_authorized")
 		})
 	}
 }

@@ -30,7 +30,7 @@ func (p *partition) openRetrySegment(tx *txn.Tx, due ticket.Time, run ticket.Run
 	return best
 }
 
-// releaseDue moves the jobs whose time has come to the waiting ones. If the group has ended, it moves all, so that they are dropped.
+// releaseDue moves the jobs whose time has come to the waiting ones. If the group has ended, it moves all, so that they end with it.
 func (p *partition) releaseDue(tx *txn.Tx, s *segment, hasEnded bool) {
 	for moved := 0; ; moved++ {
 		it := s.findHead()

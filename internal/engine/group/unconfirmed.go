@@ -6,12 +6,10 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/group/fate"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
-	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/observe/loss"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// This file counts and logs the jobs that may not have been done. DESIGN.md explains why their dead letters are expendable.
+// This file counts and logs the jobs that may not have been done.
 
 // describeUnconfirmed returns the error for the dead letter of an unconfirmed job.
 func describeUnconfirmed(e fate.Event) string {
@@ -29,11 +27,9 @@ func describeUnconfirmed(e fate.Event) string {
 
 // isExpendable reports whether a job is a dead letter that may use only the room that others leave.
 func (p *partition) isExpendable(j *msgstore.Job) bool {
-	if j.Death == nil || j.Death.Reason != groupinfo.ReasonUnconfirmed {
+	isInterrupted := j.Death != nil && j.Death.Reason == groupinfo.ReasonUnconfirmed && j.Death.Error != groupinfo.DowngradedText
+	if !isInterrupted {
 		return false
-	}
-	if j.Death.Error == groupinfo.DowngradedText {
-		return true
 	}
 	d := p.m.findDeclaration(p.key)
 	return d != nil && d.DropsOldUnconfirmed
@@ -50,13 +46,6 @@ func (p *partition) countUnconfirmed(tx *txn.Tx, e fate.Event, member string) {
 	p.downgraded++
 	p.unlogged.downgraded.jobs++
 	p.unlogged.downgradedFor = member
-}
-
-// countExpended counts an expendable dead letter that is deleted at the limit.
-func (p *partition) countExpended(job *msgstore.Stored) {
-	p.unlogged.expended.jobs++
-	member := message.SessionID{Mountpoint: p.key.Mountpoint, ClientID: job.Entry.Job.Death.Member}
-	p.m.cfg.Losses.Add(loss.Loss{Reason: loss.UnconfirmedDropped, Client: member, Topic: job.Message.Topic, Message: job.Message})
 }
 
 // unlogged has the unconfirmed jobs that the log has not mentioned yet.

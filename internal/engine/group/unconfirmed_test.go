@@ -42,32 +42,36 @@ func (n *node) abandon(p profile, jobs ...string) {
 }
 
 func TestExpendableDeadLettersUseOnlyTheRoomThatIsLeft(t *testing.T) {
-	type rules = groupinfo.Declaration
-	for name, tc := range map[string]struct {
-		profile profile
-		rules   rules
-	}{
-		"QoS 0":                         {profile{}, rules{BuriesUnconfirmed: true}},
-		"QoS 0, dead-overflow=drop_old": {profile{}, rules{BuriesUnconfirmed: true, DropsOldDead: true}},
-		"interrupted":                   {durable2, rules{BuriesUnconfirmed: true, DropsOldUnconfirmed: true}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			withNode(t, func(c *testCluster, a *node) {
-				a.set(func(c *conditions) { c.MaxDeadLetters = 3 })
-				c.declare(tc.rules)
-				a.addDead("first")
-				a.abandon(tc.profile, "1", "2", "3", "4")
-				a.expectDead("first rejected", "3 unconfirmed", "4 unconfirmed")
-				expectEqual(c.t, "deleted dead letters", int(a.evicted.Value()), 2)
-				a.restart()
-				a.abandon(tc.profile, "5", "6", "7")
-				a.expectDead("first rejected", "3 unconfirmed", "4 unconfirmed", "6 unconfirmed", "7 unconfirmed")
-				a.releaseHeld()
-				a.expectDead("first rejected", "6 unconfirmed", "7 unconfirmed")
-				a.addDead("second")
-				a.expectDead("first rejected", "7 unconfirmed", "second rejected")
-				expectEqual(c.t, "HasNoRoomForDead", a.report().HasNoRoomForDead, false)
-			})
+	withNode(t, func(c *testCluster, a *node) {
+		a.set(func(c *conditions) { c.MaxDeadLetters = 3 })
+		c.declare(groupinfo.Declaration{BuriesUnconfirmed: true, DropsOldUnconfirmed: true})
+		a.addDead("first")
+		a.abandon(durable2, "1", "2", "3", "4")
+		a.expectDead("first rejected", "3 unconfirmed", "4 unconfirmed")
+		expectEqual(c.t, "deleted dead letters", int(a.evicted.Value()), 2)
+		a.restart()
+		a.abandon(durable2, "5", "6", "7")
+		a.expectDead("first rejected", "3 unconfirmed", "4 unconfirmed", "6 unconfirmed", "7 unconfirmed")
+		a.releaseHeld()
+		a.expectDead("first rejected", "6 unconfirmed", "7 unconfirmed")
+		a.addDead("second")
+		a.expectDead("first rejected", "7 unconfirmed", "second rejected")
+		expectEqual(c.t, "HasNoRoomForDead", a.report().HasNoRoomForDead, false)
+	})
+}
+
+func TestGroupWithAWorkerAtQoS0PausesAtTheLimit(t *testing.T) {
+	for _, dropsOld := range []bool{false, true} {
+		withNode(t, func(c *testCluster, a *node) {
+			a.set(func(c *conditions) { c.MaxDeadLetters = 2 })
+			c.declare(groupinfo.Declaration{BuriesUnconfirmed: true, DropsOldUnconfirmed: dropsOld})
+			a.abandon(profile{}, "1", "2")
+			w := a.join("careless", profile{})
+			a.publish("3")
+			awaitTicks(2)
+			w.expect()
+			c.expect(figures{waiting: 1, dead: 2})
+			expectEqual(c.t, "HasNoRoomForDead", a.report().HasNoRoomForDead, true)
 		})
 	}
 }
@@ -85,7 +89,7 @@ func TestInterruptedJobsAreKeptIfTheOperatorHasAskedForThem(t *testing.T) {
 func TestInterruptedJobIsSentAgainIfTheNodeKeepsNoDeadLetters(t *testing.T) {
 	withNode(t, func(c *testCluster, a *node) {
 		a.set(func(c *conditions) { c.MaxDeadLetters = 0 })
-		c.declare(groupinfo.Declaration{BuriesUnconfirmed: true, DropsOldUnconfirmed: true})
+		c.declare(groupinfo.Declaration{BuriesUnconfirmed: true})
 		a.abandon(durable2, "job")
 		a.join("careless", durable2).complete("job")
 		c.expect(figures{completed: 1})
@@ -94,10 +98,10 @@ func TestInterruptedJobIsSentAgainIfTheNodeKeepsNoDeadLetters(t *testing.T) {
 
 func TestExpendableDeadLettersMakeRoomOnAFullDisk(t *testing.T) {
 	withNode(t, func(c *testCluster, a *node) {
-		c.declare(groupinfo.Declaration{BuriesUnconfirmed: true})
+		c.declare(groupinfo.Declaration{BuriesUnconfirmed: true, DropsOldUnconfirmed: true})
 		a.addDead("0")
 		size := a.report().DeadLetterBytes
-		a.abandon(profile{}, "1", "2", "3")
+		a.abandon(durable2, "1", "2", "3")
 		disk := &diskshare.Limits{}
 		disk.Set(diskshare.Active, size*3/2)
 		a.cfg.Txns.Do(func(*txn.Tx) { a.cfg.Disk = disk })
@@ -143,14 +147,14 @@ func TestUnconfirmedDeadLettersAreSelectedByOutcome(t *testing.T) {
 	}
 }
 
-func TestAllKindsOfUnconfirmedDeadLettersAreExpendable(t *testing.T) {
+func TestOnlyInterruptedJobsAreExpendable(t *testing.T) {
 	withNode(t, func(c *testCluster, a *node) {
 		a.set(func(c *conditions) { c.MaxDeadLetters = 3 })
 		c.declare(groupinfo.Declaration{BuriesUnconfirmed: true, DropsOldUnconfirmed: true})
 		a.makeUnconfirmed()
 		expectEqual(c.t, "unconfirmed jobs", a.report().Unconfirmed, 3)
-		a.addDead("1", "2", "3")
-		a.expectDead("1 rejected", "2 rejected", "3 rejected")
+		a.addDead("1", "2")
+		a.expectDead("unknown unconfirmed", "1 rejected", "2 rejected")
 	})
 }
 

@@ -46,6 +46,8 @@ func (a *Attachment) acknowledge(pid uint16, fits func(*entry) bool, event fate.
 		err = ErrUnknownPacketID
 	case !fits(e):
 		err = ErrWrongAck
+	case q.asksToSetAside(e, code):
+		q.setAside(e)
 	case event != fate.None && q.mayEndElsewhere(e):
 		q.postponeEnd(e)
 	case event != fate.None:

@@ -45,6 +45,9 @@ func (in *arrival) enqueue(tx *txn.Tx) (*entry, error) {
 		e.entryOrigin, e.owned = q.originFor(d), d.Owned && q.att != nil && !q.stored
 		q.noteExpiry(e)
 		in.placeEntry(e)
+		if qos > 0 && q.lacksMemory() {
+			q.m.full.add(q)
+		}
 		return e, nil
 	}
 	if d.Ticket.IsZero() {
@@ -84,7 +87,7 @@ func (in *arrival) acceptMessage() (bool, error) {
 		return false, nil
 	case q.isArrivalWithheld(d):
 		q.m.withheld.Inc()
-		q.reportLoss(loss.NotAuthorized, d.Message)
+		q.reportWithheld(d.Message)
 		return false, nil
 	case d.Message.IsImmediate && q.att == nil, d.Message.Expires != 0 && d.Message.Expired(q.m.clock().Millis()):
 		q.reportDrop(loss.Expired, d.Message)
@@ -97,7 +100,10 @@ func (in *arrival) acceptMessage() (bool, error) {
 	case q.opts.IsObserver:
 		q.drops.sinceMove.Add(1)
 		return false, nil
-	case d.Group == "": // otherwise another member may accept it
+	case d.Group != "": // another member may accept it
+	case q.backlog.blocked.isForbidden(d.Message.Topic, "", ""):
+		q.reportLoss(loss.NotAuthorized, d.Message)
+	default:
 		q.reportLoss(loss.QueueFull, d.Message)
 	}
 	return false, ErrFull
@@ -111,15 +117,15 @@ func (in *arrival) admitMessage() (bool, error) {
 	if q.backlog.blocked.isForbidden(m.Topic, d.Group, d.Filter) {
 		return in.qos == 0 || in.admitBlocked(), nil
 	}
-	if (!q.stored || in.qos == 0) && q.isTooLarge(m.Size()) {
-		q.m.droppedMemory.Inc()
+	isStored, mustKeep := q.stored && in.qos > 0, q.mustKeep(m, in.qos)
+	if !mustKeep && !in.hasRoomOnNode(isStored) {
 		return false, nil
 	}
 	mayExceed := in.dropExpired()
-	if in.qos == 0 && q.stored && q.opts.OnlineFollowsDisk {
+	if !mustKeep && !isStored && q.opts.HasAutoOnline {
 		return in.admitUnstored(), nil
 	}
-	if in.qos > 0 && (mayExceed || q.keepsEveryArrival()) {
+	if in.qos > 0 && mayExceed || mustKeep && q.isRefusing() {
 		in.admitBeyondLimits()
 		return true, nil
 	}
@@ -138,6 +144,19 @@ func (in *arrival) admitMessage() (bool, error) {
 		return false, nil
 	}
 	return in.admitBytes(), nil
+}
+
+// hasRoomOnNode applies the memory budget and the room on the disks to a message whose publisher could not be refused for them.
+func (in *arrival) hasRoomOnNode(isStored bool) bool {
+	q := in.q
+	if isStored {
+		return !q.lacksDiskRoom()
+	}
+	if q.isTooLarge(in.d.Message.Size()) {
+		q.m.droppedMemory.Inc()
+		return false
+	}
+	return true
 }
 
 // admitBytes drops the oldest messages of a lifo queue until the limits in bytes admit the message, and
@@ -180,17 +199,23 @@ func (in *arrival) admitBlocked() bool {
 	return (limit < 0 || h.len() < limit) && in.admitToDisk(false)
 }
 
-// freeMemory drops the oldest messages of a clean lifo queue until it is below MaxOnlineBytes, and reports whether
-// it is.
+// freeMemory drops the oldest messages of a clean lifo queue until it is below MaxOnlineBytes, and reports whether the message
+// may enter. Only a limit that the user has set drops a message for which mustKeep holds.
 func (in *arrival) freeMemory() bool {
 	q := in.q
 	for q.isMemoryFull() {
+		mayDropAny := q.isAtOnlineBytes() && !q.opts.HasAutoOnlineBytes
+		if !mayDropAny && q.mustKeep(in.d.Message, in.qos) {
+			return true
+		}
 		if q.isOverBudget() {
 			q.m.droppedMemory.Inc()
 		} else {
 			q.m.reportByteLimit(q.sessionID(), "max_online_bytes")
 		}
-		if q.stored || !q.backlog.order.dropOldest(q) {
+		memory := &q.backlog.memory
+		mayDropOldest := mayDropAny || memory.Len() > 0 && !q.mustKeep(memory.Front().msg, memory.Front().qos)
+		if q.stored || !mayDropOldest || !q.backlog.order.dropOldest(q) {
 			return false
 		}
 	}

@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"sync/atomic"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -12,6 +13,8 @@ import (
 type Attachment struct {
 	q        *Queue
 	consumer Consumer
+	// isTooSlow: disconnectSlow has been called.
+	isTooSlow atomic.Bool
 
 	// Guarded by q.mu.
 	formerConnection uint64 // Attempt.After

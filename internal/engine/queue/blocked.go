@@ -25,10 +25,13 @@ type blocked struct {
 	move        move            // see blockInDoubt
 	stored      map[uint64]bool // readers skip these messages
 	unchecked   map[uint64]bool // blocked by former permissions, and not read since
+	aside       map[uint64]bool // skipped whatever the permissions are; see aside.go
 	memory      entryList       // the messages of a clean session
 }
 
-func newBlocked() *blocked { return &blocked{stored: map[uint64]bool{}, unchecked: map[uint64]bool{}} }
+func newBlocked() *blocked {
+	return &blocked{stored: map[uint64]bool{}, unchecked: map[uint64]bool{}, aside: map[uint64]bool{}}
+}
 
 func (h *blocked) isForbidden(topic, group, filter string) bool {
 	switch {
@@ -62,7 +65,7 @@ func (h *blocked) len() int {
 	if h == nil {
 		return 0
 	}
-	return len(h.stored) + len(h.unchecked) + h.memory.Len()
+	return len(h.stored) + len(h.unchecked) + len(h.aside) + h.memory.Len()
 }
 
 // countSkipped returns the number of messages on disk that need not be read.
@@ -70,10 +73,10 @@ func (h *blocked) countSkipped() int {
 	if h == nil {
 		return 0
 	}
-	return len(h.stored)
+	return len(h.stored) + len(h.aside)
 }
 
-func (h *blocked) isSkipped(seq uint64) bool { return h != nil && h.stored[seq] }
+func (h *blocked) isSkipped(seq uint64) bool { return h != nil && (h.stored[seq] || h.aside[seq]) }
 
 // listUnstored returns the messages that are only in memory.
 func (h *blocked) listUnstored() []*entry {
@@ -85,11 +88,12 @@ func (h *blocked) listUnstored() []*entry {
 
 // remove forgets a stored message, and reports whether it was blocked.
 func (h *blocked) remove(seq uint64) bool {
-	if h == nil || !h.stored[seq] && !h.unchecked[seq] {
+	if h == nil || !h.isSkipped(seq) && !h.unchecked[seq] {
 		return false
 	}
 	delete(h.stored, seq)
 	delete(h.unchecked, seq)
+	delete(h.aside, seq)
 	return true
 }
 

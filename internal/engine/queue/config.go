@@ -45,7 +45,7 @@ type LiveSettings interface {
 	BridgeOptions(id message.SessionID, o Options) Options
 	// IsOnlineOnly reports whether the messages of a topic are not kept for offline sessions. It is asked for each such message.
 	IsOnlineOnly(topic string) bool
-	// RefusesWhenFull reports whether publishers are refused for a full queue, which then drops no QoS 1 or 2 message.
+	// RefusesWhenFull reports whether the limits that the user has set refuse publishers too, instead of dropping their messages.
 	RefusesWhenFull() bool
 }
 

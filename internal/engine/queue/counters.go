@@ -14,7 +14,7 @@ type counters struct {
 	expired, unhandled, purged, withheld *metrics.Counter
 	storeErrors                          *metrics.Counter
 	inboundForgotten, sharedLost         *metrics.Counter
-	droppedMemory                        *metrics.Counter
+	droppedMemory, tooSlow               *metrics.Counter
 }
 
 func (m *Manager) registerMetrics(r *metrics.Registry) {
@@ -28,8 +28,9 @@ func (m *Manager) registerMetrics(r *metrics.Registry) {
 	m.dropped = r.Counter("queue_message_drop", "Messages dropped because a queue was at its limit.")
 	m.droppedBytes = r.Counter("queue_message_drop_bytes", "Messages dropped because a queue had reached max_online_bytes or max_offline_bytes. "+
 		"These messages are also counted in queue_message_drop.")
-	m.droppedMemory = r.Counter("queue_message_drop_memory", "Messages dropped because the node was short of memory; see memory_budget. "+
+	m.droppedMemory = r.Counter("queue_message_drop_memory", "QoS 0 messages dropped because the node was short of memory; see memory_budget. "+
 		"These messages are also counted in queue_message_drop.")
+	m.tooSlow = r.Counter("queue_client_too_slow", "Clients with a clean session that were disconnected because they did not make room in their full queue.")
 	m.heavyWindows = r.Counter("queue_window_full_bytes", "Number of times that delivery to a client paused because its in-flight "+
 		"messages reached max_inflight_bytes or their share of memory_budget. "+
 		"For a durable session, the metric also counts pauses that are caused by max_online_bytes.")

@@ -56,7 +56,7 @@ func (q *Queue) deliverAlone(d *Delivery, toSession bool, done func(error)) {
 		}
 		return q.deliver(tx, d)
 	}
-	if !q.stored || d.outgoingQoS(d.QoS > d.Message.QoS && q.upgradesQoS()) == 0 {
+	if !q.stored || q.findOutgoingQoS(d) == 0 {
 		done(deliver(nil))
 		return
 	}
@@ -75,10 +75,14 @@ func (q *Queue) deliverAlone(d *Delivery, toSession bool, done func(error)) {
 	}
 }
 
-func (q *Queue) upgradesQoS() bool {
+// findOutgoingQoS needs the lock only for a message that might be upgraded.
+func (q *Queue) findOutgoingQoS(d *Delivery) byte {
+	if d.QoS <= d.Message.QoS {
+		return d.QoS
+	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.opts.UpgradeQoS
+	return d.outgoingQoS(q.opts)
 }
 
 // refuseDelivery returns the error for a session without a queue. While the node shuts down that is ErrClosed.
@@ -127,7 +131,7 @@ func (q *Queue) recordTicket(tx *txn.Tx, t ticket.Ticket) {
 // deliver puts d into this queue. With a nil tx the message is not stored. It does not keep d.
 func (q *Queue) deliver(tx *txn.Tx, d *Delivery) error {
 	q.lock()
-	qos := d.outgoingQoS(q.opts.UpgradeQoS)
+	qos := d.outgoingQoS(q.opts)
 	e, err := (&arrival{q: q, d: *d, qos: qos}).enqueue(tx)
 	a, isAccepted := q.att, e != nil
 	mustWait := isAccepted && !e.ready // the batch will wake the connection

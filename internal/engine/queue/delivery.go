@@ -1,6 +1,8 @@
 package queue
 
 import (
+	"slices"
+
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
@@ -45,9 +47,9 @@ type Delivery struct {
 	Waker wake.Waker
 }
 
-// outgoingQoS returns the QoS with which the client gets the message. upgrade is Options.UpgradeQoS.
-func (d *Delivery) outgoingQoS(upgrade bool) byte {
-	if upgrade {
+// outgoingQoS returns the QoS with which the client gets the message.
+func (d *Delivery) outgoingQoS(o *Options) byte {
+	if o.UpgradeQoS && !slices.Contains(d.SubscriptionIDs, o.ExemptID) {
 		return d.QoS
 	}
 	return min(d.QoS, d.Message.QoS)

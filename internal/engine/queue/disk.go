@@ -2,8 +2,7 @@ package queue
 
 import "github.com/mqadmin/mqadmin/internal/engine/diskshare"
 
-// When the disks have no more room, a queue that is too large gets its limit in messages back. At that limit it drops its own
-// messages. Below it, or without one, the queue refuses its publishers.
+// When the disks have no more room, a queue that is too large refuses its publishers, unless it is at a limit that the user has set.
 
 // recordSize adds a stored message to the mean size. A mean needs no size when a message is deleted, which often is not read for
 // that. The caller has locked q.mu.
@@ -22,11 +21,8 @@ func (q *Queue) estimateBacklog() (diskshare.Class, int64) {
 
 // lacksDiskRoom reports whether the queue is among the backlogs that must not grow. The caller has locked q.mu.
 func (q *Queue) lacksDiskRoom() bool {
-	return q.stored && q.m.IsShortOfDisk() && q.m.cfg.Disk.IsReached(q.estimateBacklog())
+	return q.stored && q.m.cfg.Disk.IsShort() && q.m.cfg.Disk.IsReached(q.estimateBacklog())
 }
-
-// IsShortOfDisk reports whether IsFull can be true even without LiveSettings.RefusesWhenFull.
-func (m *Manager) IsShortOfDisk() bool { return m.cfg.Disk.IsShort() }
 
 // refusesForDisk reports whether the queue must not grow, and no limit would drop a message.
 func (in *arrival) refusesForDisk() bool {

@@ -7,7 +7,7 @@ import (
 )
 
 func followingDisk(count int) Options {
-	return Options{MaxOnline: count, MaxOffline: count, OnlineFollowsDisk: true, OfflineFollowsDisk: true, MaxInflight: 1}
+	return Options{MaxOnline: count, MaxOffline: count, HasAutoOnline: true, HasAutoOffline: true, MaxInflight: 1}
 }
 
 func (r *rig) countKept(qos byte, offered int) (kept int) {
@@ -19,12 +19,12 @@ func (r *rig) countKept(qos byte, offered int) (kept int) {
 	return kept
 }
 
-func TestOnlyStoredMessagesFollowTheDisk(t *testing.T) {
+func TestAutomaticCountDropsOnlyQoS0(t *testing.T) {
 	for _, c := range []struct {
 		isStored bool
 		qos      byte
 		want     int
-	}{{true, 2, 30}, {true, 0, 10}, {false, 1, 10}} {
+	}{{true, 2, 30}, {true, 0, 10}, {false, 1, 30}, {false, 0, 10}} {
 		r := newRig(t, c.isStored)
 		r.attach(followingDisk(10))
 		if kept := r.countKept(c.qos, 30); kept != c.want {
@@ -57,7 +57,7 @@ func TestQueueWithoutDiskRoom(t *testing.T) {
 		refuses, drops bool
 	}{
 		"short":            {followingDisk(10), 1 << 20, false, false},
-		"beyond the count": {followingDisk(10), 1000, false, true},
+		"beyond the count": {followingDisk(10), 1000, true, false},
 		"below the count":  {followingDisk(100), 1000, true, false},
 		"unlimited":        {unlimited(), 1000, true, false},
 		"at its own limit": {Options{MaxOffline: 20}, 1000, false, true},
@@ -73,7 +73,7 @@ func TestQueueWithoutDiskRoom(t *testing.T) {
 			r.m.cfg.Disk.Set(diskshare.Active, 1)
 			r.m.cfg.Disk.Set(diskshare.Offline, c.limit)
 			refuses, drops := r.m.IsFull(sid), r.countKept(1, 1) == 0
-			if announced := r.m.ListFull(); refuses != c.refuses || drops != c.drops || (announced != nil) != refuses {
+			if announced := r.m.ReviewFull(); refuses != c.refuses || drops != c.drops || (announced != nil) != refuses {
 				t.Errorf("refuses: %v, drops: %v, announced: %v", refuses, drops, announced)
 			}
 		})

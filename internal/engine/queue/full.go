@@ -8,29 +8,41 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// With LiveSettings.RefusesWhenFull, the limits of a queue apply before a message is accepted. The queue then keeps every message that arrives.
+// A full queue refuses publishers before their messages are accepted, and then keeps every message that still arrives. It does so when
+// the disk or the memory has no room, and with LiveSettings.RefusesWhenFull also at the limits that the user has set.
 
-// fullQueues are the queues that may have reached a limit.
+// fullQueues are the queues that may have to refuse publishers.
 type fullQueues struct {
 	queues sync.Map
+	count  atomic.Int64
 	added  atomic.Pointer[func()]
 }
 
 func (f *fullQueues) add(q *Queue) {
-	f.queues.Store(q, nil)
+	if _, isKnown := f.queues.LoadOrStore(q, nil); isKnown {
+		return
+	}
+	f.count.Add(1)
 	if notify := f.added.Load(); notify != nil {
 		(*notify)()
 	}
+}
+
+func (f *fullQueues) remove(q *Queue) {
+	if _, wasKnown := f.queues.LoadAndDelete(q); wasKnown {
+		f.count.Add(-1)
+	}
+}
+
+// mustKeep reports whether the broker has acknowledged a message, and has to deliver it with a QoS above 0. The caller has locked q.mu.
+func (q *Queue) mustKeep(m *message.Message, qos byte) bool {
+	return qos > 0 && m.QoS > 0 && !q.opts.IsObserver
 }
 
 // isRefusing reports whether the limits refuse publishers. A queue that is meant to keep nothing does not. The caller has locked q.mu.
 func (q *Queue) isRefusing() bool {
 	return q.m.cfg.Settings.RefusesWhenFull() && !q.opts.IsObserver && q.messageLimit() != 0
 }
-
-// keepsEveryArrival reports whether the limits were applied to the publisher, and the node can afford the message.
-// The caller has locked q.mu.
-func (q *Queue) keepsEveryArrival() bool { return q.isRefusing() && (q.stored || !q.isOverBudget()) }
 
 // isAtLimit reports whether the queue would be full with some more messages.
 func (in *arrival) isAtLimit(more int) bool {
@@ -59,8 +71,12 @@ func (q *Queue) checkFull() bool {
 	q.lock()
 	defer q.mu.Unlock()
 	q.updateOfflineLimits()
-	mayRefuse := q.isRefusing() || q.lacksDiskRoom()
-	if q.closed || q.isBeingDrained() || !mayRefuse {
+	switch {
+	case q.closed || q.isBeingDrained():
+		return false
+	case q.lacksMemory():
+		return true
+	case !q.isRefusing() && !q.lacksDiskRoom():
 		return false
 	}
 	in := arrival{q: q, qos: 1}
@@ -72,21 +88,28 @@ func (q *Queue) checkFull() bool {
 	return isFull || in.refusesForDisk()
 }
 
+// MayHaveFull is false if IsFull is false for all sessions. It is cheap enough for each message.
+func (m *Manager) MayHaveFull() bool {
+	return m.full.count.Load() > 0 || m.cfg.Disk.IsShort() || m.cfg.Settings.RefusesWhenFull()
+}
+
 // IsFull reports whether a publisher has to be refused because of a session.
 func (m *Manager) IsFull(id message.SessionID) bool {
 	return slices.ContainsFunc(m.queuesOf(id), (*Queue).checkFull)
 }
 
-// WatchFull has notify called, under any lock, when ListFull may return a further session.
+// WatchFull has notify called, under any lock, when ReviewFull may return a further session.
 func (m *Manager) WatchFull(notify func()) { m.full.added.Store(&notify) }
 
-// ListFull returns the sessions whose queues a message has filled, and that are still full.
-func (m *Manager) ListFull() (list []message.SessionID) {
+// ReviewFull returns the sessions whose queues a message has filled, and that are still full. It disconnects the clients among them
+// that will not make room.
+func (m *Manager) ReviewFull() (list []message.SessionID) {
 	for key := range m.full.queues.Range {
 		if q := key.(*Queue); q.checkFull() {
 			list = append(list, q.sessionID())
+			q.disconnectIfStalled()
 		} else {
-			m.full.queues.Delete(key) // if it has filled again meanwhile, the next message adds it
+			m.full.remove(q) // if it has filled again meanwhile, the next message adds it
 		}
 	}
 	return list

@@ -47,6 +47,14 @@ func (q *Queue) reportLoss(why loss.Reason, m *message.Message) {
 	q.m.cfg.Losses.Add(loss.Loss{Reason: why, Client: q.sessionID(), Topic: m.Topic, Message: m})
 }
 
+// reportWithheld reports a message that a rule keeps from a wide filter. It was never meant for the session, so it is not a loss.
+func (q *Queue) reportWithheld(m *message.Message) {
+	if m.QoS > 0 {
+		q.recordDivergence()
+	}
+	q.m.cfg.Losses.Announce(loss.Loss{Reason: loss.NotAuthorized, Client: q.sessionID(), Topic: m.Topic, Message: m})
+}
+
 // reportDrop reports a message that a limit, its expiry or an operator has dropped.
 func (q *Queue) reportDrop(why loss.Reason, m *message.Message) {
 	q.reportLoss(why, m)

@@ -33,6 +33,9 @@ type inflight struct {
 	sentHere    tally // of the messages that count against the receive maximum of this connection
 	preassigned tally // of the messages that count as waiting
 
+	// activeAt is when the client was last sent a new message. It is 0 if it has acknowledged one since; see disconnectIfStalled.
+	activeAt monotonic.Instant
+
 	turns turns
 	// retired counts the entries that only reserve an identifier, and retiredHere those of them that are in sentHere.
 	retired, retiredHere int

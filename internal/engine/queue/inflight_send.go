@@ -104,7 +104,7 @@ func (w *inflight) sendPacket(o packetOut, p *pull) {
 	}
 	e.state = entrySent
 	if !e.sentHere {
-		e.sentHere = true
+		e.sentHere, w.activeAt = true, p.instant
 		w.sentHere.add(e)
 	}
 }
@@ -190,6 +190,7 @@ func (w *inflight) listResent(isDue func(*entry) bool) (list []*entry) {
 // recordProgress records an acknowledgement. A client that works through earlier messages has not lost the later ones, and
 // sending them again would only lengthen its backlog.
 func (w *inflight) recordProgress(e *entry) {
+	w.activeAt = 0
 	w.progressOrder = min(cmp.Or(w.progressOrder, e.order), e.order)
 	if e.qos == 1 {
 		w.pubackOrder = max(w.pubackOrder, e.order)

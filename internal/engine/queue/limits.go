@@ -10,9 +10,13 @@ import (
 )
 
 // isMemoryFull reports whether the messages in memory have reached MaxOnlineBytes or the memory budget. The caller has locked q.mu.
-func (q *Queue) isMemoryFull() bool {
-	return q.opts.MaxOnlineBytes > 0 && int64(q.backlog.memory.bytes+q.inflight.bytes) >= q.opts.MaxOnlineBytes || q.isOverBudget()
+func (q *Queue) isMemoryFull() bool { return q.isAtOnlineBytes() || q.isOverBudget() }
+
+func (q *Queue) isAtOnlineBytes() bool {
+	return q.opts.MaxOnlineBytes > 0 && q.countMemoryBytes() >= q.opts.MaxOnlineBytes
 }
+
+func (q *Queue) countMemoryBytes() int64 { return int64(q.backlog.memory.bytes + q.inflight.bytes) }
 
 // reportByteLimit counts a message that is dropped for a limit in bytes, and logs one such
 // message per minute.
@@ -56,7 +60,7 @@ const maxPacedBytes = 4 << 20
 func (q *Queue) isOnlineWithRoom(d *Delivery) bool {
 	q.lock()
 	defer q.mu.Unlock()
-	waitsOnDisk := q.stored && d.outgoingQoS(q.opts.UpgradeQoS) > 0
+	waitsOnDisk := q.stored && d.outgoingQoS(q.opts) > 0
 	if q.att == nil || q.backlog.blocked.isDenied(d.Group, d.Message.Topic) {
 		return false
 	}
@@ -72,8 +76,7 @@ func (q *Queue) isOnlineWithRoom(d *Delivery) bool {
 func (q *Queue) applyMaxOnline() {
 	b := &q.backlog
 	countOver := func() int { return b.len() - b.blocked.len() - q.opts.MaxOnline }
-	followsDisk := q.stored && q.opts.OnlineFollowsDisk
-	if q.opts.OverrideMaxOnline || q.opts.MaxOnline < 0 || followsDisk || q.isRefusing() {
+	if q.opts.OverrideMaxOnline || q.opts.MaxOnline < 0 || q.opts.HasAutoOnline || q.isRefusing() {
 		return
 	}
 	isUnfinished := q.dropExpiredWhile(func() bool { return countOver() > 0 })

@@ -2,13 +2,13 @@ package queue
 
 // This file finds the number of messages that a queue may hold at present.
 
-// FixLimits gives a session its own limits, which follow neither the disk nor the settings. A nil argument changes nothing.
+// FixLimits gives a session its own limits, which are not automatic and do not follow the settings. A nil argument changes nothing.
 func (o *Options) FixLimits(online, offline *int) {
 	if online != nil {
-		o.MaxOnline, o.OnlineFollowsDisk = *online, false
+		o.MaxOnline, o.HasAutoOnline = *online, false
 	}
 	if offline != nil {
-		o.MaxOffline, o.OfflineFollowsDisk = *offline, false
+		o.MaxOffline, o.HasAutoOffline = *offline, false
 		o.HasLiveOfflineCount = false
 	}
 }
@@ -21,19 +21,17 @@ func (q *Queue) messageLimit() int {
 	return q.offlineLimit()
 }
 
-func (q *Queue) onlineLimit() int { return q.adjustLimit(q.opts.MaxOnline, q.opts.OnlineFollowsDisk) }
+func (q *Queue) onlineLimit() int { return q.adjustLimit(q.opts.MaxOnline, q.opts.HasAutoOnline) }
 
 func (q *Queue) offlineLimit() int {
-	return q.adjustLimit(q.opts.MaxOffline, q.opts.OfflineFollowsDisk)
+	return q.adjustLimit(q.opts.MaxOffline, q.opts.HasAutoOffline)
 }
 
-func (q *Queue) adjustLimit(configured int, followsDisk bool) int {
+func (q *Queue) adjustLimit(configured int, isAuto bool) int {
 	switch {
-	case !q.stored || configured == 0:
-		return configured
-	case q.isOverQuota():
+	case q.stored && configured != 0 && q.isOverQuota():
 		return 1 // with 0, the queue would not refuse publishers
-	case followsDisk && !q.lacksDiskRoom():
+	case isAuto:
 		return -1
 	}
 	return configured
@@ -47,7 +45,7 @@ func (q *Queue) updateOfflineLimits() {
 	}
 	o, live := *q.opts, q.m.cfg.Settings.QueueOptions()
 	if o.HasLiveOfflineCount {
-		o.MaxOffline, o.OfflineFollowsDisk = live.MaxOffline, live.OfflineFollowsDisk
+		o.MaxOffline, o.HasAutoOffline = live.MaxOffline, live.HasAutoOffline
 	}
 	if o.HasLiveOfflineBytes && o.MaxOfflineBytes != live.MaxOfflineBytes {
 		o.MaxOfflineBytes = live.MaxOfflineBytes
@@ -59,23 +57,23 @@ func (q *Queue) updateOfflineLimits() {
 	}
 }
 
-// hasUnstoredRoom reports whether the count admits another QoS 0 message. If the stored messages follow the disk, only those in
+// hasUnstoredRoom reports whether the count admits another QoS 0 message. With an automatic limit, only the messages in
 // memory count. The caller has locked q.mu.
 func (q *Queue) hasUnstoredRoom() bool {
 	count := q.countUnblocked()
-	if q.stored && q.opts.OnlineFollowsDisk {
+	if q.opts.HasAutoOnline {
 		count = q.backlog.memory.Len()
 	}
 	return q.opts.MaxOnline < 0 || count < q.opts.MaxOnline
 }
 
-// admitUnstored is admitMessage for a QoS 0 message in a queue that follows the disk. It never displaces a stored message.
+// admitUnstored is admitMessage for a QoS 0 message in a queue with an automatic limit. It displaces only others of its kind.
 func (in *arrival) admitUnstored() bool {
 	q := in.q
-	if memory := &q.backlog.memory; !q.hasUnstoredRoom() && q.opts.LIFO {
-		if memory.Len() > 0 && memory.Front().seq != 0 {
+	if memory := &q.backlog.memory; !q.hasUnstoredRoom() && q.opts.LIFO && memory.Len() > 0 {
+		if oldest := memory.Front(); oldest.seq != 0 {
 			q.backlog.unloadMemory()
-		} else if memory.Len() > 0 {
+		} else if !q.mustKeep(oldest.msg, oldest.qos) {
 			q.dropEntry(memory.PopFront())
 		}
 	}

@@ -75,8 +75,8 @@ func (m *Manager) listBacklogs() (list []backlogSize, total int64) {
 	return list, total
 }
 
-// ShedMemory implements budget.Queues. It first unloads messages that are also on disk. If that is not enough, it cuts the
-// largest queues down to one common size, so a client that keeps up loses nothing.
+// ShedMemory implements budget.Queues. It first unloads messages that are also on disk. If that is not enough, the
+// largest queues get one common limit, beyond which they drop QoS 0 and refuse publishers. A client that keeps up is not affected.
 func (m *Manager) ShedMemory(keep func(total int64) int64) (hasFreed bool) {
 	list, total := m.listBacklogs()
 	allowed := keep(total)
@@ -96,7 +96,27 @@ func (m *Manager) ShedMemory(keep func(total int64) int64) (hasFreed bool) {
 			hasFreed = true
 		}
 	}
+	if b := m.cfg.Budget; b != nil && b.Pressure() == budget.Exhausted {
+		m.disconnectLargest(allowed)
+	}
 	return hasFreed
+}
+
+// disconnectLargest ends the clean sessions with the largest backlogs, until the others fit into allowed.
+func (m *Manager) disconnectLargest(allowed int64) {
+	list, total := m.listBacklogs()
+	for _, b := range list {
+		if total <= allowed {
+			return
+		}
+		b.q.mu.Lock()
+		a := b.q.att
+		b.q.mu.Unlock()
+		if !b.q.stored {
+			a.disconnectSlow()
+			total -= b.bytes
+		}
+	}
 }
 
 // EndShedding implements budget.Queues.
@@ -129,12 +149,15 @@ type shedding struct {
 }
 
 // cutBacklog drops the messages that the queue would not have kept under the limit, and reports whether there were any.
-// Messages that are on disk are never dropped.
+// Acknowledged messages are never dropped.
 func (s shedding) cutBacklog() bool {
 	q := s.q
 	q.lock()
 	defer q.mu.Unlock()
 	hasDropped := s.cutList(&q.backlog.memory, s.limit)
+	if q.lacksMemory() {
+		q.m.full.add(q)
+	}
 	if h := q.backlog.blocked; h != nil && s.cutList(&h.memory, s.limit-int64(q.backlog.memory.bytes)) {
 		return true
 	}
@@ -150,7 +173,8 @@ func (s shedding) cutList(memory *entryList, limit int64) bool {
 		if s.q.opts.LIFO {
 			ahead = total - older
 		}
-		if ahead < limit && !s.q.isTooLarge(int(e.size)) || e.seq != 0 {
+		fits := ahead < limit && !s.q.isTooLarge(int(e.size))
+		if fits || e.seq != 0 || !e.isJob() && s.q.mustKeep(e.msg, e.qos) {
 			return true
 		}
 		s.q.m.droppedMemory.Inc()

@@ -12,26 +12,35 @@ import (
 
 func TestShedMemory(t *testing.T) {
 	for _, c := range []struct {
-		name       string
-		disk, lifo bool
-		want       []string
+		name             string
+		disk, lifo       bool
+		qos              byte
+		want             []string
+		refusesPublisher bool
 	}{
-		{"durable", true, false, numberRange(1, 8)},
-		{"durable, the newest first", true, true, numberRange(1, 8)},
-		{"clean", false, false, numberRange(1, 3)},
-		{"clean, the newest first", false, true, numberRange(6, 8)},
+		{"durable", true, false, 2, numberRange(1, 8), false},
+		{"durable, the newest first", true, true, 2, numberRange(1, 8), false},
+		{"clean", false, false, 2, numberRange(1, 8), true},
+		{"clean, the newest first", false, true, 2, numberRange(1, 8), true},
+		{"QoS 0", false, false, 0, numberRange(1, 3), false},
+		{"QoS 0, the newest first", false, true, 0, numberRange(6, 8), false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := newRig(t, c.disk)
 			defer r.stop()
 			a, k := r.attach(Options{MaxOnline: -1, MaxOffline: -1, MaxInflight: 1, LIFO: c.lifo})
 			for range 7 {
-				r.must(r.large(2))
+				r.must(r.large(c.qos))
 			}
-			if !r.m.ShedMemory(func(int64) int64 { return 3 * largeSize }) || r.m.MemoryBytes() > 4*largeSize {
-				t.Errorf("%d bytes are left", r.m.MemoryBytes())
+			hasFreed := r.m.ShedMemory(func(int64) int64 { return 3 * largeSize })
+			if left := r.m.MemoryBytes(); hasFreed == c.refusesPublisher || hasFreed && left > 4*largeSize {
+				t.Errorf("%d bytes are left", left)
 			}
-			if err := r.large(2); errors.Is(err, ErrFull) != (!c.disk && !c.lifo) {
+			if c.qos > 0 && r.m.IsFull(sid) != c.refusesPublisher {
+				t.Errorf("publishers are refused: %v", !c.refusesPublisher)
+			}
+			// A message that was admitted before the refusal still enters.
+			if err := r.large(c.qos); errors.Is(err, ErrFull) != (c.qos == 0 && !c.lifo) {
 				t.Errorf("a further message: %v", err)
 			}
 			if c.lifo {
@@ -45,7 +54,7 @@ func TestShedMemory(t *testing.T) {
 			}
 			r.m.EndShedding()
 			for range 7 {
-				r.must(r.large(2))
+				r.must(r.large(c.qos))
 			}
 		})
 	}

@@ -120,8 +120,10 @@ type Options struct {
 	// MaxOnline and MaxOffline bound the messages behind the window while the
 	// session is online or offline; -1 no limit, 0 keeps none.
 	MaxOnline, MaxOffline int
-	// OnlineFollowsDisk and OfflineFollowsDisk lift these two limits for stored messages while the disks have room.
-	OnlineFollowsDisk, OfflineFollowsDisk bool
+	// HasAutoOnline and HasAutoOffline say that the user has not set these two limits, so they apply only to QoS 0.
+	HasAutoOnline, HasAutoOffline bool
+	// HasAutoOnlineBytes says the same of MaxOnlineBytes, which then refuses publishers instead of dropping their messages.
+	HasAutoOnlineBytes bool
 	// HasLiveOfflineCount and HasLiveOfflineBytes say that MaxOffline and MaxOfflineBytes change with LiveSettings.QueueOptions.
 	HasLiveOfflineCount, HasLiveOfflineBytes bool
 	// MaxOnlineBytes bounds the memory of the queue while the session is online: stored
@@ -136,6 +138,8 @@ type Options struct {
 	// UpgradeQoS delivers with the granted QoS even if the message has a lower
 	// one (upgrade_outgoing_qos).
 	UpgradeQoS bool
+	// ExemptID is the identifier of the subscriptions to which UpgradeQoS does not apply, or 0.
+	ExemptID uint32
 	// OverrideMaxOnline keeps all offline messages when the session comes
 	// online, whatever MaxOnline says (override_max_online_messages).
 	OverrideMaxOnline bool
@@ -203,6 +207,8 @@ type Info struct {
 	Expiry uint32
 	// Pending is the number of waiting messages, on disk and in memory.
 	Pending int
+	// SetAside is the part of Pending that the remote broker of a bridge has refused.
+	SetAside int
 	// Inflight is the number of messages in the window: sent and not acknowledged, or about to be sent.
 	Inflight int
 	// InflightBytes is their size.

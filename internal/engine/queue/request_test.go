@@ -20,8 +20,8 @@ func TestStoredRequestAppliesOnce(t *testing.T) {
 		"a merge keeps it": {func(one, two *rig) { one.mergeFrom(two); finish(one, OpenRequest{}) }, fate.Retry},
 		"a reset ends it":  {func(one, _ *rig) { one.must(one.m.Get(sid).BeginReset()); finish(one, OpenRequest{}) }, fate.Complete},
 
-		"the next owner has it":     {func(one, two *rig) { two.mergeFrom(one); one.m.Delete(sid) }, fate.Complete},
-		"the store may be outdated": {func(one, two *rig) { two.mergeFrom(one); two.m.Delete(sid) }, fate.Complete},
+		"the next owner has it":     {func(one, two *rig) { two.mergeFrom(one); one.m.Delete(sid) }, fate.Bury},
+		"the store may be outdated": {func(one, two *rig) { two.mergeFrom(one); two.m.Delete(sid) }, fate.Bury},
 		"a missing owner has acted on it": {func(one, two *rig) {
 			two.mergeFrom(one)
 			finish(one, OpenRequest{})

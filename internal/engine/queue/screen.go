@@ -195,7 +195,11 @@ func (q *Queue) withholdEntry(e *entry, v Verdict) {
 		q.finishJob(e, fate.Forbidden)
 	}
 	q.deleteStored(e.seq)
-	if !e.isJob() {
+	switch {
+	case e.isJob():
+	case v == Withheld:
+		q.reportWithheld(e.msg)
+	default:
 		q.reportLoss(loss.NotAuthorized, e.msg)
 	}
 }

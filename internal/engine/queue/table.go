@@ -124,6 +124,9 @@ func (q *Queue) ownInfo() Info {
 		Pending: n.waiting, Inflight: n.inflight, InflightBytes: n.inflightBytes, Inbound: n.inbound,
 		StartedAt: time.Unix(0, q.startedAt), History: q.history(),
 	}
+	if q.contents != nil {
+		i.SetAside = q.backlog.blocked.countSetAside()
+	}
 	switch {
 	case q.isBeingDrained():
 		i.State = Drain

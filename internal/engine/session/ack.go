@@ -2,6 +2,7 @@ package session
 
 import (
 	"errors"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -188,7 +189,7 @@ func (s *ackSlot) onRouted(res PublishResult) {
 		c.m.count.overflowRefused.Inc()
 	}
 	s.finishReceipt(res.Err == nil)
-	s.setResult(reason, "", silent, res.Waker)
+	s.setResult(reason, explainRefusal(res.Err), silent, res.Waker)
 	c.closeIfUnanswered(silent && !isFull) // publishDelayed first lets the client acknowledge its own messages
 }
 
@@ -197,8 +198,19 @@ func (s *ackSlot) onRouted(res PublishResult) {
 func (s *ackSlot) onFormerRouted(err error) {
 	c := s.c
 	reason, silent := c.chooseAckReason(PublishResult{Err: err, Matched: 1, IsAccepted: true}, s.kind) // it may be
-	s.setResult(reason, "", silent, wake.Waker{})
+	s.setResult(reason, explainRefusal(err), silent, wake.Waker{})
 	c.closeIfUnanswered(silent)
+}
+
+// explainRefusal returns the reason string for the result of a PUBLISH. The errors of the disk may name files, so only the log has them.
+func explainRefusal(err error) string {
+	switch {
+	case err == nil:
+		return ""
+	case IsLackOfRoom(err), errors.Is(err, ErrNotReady):
+		return strings.ToValidUTF8(err.Error(), "?")
+	}
+	return "the broker could not store the message; try again later"
 }
 
 // closeIfUnanswered ends the connection of a client whose packet failed and gets no acknowledgement [MQTT-4.8.0-2], because
@@ -257,7 +269,7 @@ func (c *conn) chooseAckReason(res PublishResult, kind packet.Type) (r packet.Re
 		return packet.ImplementationSpecificError, false
 	case errors.Is(err, ErrNotReady):
 		return packet.UnspecifiedError, false
-	case errors.Is(err, ErrRetainTooLarge), errors.Is(err, ErrNoMemory), errors.Is(err, ErrFull):
+	case IsLackOfRoom(err):
 		return packet.QuotaExceeded, false
 	}
 	c.m.cfg.Losses.Add(loss.Loss{Reason: loss.PublishFailed, Client: c.client.ID})

@@ -16,13 +16,20 @@ import (
 // closeTimeout limits the time for writing the last packet.
 const closeTimeout = time.Second
 
-const ackTimeoutText = "a job was not acknowledged within the ack timeout of its group"
+const (
+	ackTimeoutText = "a job was not acknowledged within the ack timeout of its group"
+	tooSlowText    = "the client does not read its messages, and its queue is full; a durable session would keep them on disk"
+)
 
 // Close ends the connection for its queue. It implements queue.Consumer.
 func (c *conn) Close(reason packet.Reason) {
 	e := closeReason{code: reason, notify: true}
-	if reason == queue.AckTimeout {
+	switch reason {
+	case queue.AckTimeout:
 		e.text = ackTimeoutText
+	case queue.TooSlow:
+		e.code, e.text = packet.QuotaExceeded, tooSlowText
+	default:
 	}
 	c.terminate(e)
 }

@@ -45,7 +45,7 @@ func (m *Manager) checkMemory(msg *message.Message, sender message.Sender) error
 	}
 	m.count.refusedForMemory.Inc()
 	m.cfg.Tap.Begin(msg, sender).End(tap.Refused, ErrNoMemory.Error())
-	m.cfg.Losses.Add(loss.Loss{Reason: loss.PublishFailed, Client: message.SessionID{Mountpoint: msg.Mountpoint, ClientID: msg.Publisher}, Topic: msg.Topic})
+	m.cfg.Losses.Add(loss.Loss{Reason: loss.PublishRefused, Client: message.SessionID{Mountpoint: msg.Mountpoint, ClientID: msg.Publisher}, Topic: msg.Topic})
 	return ErrNoMemory
 }
 

@@ -3,12 +3,14 @@ package session
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/budget"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/wake"
+	"github.com/mqadmin/mqadmin/internal/engine/outbox"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/observe/tap"
@@ -25,10 +27,23 @@ type FullError struct {
 	Destination string
 	// Subscription is the filter of the members if the destination is a group.
 	Subscription string
+	// Purge is the command that empties the destination, if it is a queue.
+	Purge string
 }
 
 // Error implements error.
-func (e *FullError) Error() string { return e.Destination + " is full; try again later" }
+func (e *FullError) Error() string {
+	if e.Purge == "" {
+		return e.Destination + " is full; try again later"
+	}
+	return e.Destination + " is full; try again later, or have an operator delete its messages with: " + e.Purge
+}
+
+// IsLackOfRoom reports whether an error refuses a message because of a limit. The loss has then been counted as loss.PublishRefused.
+func IsLackOfRoom(err error) bool {
+	limits := [...]error{ErrFull, ErrNoMemory, ErrRetainTooLarge, ErrRetainFull, outbox.ErrFull}
+	return slices.ContainsFunc(limits[:], func(limit error) bool { return errors.Is(err, limit) })
+}
 
 // Unwrap returns ErrFull.
 func (*FullError) Unwrap() error { return ErrFull }

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -83,12 +84,11 @@ func (c *conn) authorizeMessage(p *packet.Publish, slot *ackSlot) (throttle time
 		c.m.tracePublish(&c.client, p, tap.Denied, err.Error())
 		return 0, c.refuseDelay(p.Topic, slot, err)
 	}
-	if isReserved(topic) { // the client still needs its acknowledgement
-		slot.complete(c.refusalReason(packet.NotAuthorized), "")
+	if isReserved(topic) {
 		cause := explainReserved(topic)
 		c.reportDeniedPublish(p.Topic, cause)
 		c.m.tracePublish(&c.client, p, tap.Denied, cause)
-		return 0, true
+		return 0, c.refuseReserved(slot, cause)
 	}
 	if p.QoS == 2 && c.isIntercepted() && c.answerRepeated(p, slot) {
 		return 0, true
@@ -142,8 +142,20 @@ func (c *conn) refusalReason(r packet.Reason) packet.Reason {
 	return r
 }
 
-// refusePublish answers a PUBLISH that plugins have refused. MQTT 5 gets a reason code, 3.1.1 can
-// only close the connection, and 3.1 acknowledges without routing.
+// refuseReserved answers a PUBLISH to a topic of the broker, and reports whether the connection stays open.
+func (c *conn) refuseReserved(slot *ackSlot, cause string) bool {
+	if slot != nil && c.version != packet.V5 && c.settings.DisconnectUnauthorizedV3 {
+		slot.skip()
+		return c.fail(packet.NotAuthorized, cause)
+	}
+	slot.complete(c.refusalReason(packet.NotAuthorized), cause)
+	return true
+}
+
+// refusedByPlugin is the reason string if the plugin has given none. The cause in the log may reveal the rules.
+const refusedByPlugin = "the broker's permissions or plugins do not allow this client to publish to this topic"
+
+// refusePublish answers a PUBLISH that plugins have refused. MQTT 5 gets a reason code, and MQTT 3 can only close the connection.
 func (c *conn) refusePublish(slot *ackSlot, res hook.Result) bool {
 	c.m.count.publishAuthError[c.versionIndex()].Inc()
 	if c.mustCloseToRefuse(res.V3) {
@@ -154,7 +166,7 @@ func (c *conn) refusePublish(slot *ackSlot, res hook.Result) bool {
 		c.rememberUnrouted(slot)
 	}
 	if slot != nil { // [MQTT-3.4.2-1] [MQTT-3.5.2-1]
-		slot.complete(c.refusalReason(packet.ServerReason(slot.kind, res.Reason, packet.NotAuthorized)), res.Text)
+		slot.complete(c.refusalReason(packet.ServerReason(slot.kind, res.Reason, packet.NotAuthorized)), cmp.Or(res.Text, refusedByPlugin))
 	}
 	return true
 }
@@ -171,7 +183,7 @@ func (c *conn) mustCloseToRefuse(how hook.V3Refusal) bool {
 
 // routeMessage routes an authorized message, the current one of the batch.
 func (c *conn) routeMessage(h *hook.Publish, slot *ackSlot, due ticket.Time) {
-	mustRetain := c.version == packet.V5 && h.QoS > 0 && c.listener.Internal == nil // a bridge cannot pass a refusal on to the publisher
+	mustRetain := h.QoS > 0 && !c.client.ID.IsBridge() // a bridge cannot pass a refusal on to the publisher
 	o := PublishOptions{AllowNetsplit: c.mayPublishAlone(), SharePolicy: c.settings.SharePolicy, MustRetain: mustRetain, Due: due, Waker: c.round.Waker()}
 	o.Sender, o.Stamp = describeSender(&c.client), c.stamp
 	m := c.batch.newMessage(c.client.ID.ClientID)

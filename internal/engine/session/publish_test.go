@@ -301,8 +301,6 @@ func TestRetained(t *testing.T) {
 	}
 }
 
-// TestTooLargeToBeRetained: MQTT 5 clients get an error for a message that is too large to be
-// retained. For MQTT 3 clients, which cannot get one, the message is routed.
 func TestTooLargeToBeRetained(t *testing.T) {
 	n := newNode(t)
 	n.router.publish = func(_ *message.Message, o PublishOptions, done func(PublishResult)) {
@@ -312,13 +310,15 @@ func TestTooLargeToBeRetained(t *testing.T) {
 		}
 		done(PublishResult{Matched: 1})
 	}
-	for version, want := range map[byte]packet.Reason{4: packet.Success, 5: packet.QuotaExceeded} {
-		c := n.join(version, &packet.Connect{ClientID: fmt.Sprint("c", version)})
-		c.send(&packet.Publish{Topic: "t", Retain: true, QoS: 1, PacketID: 1, Payload: []byte("large")})
-		if a := expect[*packet.Ack](c); a.Reason != want {
-			t.Errorf("version %d: 0x%02X", version, byte(a.Reason))
-		}
+	large := &packet.Publish{Topic: "t", Retain: true, QoS: 1, PacketID: 1, Payload: []byte("large")}
+	c := n.join(5, &packet.Connect{ClientID: "v5"})
+	c.send(large)
+	if a := expect[*packet.Ack](c); a.Reason != packet.QuotaExceeded || a.ReasonString != ErrRetainTooLarge.Error() {
+		t.Errorf("the answer is %+v", a)
 	}
+	c = n.join(4, &packet.Connect{ClientID: "v4"})
+	c.send(large)
+	c.closed()
 }
 
 func TestReceiveMaximum(t *testing.T) {

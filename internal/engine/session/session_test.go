@@ -88,7 +88,7 @@ func TestNotReady(t *testing.T) {
 	for _, c := range []struct {
 		version     byte
 		sub, q1, q2 packet.Reason
-	}{{4, packet.UnspecifiedError, 0, 0}, {5, packet.NotAuthorized, packet.ImplementationSpecificError, packet.UnspecifiedError}} {
+	}{{4, packet.UnspecifiedError, 0, 0}, {5, packet.ImplementationSpecificError, packet.ImplementationSpecificError, packet.UnspecifiedError}} {
 		cl := n.join(c.version, &packet.Connect{ClientID: "c", CleanStart: true})
 		if a := cl.subscribe("a", 1); a.Reasons[0] != c.sub {
 			t.Fatal(a.Reasons)

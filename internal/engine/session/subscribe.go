@@ -138,7 +138,7 @@ func (c *conn) enterSubscriptions(filters []requestedFilter) (granted []message.
 			f.reason = packet.Reason(min(f.QoS, 2))
 			continue
 		case errors.Is(e, ErrNotReady):
-			f.reason = packet.NotAuthorized // as in VerneMQ; MQTT 3 clients get 0x80
+			f.reason = packet.ImplementationSpecificError // a client would not try again after VerneMQ's "not authorized"
 		default:
 			f.reason = packet.UnspecifiedError
 		}

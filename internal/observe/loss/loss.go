@@ -49,13 +49,17 @@ const (
 	DeadLetter
 	// UnconfirmedDropped: a group deleted the dead letter of an unconfirmed job to make room.
 	UnconfirmedDropped
+	// PublishRefused: the publish was refused because a queue, a group, the memory or the retained messages had no room.
+	PublishRefused
+	// DeadLetterDropped: a group deleted another dead letter, because of a limit or its expiry.
+	DeadLetterDropped
 
 	reasons = iota
 )
 
 var names = [reasons]string{
 	"queue_full", "expired", "offline", "session_ended", "purged", "too_large", "not_authorized", "no_member", "publish_denied", "publish_failed",
-	"node_unreachable", "spool_full", "not_retained", "bridge_dropped", "dead_letter", "unconfirmed_dropped",
+	"node_unreachable", "spool_full", "not_retained", "bridge_dropped", "dead_letter", "unconfirmed_dropped", "publish_refused", "dead_letter_dropped",
 }
 
 func (r Reason) String() string { return names[r] }
@@ -146,14 +150,22 @@ func (l *Ledger) Observe(fn func(Loss)) {
 	l.observer.Store(&all)
 }
 
-// Add counts a loss.
-func (l *Ledger) Add(x Loss) {
+// Announce tells the observers that a client does not get a message, without counting that as a loss.
+func (l *Ledger) Announce(x Loss) {
 	if l == nil {
 		return
 	}
 	if fn := l.observer.Load(); fn != nil {
 		(*fn)(x)
 	}
+}
+
+// Add counts a loss.
+func (l *Ledger) Add(x Loss) {
+	if l == nil {
+		return
+	}
+	l.Announce(x)
 	n := uint64(max(x.Messages, 1))
 	client, topic := Key{x.Client.Mountpoint, x.Client.ClientID}, Key{x.Client.Mountpoint, prefix(x.Topic, l.topicLevels)}
 	now := minuteOf(time.Now())
@@ -218,8 +230,8 @@ func (l *Ledger) Topics(since time.Duration) Report {
 	return l.report(since, func(h *history) *table { return &h.topics })
 }
 
-// Client returns the losses of one client. It has no row if it lost nothing, or if too many other
-// clients lost more.
+// Client returns the losses of one client in Total. They are partial if the client may have had to give up its row in that time,
+// because too many others lost more.
 func (l *Ledger) Client(id message.SessionID, since time.Duration) Report {
 	if l == nil {
 		return Report{}
@@ -232,6 +244,8 @@ func (l *Ledger) Client(id message.SessionID, since time.Duration) Report {
 	r := Report{From: timeOf(from)}
 	if e := h.clients.by[Key{id.Mountpoint, id.ClientID}]; e != nil {
 		r.Total = e.row(h.scale, now, from)
+	} else {
+		r.Total.Partial = h.clients.full && h.clients.replacedAt >= from
 	}
 	return r
 }

@@ -109,6 +109,26 @@ func TestManyClients(t *testing.T) {
 	})
 }
 
+func TestClientWithoutARowIsNotReportedAsUnharmed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, victim := New(1), of("victim", "t", QueueFull)
+		l.Add(victim)
+		if got := l.Client(of("unharmed", "t", Offline).Client, time.Hour).Total; got.Partial {
+			t.Errorf("with one row in use: %+v", got)
+		}
+		for i := range 4 * tracked {
+			l.Add(of(fmt.Sprint("other", i/2), "t", Offline))
+		}
+		if got := l.Client(victim.Client, time.Hour).Total; got.Sum() == 0 && !got.Partial {
+			t.Errorf("the loss is forgotten: %+v", got)
+		}
+		time.Sleep(2 * time.Hour)
+		if got := l.Client(victim.Client, time.Hour).Total; got.Partial {
+			t.Errorf("in a later period: %+v", got)
+		}
+	})
+}
+
 func TestPrefix(t *testing.T) {
 	got := []string{prefix("a", 2), prefix("a/b", 2), prefix("a/b/c", 2), prefix("/a/b", 1), prefix("a//b/c", 2)}
 	if d := cmp.Diff([]string{"a", "a/b", "a/b/#", "/#", "a//#"}, got); d != "" {

@@ -101,6 +101,7 @@ func (s savedTable) restore(sc scale) table {
 	for _, row := range s.Rows {
 		e := t.enter(row.Key, 0)
 		e.entered, e.series = row.Entered, row.Series.restore()
+		t.replacedAt = max(t.replacedAt, row.Entered)
 	}
 	t.full = t.full || s.Full
 	return t

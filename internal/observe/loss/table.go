@@ -14,6 +14,8 @@ type table struct {
 	heap  ranking
 	// full: keys have lost their place, so those that come may have been there before.
 	full bool
+	// replacedAt is the minute in which that last happened.
+	replacedAt uint32
 }
 
 type entry struct {
@@ -45,7 +47,7 @@ func (t *table) enter(k Key, now uint32) *entry {
 		}
 		heap.Push(&t.heap, e)
 	} else {
-		t.full = true
+		t.full, t.replacedAt = true, now
 		least := t.heap[0]
 		delete(t.by, least.key)
 		e.rank, e.at, e.entered = least.rank, 0, now

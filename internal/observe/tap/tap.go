@@ -52,7 +52,7 @@ func (t *Tap) Begin(m *message.Message, sender message.Sender) *Record {
 
 // OnLoss reports a loss whose topic is known. It is an observer for loss.Ledger.
 func (t *Tap) OnLoss(l loss.Loss) {
-	if !t.IsOn() || l.Reason == loss.PublishDenied { // a denial has a record of its own
+	if !t.IsOn() || l.Reason == loss.PublishDenied || l.Reason == loss.PublishRefused { // a refusal has a record of its own
 		return
 	}
 	m := l.Message

@@ -42,8 +42,11 @@ type Broker interface {
 
 	// Subscriptions returns those of a session.
 	Subscriptions(id message.SessionID) []message.Subscription
-	// Waiting returns the number of messages that wait for a session or are in flight.
+	// Waiting returns the number of messages that wait for a session or are in flight, without those that are set aside.
 	Waiting(id message.SessionID) int
+	// CountSetAside returns the number of messages that a session keeps after queue.SetAside, and RetrySetAside has them sent again.
+	CountSetAside(id message.SessionID) int
+	RetrySetAside(id message.SessionID)
 	// IsIncomplete reports whether other nodes still have messages of a session.
 	IsIncomplete(id message.SessionID) bool
 	// Unreleased returns the packet identifiers of the QoS 2 messages that a session has published and not released.
@@ -63,6 +66,7 @@ const (
 	Waits      State = "waiting" // until the next attempt
 	Standby    State = "standby" // another node runs it
 	Stopped    State = "stopped" // by an operator
+	Removed    State = "removed" // from the settings; only its queue is left
 )
 
 // Status describes a bridge on this node.
@@ -78,6 +82,8 @@ type Status struct {
 	ErrorAt time.Time
 	// Waiting messages are for the remote broker.
 	Waiting int
+	// SetAside counts the further messages, which that broker has refused.
+	SetAside int
 	// Lost counts the messages that did not cross, by reason.
 	Lost map[string]uint64
 	// Missing are the subscriptions that the remote broker has not confirmed on the present connection.
@@ -152,6 +158,7 @@ func (b *bridge) run(ctx context.Context) {
 		b.setSubscribed()
 	}
 	b.memory = newMemory(b.cfg)
+	b.broker.RetrySetAside(b.session())
 	for wait := shortWait; ctx.Err() == nil; {
 		if b.broker.IsCatchingUp() { // another node may have taken over while this one was down
 			cadence.Pause(ctx, shortWait)
@@ -306,5 +313,6 @@ func (b *bridge) info() Status {
 	s := b.status
 	b.mu.Unlock()
 	s.Config, s.Waiting, s.Lost = b.cfg, b.broker.Waiting(b.session()), b.losses.read(b.session())
+	s.SetAside = b.broker.CountSetAside(b.session())
 	return s
 }

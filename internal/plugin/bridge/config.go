@@ -178,9 +178,18 @@ func mayMeet(a, b string) bool {
 	return len(rest) == 0 || rest[0] == "#"
 }
 
+// KeepsQoSID is the identifier of the local subscriptions whose messages the queue must not upgrade.
+const KeepsQoSID = 1
+
 // localSubscriptions returns the subscriptions of the bridge at this broker.
 func (c *Config) localSubscriptions() []message.Subscription {
-	return c.subscriptions((*Rule).localFilter, func(r *Rule) bool { return r.Out })
+	list := c.subscriptions((*Rule).localFilter, func(r *Rule) bool { return r.Out })
+	for i, s := range list {
+		if slices.ContainsFunc(c.Rules, func(r Rule) bool { return r.Out && r.KeepsQoS && r.localFilter() == s.Filter }) {
+			list[i].Identifier = KeepsQoSID
+		}
+	}
+	return list
 }
 
 // remoteSubscriptions returns the subscriptions of the bridge at the remote broker.

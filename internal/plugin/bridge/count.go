@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"fmt"
 	"maps"
 	"strconv"
 	"sync"
@@ -14,7 +15,7 @@ import (
 // reason is why a message did not cross a bridge. The names are part of the admin API.
 type reason string
 
-// The reasons for which the bridge itself drops messages. Its queue has those of package loss.
+// The reasons for which the bridge itself does not forward messages. Its queue has those of package loss.
 const (
 	reasonRefused       reason = "refused"       // with a reason code that is final
 	reasonUndeliverable reason = "undeliverable" // it failed again and again while others crossed
@@ -124,17 +125,26 @@ func (l *Losses) read(id message.SessionID) map[string]uint64 {
 // explainEvery limits the log lines about dropped messages.
 const explainEvery = 10 * time.Second
 
-// countLoss counts a message that does not cross. With a cause it is also logged: always if the bridge has given it
-// up, and otherwise now and then. The caller holds relay.mu.
+// countLoss counts a message that does not cross, and logs it if it has a cause. The caller holds relay.mu.
 func (b *bridge) countLoss(why reason, topic, cause string) {
 	b.losses.add(b.session(), why, topic)
-	if cause == "" {
-		return
+	if cause != "" {
+		b.explain("a bridge has dropped a message", why, topic, cause)
 	}
+}
+
+// reportKept reports a message that does not cross, and stays in the queue. The caller holds relay.mu.
+func (b *bridge) reportKept(why reason, topic, cause string) {
+	b.setError(fmt.Sprintf("message on topic %s was set aside: %s", topic, cause))
+	b.explain("a bridge has set a message aside, and tries it again after mqadmin bridge start", why, topic, cause)
+}
+
+// explain logs each message that the bridge has given up after several attempts, and the others now and then.
+func (b *bridge) explain(text string, why reason, topic, cause string) {
 	if why != reasonUndeliverable && time.Since(b.explainedAt) < explainEvery {
 		b.unexplained++
 		return
 	}
-	b.log.Warn("a bridge has dropped a message", "topic", topic, "reason", string(why), "cause", cause, "dropped_before", b.unexplained)
+	b.log.Warn(text, "topic", topic, "reason", string(why), "cause", cause, "not_logged_before", b.unexplained)
 	b.explainedAt, b.unexplained = time.Now(), 0
 }

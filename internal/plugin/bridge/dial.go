@@ -74,7 +74,7 @@ func (b *bridge) dial(ctx context.Context) (*end, error) {
 			}
 		}
 		if l.version() != m.level.version() {
-			b.log.Warn("the remote broker does not accept the configured MQTT version, so the bridge uses another version", "wanted", m.level.version(),
+			b.log.Warn("the remote broker does not accept the preferred MQTT version, so the bridge uses another version", "wanted", m.level.version(),
 				"used", l.version())
 		}
 		m.level = l

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
@@ -153,7 +154,7 @@ func (f *flow) onAnswer(p *packet.Ack, now time.Time) {
 	case t.stage == stageReleased && p.Kind == packet.TypePubcomp:
 		f.requests.remove(t, now)
 		f.open--
-		if len(t.names) > 1 {
+		if t.endsAlone() {
 			f.endCopy(t)
 			return
 		}
@@ -186,7 +187,7 @@ func (f *flow) onPublishAnswered(t *transfer, p *packet.Ack, now time.Time) {
 	case p.Kind == packet.TypePuback:
 		f.open--
 		f.endCopy(t)
-	case len(t.names) > 1:
+	case t.endsAlone():
 		f.release(t, now)
 	default:
 		f.bufferedBytes -= len(t.msg.Payload)
@@ -232,19 +233,18 @@ func (f *flow) release(t *transfer, now time.Time) {
 	f.requests.add(t, now, f.unansweredBytes)
 }
 
-// drop counts the present copy of a waiting transfer as lost.
+// drop gives up the present copy of a waiting transfer.
 func (f *flow) drop(t *transfer, why reason, cause string) {
-	f.r.onDropped(t, why, cause)
-	if t.mayAwaitPubrel() && len(t.names) > 1 { // or the next copy would be taken for a repetition
+	f.r.onDropped(f, t, why, cause)
+	switch {
+	case !t.endsAlone():
+		f.skip(t)
+	case t.mayAwaitPubrel(): // or the next copy would be taken for a repetition
 		f.open++
 		f.release(t, time.Now())
-		return
-	}
-	if len(t.names) > 1 {
+	default:
 		f.endCopy(t)
-		return
 	}
-	f.skip(t)
 }
 
 // skip acknowledges a waiting transfer without sending it.
@@ -264,13 +264,18 @@ func (f *flow) endCopy(t *transfer) {
 		t.names, t.stage, t.msg.Dup, t.attempts, f.next = t.names[1:], stageWaiting, false, attempts{}, 0
 		return
 	}
+	code := packet.Success
 	switch {
-	case t.sourceQoS == 1:
-		f.from.acknowledge(packet.TypePuback, t.msg.PacketID, packet.Success)
+	case t.isRefused:
+		code = queue.SetAside
 	case t.sourceQoS == 2 && f.isOut(): // a failing PUBREC ends the exchange, so no PUBREL goes to the remote broker
-		f.from.acknowledge(packet.TypePubrec, t.msg.PacketID, packet.UnspecifiedError)
-	case t.sourceQoS == 2:
-		f.from.acknowledge(packet.TypePubrec, t.msg.PacketID, packet.Success)
+		code = packet.UnspecifiedError
+	}
+	switch t.sourceQoS {
+	case 1:
+		f.from.acknowledge(packet.TypePuback, t.msg.PacketID, code)
+	case 2:
+		f.from.acknowledge(packet.TypePubrec, t.msg.PacketID, code)
 	}
 	f.finish(t)
 }
@@ -307,7 +312,7 @@ func (f *flow) close() {
 		case t.hasHistory() && (t.isOwn || f.isOut() || t.isSuperseded):
 			f.carried = append(f.carried, t)
 		case t.sourceQoS == 0:
-			f.r.onDropped(t, reasonOffline, "")
+			f.r.onDropped(f, t, reasonOffline, "")
 		}
 	}
 }

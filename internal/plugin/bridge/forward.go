@@ -60,10 +60,10 @@ func (r *relay) onPublish(f *flow, p *packet.Publish, isOversized bool, now time
 	return nil
 }
 
-// reject counts a message as lost with all its copies.
+// reject gives up a message with all its copies.
 func (r *relay) reject(f *flow, t *transfer, why reason, cause string) {
-	r.b.countLoss(why, t.sourceTopic, cause)
-	f.skip(t)
+	t.names = []string{t.sourceTopic}
+	f.drop(t, why, cause)
 }
 
 // adapt changes a message to what the destination of f accepts, and marks it for brokers of this kind.
@@ -125,13 +125,18 @@ func (r *relay) onAttemptFailed(f *flow, t *transfer) {
 	}
 }
 
-// onDropped counts a copy as lost.
-func (r *relay) onDropped(t *transfer, why reason, cause string) {
+// onDropped accounts for a copy that does not cross. This broker keeps the message, unless it has expired or is not stored.
+func (r *relay) onDropped(f *flow, t *transfer, why reason, cause string) {
 	if why == reasonUndeliverable {
 		cause = fmt.Sprintf("%d attempts to send %d bytes failed; last error: %s", t.failures, len(t.msg.Payload), cause)
 		if s := &r.retained; t.wasRetained {
 			remember(s.rejected, s.keyOf(t.names[0]), s.hashOf(t.msg.Payload))
 		}
+	}
+	t.isRefused = t.isRefused || t.sourceQoS > 0 && why != reasonExpired
+	if t.isRefused && f.isOut() {
+		r.b.reportKept(why, t.sourceTopic, cause)
+		return
 	}
 	r.b.countLoss(why, t.sourceTopic, cause)
 }

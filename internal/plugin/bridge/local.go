@@ -67,10 +67,8 @@ func (b *bridge) subscribeHere(e *end) error {
 			changed = append(changed, s)
 		}
 	}
-	if len(changed) > 0 { // first, so that no message falls between an old filter and its replacement
-		if err := e.sendAndAwaitAck(&packet.Subscribe{PacketID: localRequestID, Subscriptions: changed}); err != nil {
-			return err
-		}
+	if err := e.subscribe(changed); err != nil { // first, so that no message falls between an old filter and its replacement
+		return err
 	}
 	var obsolete []string
 	for _, s := range present {
@@ -82,6 +80,20 @@ func (b *bridge) subscribeHere(e *end) error {
 		return nil
 	}
 	return e.sendAndAwaitAck(&packet.Unsubscribe{PacketID: localRequestID, Filters: obsolete})
+}
+
+// subscribe sends one SUBSCRIBE to this broker for each subscription identifier, because a packet has only one.
+func (e *end) subscribe(list []message.Subscription) error {
+	for _, id := range []uint32{0, KeepsQoSID} {
+		subs := slices.DeleteFunc(slices.Clone(list), func(s message.Subscription) bool { return s.Identifier != id })
+		if len(subs) == 0 {
+			continue
+		}
+		if err := e.sendAndAwaitAck(&packet.Subscribe{PacketID: localRequestID, Subscriptions: subs}); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // hasSubscriptions reports whether the session has those of the rules.

@@ -46,6 +46,8 @@ func (localBroker) UntilExpiry(expires int64) time.Duration {
 func (localBroker) Retained(context.Context, string, string) []*message.Packed { return nil }
 func (localBroker) Subscriptions(message.SessionID) []message.Subscription     { return nil }
 func (localBroker) Waiting(message.SessionID) int                              { return 0 }
+func (localBroker) CountSetAside(message.SessionID) int                        { return 0 }
+func (localBroker) RetrySetAside(message.SessionID)                            {}
 func (localBroker) IsIncomplete(message.SessionID) bool                        { return false }
 func (localBroker) Unreleased(message.SessionID) ([]uint16, error)             { return nil, nil }
 func (localBroker) SetWindow(message.SessionID, int)                           {}

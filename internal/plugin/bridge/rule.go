@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -15,6 +16,8 @@ type Rule struct {
 	In, Out bool
 	// QoS with which messages are sent to the remote broker, and asked for there.
 	QoS byte
+	// KeepsQoS: the rule names no QoS, so each message crosses with its own. QoS is 2 then.
+	KeepsQoS bool
 	// Retain hands the retain flag on.
 	Retain bool
 	// Local and Remote are the levels in front of Pattern on each side; empty for none.
@@ -45,9 +48,8 @@ func ParseRule(line string) (Rule, error) {
 	if d := next("out", "in", "both"); d != "" {
 		r.In, r.Out = d != "out", d != "in"
 	}
-	if q := next("0", "1", "2"); q != "" {
-		r.QoS = q[0] - '0'
-	}
+	qos := next("0", "1", "2")
+	r.QoS, r.KeepsQoS = cmp.Or(qos, "2")[0]-'0', qos == ""
 	r.Retain = next("retain") != ""
 	switch len(fields) {
 	case 0:

@@ -9,14 +9,14 @@ import (
 
 func TestParseRule(t *testing.T) {
 	for line, want := range map[string]Rule{
-		"lab/*":                        {Pattern: "lab/#", Out: true},
-		"lab/# in":                     {Pattern: "lab/#", In: true},
+		"lab/*":                        {Pattern: "lab/#", Out: true, QoS: 2, KeepsQoS: true},
+		"lab/# in":                     {Pattern: "lab/#", In: true, QoS: 2, KeepsQoS: true},
 		"lab/+/x both 2 retain":        {Pattern: "lab/+/x", In: true, Out: true, QoS: 2, Retain: true},
 		"a 1":                          {Pattern: "a", Out: true, QoS: 1},
 		"*  out  1  $empty  plant7":    {Pattern: "#", Out: true, QoS: 1, Remote: "plant7"},
 		"a/* in 0 here/we there":       {Pattern: "a/#", In: true, Local: "here/we", Remote: "there"},
 		"$share/g/a/# out 1":           {Pattern: "$share/g/a/#", Out: true, QoS: 1},
-		"retain retain":                {Pattern: "retain", Out: true, Retain: true},
+		"retain retain":                {Pattern: "retain", Out: true, QoS: 2, KeepsQoS: true, Retain: true},
 		"a out 1 retain $empty $empty": {Pattern: "a", Out: true, QoS: 1, Retain: true},
 	} {
 		got, err := ParseRule(line)

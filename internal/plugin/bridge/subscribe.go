@@ -59,7 +59,9 @@ func (r *relay) subscribeNext(now time.Time) {
 		}
 		s.id, s.sentBy = r.out.findFreeID(), now.Add(transitTime(r.out.unansweredBytes))
 		r.subscribing, r.out.own[s.id] = s, nil
-		r.remote.put(&packet.Subscribe{PacketID: s.id, Subscriptions: []message.Subscription{s.Subscription}})
+		wanted := s.Subscription
+		wanted.QoS = min(wanted.QoS, r.remote.maxQoS())
+		r.remote.put(&packet.Subscribe{PacketID: s.id, Subscriptions: []message.Subscription{wanted}})
 		r.expectReplay(now)
 		return
 	}

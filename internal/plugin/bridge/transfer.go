@@ -33,6 +33,8 @@ type transfer struct {
 	wasRetained bool      // the source has set the retain flag
 	isOwn       bool      // a retained message that the bridge sends itself, with an identifier of its choice
 	expires     time.Time // zero for never
+	// isRefused: the destination has not taken some copy, so the source is told to keep the message.
+	isRefused bool
 
 	stage  stage
 	serial uint64 // of the packet that awaits an answer, see flow.requests; 0 without one
@@ -50,12 +52,15 @@ type attempts struct {
 	// and it is sent again at retryAt.
 	isSingledOut bool
 	retryAt      time.Time
-	isGivenUp    bool // it is dropped at its next turn
+	isGivenUp    bool // it is refused at its next turn
 	isSuperseded bool // a later retained message of its topic has crossed
 }
 
 // size is the number of bytes that count against the limits of a flow.
 func (t *transfer) size() int { return len(t.sourceTopic) + len(t.msg.Payload) }
+
+// endsAlone reports whether the bridge finishes the QoS 2 exchange of the present copy without the source.
+func (t *transfer) endsAlone() bool { return len(t.names) > 1 || t.isRefused }
 
 // mayAwaitPubrel reports whether the destination may hold the packet identifier until a PUBREL.
 func (t *transfer) mayAwaitPubrel() bool { return t.msg.QoS == 2 && t.msg.Dup }

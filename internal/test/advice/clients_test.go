@@ -38,6 +38,16 @@ func listClientRows() []row {
 			s.expectGone()
 			s.expectReadings(device, 23, 50)
 		}},
+		{kind: finding.PublishersRefused, nodes: 1, settings: map[string]string{"max_offline_messages": "2", "queue_overflow": "refuse"}, run: func(s *site) {
+			device := s.leaveSubscriber()
+			s.publishReadings(0, 2)
+			<-s.connect(s.newClient("hasty"), s.n1).Publish("readings", "refused", 1, false).Done()
+			a := s.find()
+			a.expectWords("hasty (publish_refused 1)")
+			a.look("hasty")
+			a.do("had no room", func() { s.expectReadings(device, 0, 2) })
+			s.expectGoneWithin(12 * time.Minute)
+		}},
 		{kind: finding.ConnectionsRefused, nodes: 1, run: func(s *site) {
 			s.run("mqadmin ban add client-id=device")
 			device := s.newClient("device")

@@ -86,7 +86,7 @@ func TestCopyAfterTheLossOfANode(t *testing.T) {
 				if got := s.readHistory("--limit 250"); !slices.Equal(got, want[:250]) {
 					s.fail("the history begins with %q", got)
 				}
-				if r := s.try("mqadmin group copy name=history to=again since=1h"); r.code != 0 || !strings.Contains(r.stderr, "from its second copy") {
+				if r := s.try("mqadmin group copy name=history to=again"); r.code != 0 || !strings.Contains(r.stderr, "from its second copy") {
 					s.fail("the copy: %+v", r)
 				}
 				again := s.connect(s.newWorker("again", 2), survivor)

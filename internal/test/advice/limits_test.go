@@ -13,7 +13,7 @@ func listConsumerRows() []row {
 			logger := s.connect(s.newClient("logger"), s.n1)
 			s.awaitAccepted(logger.Publish("site/door", "open", 1, true))
 			for i := range 20 {
-				s.awaitAccepted(logger.Publish(fmt.Sprint("site/log/", i), fmt.Sprint(i), 1, true))
+				<-logger.Publish(fmt.Sprint("site/log/", i), fmt.Sprint(i), 1, true).Done() // the last ones are refused
 			}
 			a := s.find()
 			a.expectWords(`"site/log/#"`)

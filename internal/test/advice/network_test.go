@@ -23,6 +23,31 @@ func listNetworkRows() []row {
 			s.publishAtEdge()
 			s.find().do("Check the remote broker", func() { s.start(s.n1) })
 		}},
+		{kind: finding.BridgeSetAside, run: func(s *site) {
+			s.startEdge()
+			s.n1.Stop()
+			s.publishAtEdge()
+			s.run("mqadmin set 'vmq_bridge.tcp.hq.topic.1=mistake out 2'")
+			s.start(s.n1)
+			a := s.find()
+			a.expectWords("no rule of the bridge matches")
+			a.do("Correct the rules", func() { s.run("mqadmin set 'vmq_bridge.tcp.hq.topic.1=jobs/a out 2'") })
+			a.runCommand()
+		}},
+		{kind: finding.BridgeRemoved, way: "restore", run: func(s *site) {
+			s.removeEdgeBridge()
+			s.find().do("Restore the settings", func() {
+				s.n2.Settings["plugins.vmq_bridge"] = "on"
+				s.restart(s.n2)
+			})
+		}},
+		{kind: finding.BridgeRemoved, way: "delete", run: func(s *site) {
+			s.removeEdgeBridge()
+			a := s.find()
+			a.expectWords("has 3 messages")
+			a.runCommand()
+			s.jobs = nil
+		}},
 		{kind: finding.BridgeStalled, run: func(s *site) {
 			s.startEdge()
 			s.workOn(s.n1)
@@ -69,6 +94,14 @@ func (s *site) startEdge() {
 	s.start(s.n2)
 	s.workOn(s.n2)
 	time.Sleep(5 * time.Second) // the bridge subscribes
+}
+
+// removeEdgeBridge starts the edge without its bridge, for which some jobs then wait.
+func (s *site) removeEdgeBridge() {
+	s.startEdge()
+	s.n2.Settings["plugins.vmq_bridge"] = "off"
+	s.restart(s.n2)
+	s.publishAtEdge()
 }
 
 func (s *site) publishAtEdge() {

@@ -102,15 +102,14 @@ func TestUndeliverableMessageBlocksNothing(t *testing.T) {
 		verdict       packet.Reason
 		payload       string
 		bad           int
-		reason        string
 	}{
-		{"closed for its size", "3", hangUp, strings.Repeat("x", 20_000), 1, "undeliverable"},
-		{"more than a window", "3", hangUp, strings.Repeat("x", 20_000), 25, "undeliverable"},
-		{"closed for its topic", "4", hangUp, "x", 1, "undeliverable"},
-		{"ignored", "4", ignore, "x", 1, "undeliverable"},
-		{"unspecific refusal", "5", packet.ImplementationSpecificError, "x", 1, "undeliverable"},
-		{"quota", "5", packet.QuotaExceeded, "x", 1, "undeliverable"},
-		{"final refusal", "5", packet.NotAuthorized, "x", 1, "refused"},
+		{"closed for its size", "3", hangUp, strings.Repeat("x", 20_000), 1},
+		{"more than a window", "3", hangUp, strings.Repeat("x", 20_000), 25},
+		{"closed for its topic", "4", hangUp, "x", 1},
+		{"ignored", "4", ignore, "x", 1},
+		{"unspecific refusal", "5", packet.ImplementationSpecificError, "x", 1},
+		{"quota", "5", packet.QuotaExceeded, "x", 1},
+		{"final refusal", "5", packet.NotAuthorized, "x", 1},
 	} {
 		for _, qos := range []byte{1, 2} {
 			t.Run(fmt.Sprint(c.name, " QoS ", qos), func(t *testing.T) {
@@ -127,11 +126,15 @@ func TestUndeliverableMessageBlocksNothing(t *testing.T) {
 					s.publish("bad", qos, false, slices.Repeat([]string{c.payload}, c.bad)...)
 					s.publish("good", qos, false, numbers(30)...)
 					expect(s, "good messages", append([]string{"before"}, numbers(30)...), s.remote.payloads)
-					s.expectLost(map[string]uint64{c.reason: uint64(c.bad)})
+					s.expectSetAside(c.bad)
 					expect(s, "waiting messages", 0, func() int { return s.status().Waiting })
-					if log := s.History.About(100, "has dropped a message"); !strings.Contains(log, "topic=bad") {
+					if log := s.History.About(100, "has set a message aside"); !strings.Contains(log, "topic=bad") {
 						s.T.Errorf("the log does not name the message:\n%s", log)
 					}
+					s.remote.setJudge(nil)
+					s.retrySetAside()
+					s.expectCrossed(slices.Concat([]string{"before"}, numbers(30), slices.Repeat([]string{c.payload}, c.bad))...)
+					s.expectSetAside(0)
 				})
 			})
 		}
@@ -206,13 +209,55 @@ func TestFailingMessagesDoNotFillTheWindow(t *testing.T) {
 	}
 }
 
-func TestLoneLargeMessageIsDropped(t *testing.T) {
+func TestLoneLargeMessageIsSetAside(t *testing.T) {
 	run(t, []string{".topic.1=t out 1"}, func(s *site) {
 		s.remote.judgePublishes(func(*packet.Publish) packet.Reason { return hangUp })
 		s.remote.start()
 		s.publish("t", 1, false, strings.Repeat("x", 20_000))
-		s.expectLost(map[string]uint64{"undeliverable": 1})
+		s.expectSetAside(1)
 		s.expectState(bridge.Connected)
+	})
+}
+
+func TestRefusedMessagesSurviveACrashUntilTheyArePurged(t *testing.T) {
+	run(t, []string{".topic.1=t out"}, func(s *site) {
+		s.remote.judgePublishes(func(*packet.Publish) packet.Reason { return packet.NotAuthorized })
+		s.remote.start()
+		s.publish("t", 2, false, numbers(5)...)
+		s.expectSetAside(5)
+		s.restart(s.node)
+		s.expectSetAside(5)
+		if n, err := s.node.Parts().Sessions.Purge(s.T.Context(), bridgeSession); n != 5 || err != nil {
+			s.T.Errorf("%d purged: %v", n, err)
+		}
+		s.remote.setJudge(nil)
+		s.publish("t", 2, false, "later")
+		s.retrySetAside()
+		s.expectCrossed("later")
+		expect(s, "messages that are set aside", 0, func() int { return s.status().SetAside })
+	})
+}
+
+func TestRuleWithoutQoSKeepsThatOfEachMessage(t *testing.T) {
+	runVersions(t, []string{".topic.1=t out", ".topic.2=fixed out 1"}, func(s *site, _ byte) {
+		s.remote.start()
+		s.expectState(bridge.Connected)
+		want := map[string]byte{}
+		for qos := range byte(3) {
+			kept, fixed := fmt.Sprint("kept ", qos), fmt.Sprint("fixed ", qos)
+			s.publish("t", qos, false, kept)
+			s.publish("fixed", qos, false, fixed)
+			want[kept], want[fixed] = qos, 1
+		}
+		expect(s, "the QoS of the messages", want, func() map[string]byte {
+			got := map[string]byte{}
+			s.remote.with(func() {
+				for _, a := range s.remote.got {
+					got[string(a.Payload)] = a.QoS
+				}
+			})
+			return got
+		})
 	})
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -97,7 +98,7 @@ func (w *workload) run() {
 	w.checkOutgoing()
 
 	w.remote.start()
-	for i := 0; len(w.findWaiting()) > 0; i++ { // a bad message is given up when another one crosses
+	for i := 0; w.hasWork(); i++ { // a bad message is set aside when another one crosses
 		if i == 300 {
 			w.fail("messages still wait: %v", w.findWaiting())
 		}
@@ -107,6 +108,13 @@ func (w *workload) run() {
 	time.Sleep(30 * time.Second)
 	w.checkOutgoing()
 	w.checkIncoming()
+}
+
+// hasWork reports whether a message waits that the remote broker would accept, or that the bridge has not set aside.
+func (w *workload) hasWork() bool {
+	isGood := func(name string) bool { return strings.Contains(name, plain) }
+	isBusy := func(n *simulation.Node) bool { return n.Parts().Bridges().List()[0].Waiting > 0 }
+	return slices.ContainsFunc(slices.Collect(maps.Keys(w.findWaiting())), isGood) || slices.ContainsFunc(w.Nodes, isBusy)
 }
 
 // beginFault starts a fault and returns the function that ends it.
@@ -293,8 +301,8 @@ func (w *workload) checkOutgoing() {
 	for _, m := range w.sent {
 		switch name := m.Topic; {
 		case !m.Kept:
-		case w.lost[name] && strings.Contains(name, plain):
-			w.failAbout(name, "was dropped, although the remote broker would accept it")
+		case w.lost[name] && !w.expired[name]:
+			w.failAbout(name, "was dropped, although it has not expired")
 		case w.lost[name] && delivered[name] > 0 && !(w.inDoubt[name] && w.expired[name]):
 			w.failAbout(name, "was delivered and counted as lost")
 		case delivered[name] > 1 && m.QoS == 2 && !w.mayRepeat:

@@ -132,7 +132,7 @@ func TestSubscribingAgainRepeatsNoCommand(t *testing.T) {
 
 // TestUndeliverableRetainedValues: MQTT 3.1 sends retained messages again on each connection, and these close it.
 func TestUndeliverableRetainedValues(t *testing.T) {
-	run(t, []string{".topic.1=* out 1 retain"}, func(s *site) {
+	run(t, []string{".topic.1=* out 1 retain", ".mqtt_version=3"}, func(s *site) {
 		s.remote.judgePublishes(func(p *packet.Publish) packet.Reason {
 			if len(p.Payload) > 10_000 {
 				return hangUp
@@ -146,7 +146,7 @@ func TestUndeliverableRetainedValues(t *testing.T) {
 		time.Sleep(time.Minute)
 		s.remote.forget(true)
 		time.Sleep(time.Minute)
-		s.expectLost(map[string]uint64{"undeliverable": 2})
+		s.expectSetAside(2)
 		if st := s.status(); st.State != bridge.Connected || time.Since(st.Since) < 30*time.Second || s.remote.retained["small"] != "1" {
 			s.T.Errorf("%s since %v; retained there: %v", st.State, time.Since(st.Since), s.remote.retained)
 		}

@@ -70,12 +70,7 @@ func (s *site) set(n *simulation.Node, key, value string) {
 	}
 }
 
-func (s *site) hasSession() bool {
-	_, ok := s.node.Parts().Meta.Session(bridgeSession)
-	return ok
-}
-
-func TestRemovedBridgeLosesItsSession(t *testing.T) {
+func TestRemovedBridgeKeepsItsQueue(t *testing.T) {
 	for name, remove := range map[string]func(*site){
 		"at run time":      func(s *site) { s.set(s.node, bridgeKey, "") },
 		"other mountpoint": func(s *site) { s.set(s.node, bridgeKey+".mountpoint", "other") },
@@ -86,10 +81,12 @@ func TestRemovedBridgeLosesItsSession(t *testing.T) {
 			run(t, []string{".topic.1=t out 1"}, func(s *site) {
 				s.publish("t", 1, false, numbers(5)...)
 				remove(s)
-				expect(s, "the session exists", false, s.hasSession)
-				expect(s, "lost messages", 5, func() int {
-					return s.Losses()[simulation.Lost{Client: bridgeSession.ClientID, Reason: "session_ended"}]
-				})
+				time.Sleep(time.Minute)
+				s.publish("t", 1, false, "5")
+				s.settings[bridgeKey], s.settings["plugins.vmq_bridge"] = remoteAddress, "on"
+				s.restart(s.node)
+				s.remote.start()
+				s.expectCrossed(numbers(6)...)
 			})
 		})
 	}
@@ -120,13 +117,13 @@ func TestSessionStaysWhileAMemberHasTheBridge(t *testing.T) {
 	})
 }
 
-func TestMessagesOfARemovedRuleAreCounted(t *testing.T) {
+func TestMessagesOfARemovedRuleAreSetAside(t *testing.T) {
 	run(t, []string{".topic.1=a out 2"}, func(s *site) {
 		s.publish("a", 2, false, "1", "2")
 		s.set(s.node, bridgeKey+".topic.1", "b out 2")
 		s.remote.start()
 		s.expectCrossed()
-		s.expectLost(map[string]uint64{"no_rule": 2})
+		s.expectSetAside(2)
 	})
 }
 

@@ -1,6 +1,7 @@
 package bridgesim
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -176,6 +177,20 @@ func (s *site) expectCrossed(want ...string) {
 func (s *site) expectLost(want map[string]uint64) {
 	s.T.Helper()
 	expect(s, "losses of the bridge", want, func() map[string]uint64 { return s.status().Lost })
+}
+
+func (s *site) expectSetAside(want int) {
+	s.T.Helper()
+	expect(s, "messages that are set aside", want, func() int { return s.status().SetAside })
+	s.expectLost(nil)
+}
+
+// retrySetAside does what the commands bridge stop and bridge start do.
+func (s *site) retrySetAside() {
+	s.T.Helper()
+	if err := errors.Join(s.node.Parts().Bridges().Stop("b"), s.node.Parts().Bridges().Start("b")); err != nil {
+		s.T.Fatal(err)
+	}
 }
 
 // expectReceived waits until the client here has exactly these messages, in this order, and no further one comes.

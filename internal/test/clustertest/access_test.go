@@ -117,9 +117,9 @@ func checkAccessLimits(t *testing.T, name string, a, b *clustertest.Node) {
 	worker.subscribe(t, group, 2)
 	publish(false, "secret", "job")
 	worker.expect(t, "job")
-	await(t, func() error { // no member may read the other job, so it is dropped and counted
+	await(t, func() error { // no member may read the other job, so it becomes a dead letter
 		r := a.Admin(t.Context(), "group", "show", "name=g", "topic="+name+"/#", "--format", "api")
-		if !regexp.MustCompile(`"dropped":\s*"?1\b`).MatchString(r.Stdout) {
+		if !regexp.MustCompile(`"dead":\s*"?1\b`).MatchString(r.Stdout) {
 			return fmt.Errorf("group show: %+v", r)
 		}
 		return nil

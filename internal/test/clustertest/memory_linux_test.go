@@ -183,7 +183,10 @@ func TestDoctorReportsShortMemory(t *testing.T) {
 	dialPlain(t, n, "sub", false, "t")
 	pub := dialPlain(t, n, "pub", false, "")
 	await(t, func() error {
-		flood(pub, packet.Publish{Topic: "t", QoS: 1, Payload: make([]byte, 8000)}, 3000, new(atomic.Int64))
+		// With QoS 1, the publisher would wait until the subscriber is disconnected, which frees the memory.
+		for range 3000 {
+			pub.Send(&packet.Publish{Topic: "t", Payload: make([]byte, 8000)})
+		}
 		if r := n.Admin(t.Context(), "doctor"); !strings.Contains(r.Stdout, "is short of memory") {
 			return fmt.Errorf("%+v", r)
 		}

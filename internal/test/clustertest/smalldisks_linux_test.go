@@ -250,7 +250,7 @@ func TestSystemBacklogLeavesRoomForStoppedHolder(t *testing.T) {
 func TestSystemFullHolderRecovers(t *testing.T) {
 	for name, kept := range map[string]int{"empty store": 0, "no room for two copies": 260} {
 		t.Run(name, func(t *testing.T) {
-			p := startSmallPair(t, [2]int{700, 280})
+			p := startSmallPair(t, [2]int{700, 280}, "message_store.reserved_space = 0")
 			p.fill(p.nodes[0], 250_000, kept, oneTopic("billing"))
 			p.fill(p.nodes[0], 250_000, 1100, oneTopic("forgotten"))
 			if clustertest.CheckCopies(t.Context(), clustertest.CopyCurrent, p.nodes...) == nil {

@@ -268,15 +268,20 @@ func everySessionGetsIt(e *env) {
 }
 
 func publishToDollar(e *env) {
-	c := e.join("c")
 	for _, qos := range []byte{1, 2} {
+		c := e.join("c")
 		c.send(&packet.Publish{Topic: "$SYS/x", QoS: qos, PacketID: 3})
-		a := after[*packet.Ack](c)
-		if a.PacketID != 3 || e.five() && a.Reason != packet.NotAuthorized {
+		if !e.five() {
+			if got := c.next().Packet; got != nil {
+				e.Errorf("QoS %d: %s instead of the end of the connection", qos, describe(got))
+			}
+			continue
+		}
+		if a := after[*packet.Ack](c); a.PacketID != 3 || a.Reason != packet.NotAuthorized {
 			e.Errorf("QoS %d: %s", qos, describe(a))
 		}
+		c.silent()
 	}
-	c.silent()
 }
 
 func largePayload(e *env) {

@@ -85,8 +85,7 @@ acl:
 
 # Settings of the broker, such as "max_offline_messages: 100000". They override those of the chart, and variables override them.
 # They are stored in a config map, so read a password from one of the secretMounts, as "$(</path/to/file)".
-# A setting whose value is null keeps its default. The image sets max_online_messages, max_offline_messages and
-# message_store.reserved_space to auto, so durable sessions and groups keep their messages while the volumes have room.
+# A setting whose value is null keeps its default.
 settings: {}
 # Before each upgrade, a job checks the settings. Skip it if they need a secret or a file that only the upgrade creates.
 skipSettingsCheck: false

@@ -1031,10 +1031,12 @@ func (x *RetainedRecord) GetConnection() uint64 {
 }
 
 type GroupRecord struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Group         *Group                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
-	Stamp         uint64                 `protobuf:"fixed64,2,opt,name=stamp,proto3" json:"stamp,omitempty"`
-	StampNode     uint64                 `protobuf:"fixed64,3,opt,name=stamp_node,json=stampNode,proto3" json:"stamp_node,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Group     *Group                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	Stamp     uint64                 `protobuf:"fixed64,2,opt,name=stamp,proto3" json:"stamp,omitempty"`
+	StampNode uint64                 `protobuf:"fixed64,3,opt,name=stamp_node,json=stampNode,proto3" json:"stamp_node,omitempty"`
+	// Since level 23. See View.FindHistoryStart.
+	HistoryStart  int64 `protobuf:"varint,4,opt,name=history_start,json=historyStart,proto3" json:"history_start,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1086,6 +1088,13 @@ func (x *GroupRecord) GetStamp() uint64 {
 func (x *GroupRecord) GetStampNode() uint64 {
 	if x != nil {
 		return x.StampNode
+	}
+	return 0
+}
+
+func (x *GroupRecord) GetHistoryStart() int64 {
+	if x != nil {
+		return x.HistoryStart
 	}
 	return 0
 }
@@ -1352,12 +1361,13 @@ const file_snapshot_proto_rawDesc = "" +
 	"\x06client\x18\x04 \x01(\x06R\x06client\x12\x1e\n" +
 	"\n" +
 	"connection\x18\x05 \x01(\x06R\n" +
-	"connection\"m\n" +
+	"connection\"\x92\x01\n" +
 	"\vGroupRecord\x12)\n" +
 	"\x05group\x18\x01 \x01(\v2\x13.mqadmin.meta.GroupR\x05group\x12\x14\n" +
 	"\x05stamp\x18\x02 \x01(\x06R\x05stamp\x12\x1d\n" +
 	"\n" +
-	"stamp_node\x18\x03 \x01(\x06R\tstampNode\"\xa0\x01\n" +
+	"stamp_node\x18\x03 \x01(\x06R\tstampNode\x12#\n" +
+	"\rhistory_start\x18\x04 \x01(\x03R\fhistoryStart\"\xa0\x01\n" +
 	"\tTombstone\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x14\n" +
 	"\x05stamp\x18\x02 \x01(\x06R\x05stamp\x12\x1d\n" +

@@ -52,6 +52,27 @@ func TestDeclarations(t *testing.T) {
 	}
 }
 
+func TestHistoryStartSurvivesSnapshots(t *testing.T) {
+	const hour = 3_600_000
+	m := newMaker()
+	s, index := twoMembers(t, m)
+	s.level = Level
+	var former *metapb.Group
+	for _, step := range []struct{ at, keeps, want int64 }{
+		{10 * hour, 2 * hour, 10 * hour},
+		{11 * hour, hour, 10 * hour},
+		{20 * hour, 5 * hour, 19 * hour}, // it has only the messages that the former time has kept
+	} {
+		g := &metapb.Group{Name: "g", Filter: "t", History: step.keeps}
+		c := m.from(1, NewCommand(&metapb.PutGroup{Former: former, Group: g}))
+		c.Wall, former, index = step.at, g, index+1
+		s.Apply(index, c)
+		if got := reload(t, s).FindHistoryStart(groupinfo.Key{Name: "g", Filter: "t"}); got != step.want {
+			t.Errorf("%+v: the history begins at %d", step, got)
+		}
+	}
+}
+
 func TestSettingsForRetriesAreStored(t *testing.T) {
 	g := &metapb.Group{RetryDelay: 1, MaxRetryDelay: 2, RetriesRejected: true, BuriesUnconfirmed: true}
 	got := DeclarationToPB(DeclarationFromPB(g))

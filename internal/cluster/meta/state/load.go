@@ -83,7 +83,8 @@ func (l *loader) loadRecord(rec *metapb.SnapshotRecord) error {
 		l.accounts.SetRule(ruleFromPB(v.Rule))
 	case *metapb.SnapshotRecord_Group:
 		d := DeclarationFromPB(v.Group.GetGroup())
-		l.declared.Set(declarationKey(d.Key), declared{group: d, stamp: Stamp{Time: v.Group.GetStamp(), Node: message.NodeID(v.Group.GetStampNode())}})
+		stamp := Stamp{Time: v.Group.GetStamp(), Node: message.NodeID(v.Group.GetStampNode())}
+		l.declared.Set(declarationKey(d.Key), declared{group: d, stamp: stamp, historyStart: v.Group.GetHistoryStart()})
 	case *metapb.SnapshotRecord_Replica:
 		r := replicaFromPB(v.Replica)
 		l.replicas.Set(r.Node, r)

@@ -2,7 +2,11 @@
 // and package group carries the decision out. A test compares Decide with the table in ../DESIGN.md.
 package fate
 
-import "github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+import (
+	"slices"
+
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+)
 
 // Event is the reason why a job leaves its member.
 type Event byte
@@ -31,12 +35,18 @@ const (
 	TimedOut
 	// GivenUp: an operator has removed the job.
 	GivenUp
-	// Deleted: the job has expired or was purged.
+	// Abandoned: the last member of a group that is not declared has left while the job was waiting.
+	Abandoned
+	// Deleted: the job has expired, or an operator has deleted it or its group.
 	Deleted
 	// Fetched: another node has fetched the job from a replica, and accounts for it.
 	Fetched
 	endOfEvents
 )
+
+func (e Event) isAboutMember() bool {
+	return !slices.Contains([]Event{GivenUp, Abandoned, Deleted, Fetched}, e)
+}
 
 // Stage says whether another member may get a job.
 type Stage byte
@@ -109,22 +119,21 @@ type Fate struct {
 // Decide returns the fate of a job. d is nil unless the group is declared.
 func Decide(e Event, j Job, d *groupinfo.Declaration) Fate {
 	// Most libraries acknowledge every job, so a request overrides everything that the member does afterwards.
-	isAboutMember := e != Fetched && e != Deleted && e != GivenUp
-	if isAboutMember && j.Request != NoRequest {
+	if j.Request != NoRequest && e.isAboutMember() {
 		return decideFailure(j, d, j.Request == WantsRetry)
 	}
 	switch e {
 	case Acknowledged:
 		if j.Stage == Received {
-			return decideUnconfirmed(d)
+			return decideUnconfirmed(d == nil || d.BuriesUnconfirmed)
 		}
 		return Fate{Action: Complete}
-	case Downgraded:
-		return decideUnconfirmed(d)
+	case Downgraded: // without a declaration, the member has chosen at most once, as any subscriber may
+		return decideUnconfirmed(d != nil && d.BuriesUnconfirmed)
 	case Rejected: // no other member may get the job [MQTT-4.8.2-6], unless the operator has asked for that
 		return decideFailure(j, d, d != nil && d.RetriesRejected)
 	case Forbidden:
-		return decideForbidden(j, d)
+		return decideForbidden(j)
 	case TooLarge:
 		if j.Stage == Free {
 			return Fate{Action: Return, ExcludesMember: true}
@@ -138,17 +147,19 @@ func Decide(e Event, j Job, d *groupinfo.Declaration) Fate {
 		return Fate{Action: Bury, Reason: groupinfo.ReasonAckTimeout}
 	case GivenUp:
 		return Fate{Action: Bury, Reason: groupinfo.ReasonOperator}
+	case Abandoned:
+		return Fate{Action: Bury, Reason: groupinfo.ReasonNoMember}
 	case Deleted:
 		return Fate{Action: Drop}
 	case Fetched:
 		return Fate{Action: Forget}
 	case Unavailable, None, endOfEvents: // without a default, the linter reports a new event that has no case
 	}
-	return decideUnavailable(j, d)
+	return decideUnavailable(j)
 }
 
-func decideUnconfirmed(d *groupinfo.Declaration) Fate {
-	if d != nil && d.BuriesUnconfirmed {
+func decideUnconfirmed(isKept bool) Fate {
+	if isKept {
 		return Fate{Action: Bury, Reason: groupinfo.ReasonUnconfirmed, IsUnconfirmed: true}
 	}
 	return Fate{Action: Complete, IsUnconfirmed: true}
@@ -164,24 +175,19 @@ func decideFailure(j Job, d *groupinfo.Declaration, wantsRetry bool) Fate {
 	return Fate{Action: Retry, IsFailure: true}
 }
 
-func decideForbidden(j Job, d *groupinfo.Declaration) Fate {
+func decideForbidden(j Job) Fate {
 	switch {
 	case j.Stage == Free:
 		return Fate{Action: Return, ExcludesMember: true}
 	case j.Stage != Unwanted:
 		return Fate{Action: Bury, Reason: groupinfo.ReasonSessionEnded}
-	case d != nil:
-		return Fate{Action: Bury, Reason: groupinfo.ReasonNotAuthorized}
 	}
-	return Fate{Action: Drop}
+	return Fate{Action: Bury, Reason: groupinfo.ReasonNotAuthorized}
 }
 
-func decideUnavailable(j Job, d *groupinfo.Declaration) Fate {
-	switch {
-	case j.Stage == Free:
+func decideUnavailable(j Job) Fate {
+	if j.Stage == Free {
 		return Fate{Action: Return}
-	case j.Stage == Received && d == nil: // MQTT regards the message as delivered
-		return Fate{Action: Complete, IsUnconfirmed: true}
 	}
 	return Fate{Action: Bury, Reason: groupinfo.ReasonSessionEnded, IsUnconfirmed: j.Stage == Received}
 }

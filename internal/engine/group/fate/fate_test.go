@@ -15,7 +15,7 @@ var (
 	eventWords = [endOfEvents]string{
 		Acknowledged: "acknowledged", Rejected: "rejected", Unavailable: "unavailable", Forbidden: "forbidden", TooLarge: "too large",
 		Interrupted: "interrupted", Exhausted: "exhausted", TimedOut: "timed out", GivenUp: "given up", Deleted: "deleted", Fetched: "fetched",
-		Downgraded: "downgraded",
+		Downgraded: "downgraded", Abandoned: "abandoned",
 	}
 	stageWords   = [endOfStages]string{Free: "free", Bound: "bound", Received: "received", Unwanted: "unwanted"}
 	requestWords = [endOfRequests]string{WantsRetry: "retry requested", WantsDeadLetter: "dead letter requested"}

@@ -116,12 +116,13 @@ const (
 	ReasonNotAuthorized = "not_authorized"
 	ReasonTooLarge      = "too_large"
 	ReasonOperator      = "operator"
+	ReasonNoMember      = "no_member"
 )
 
 // Reasons returns all values of DeadLetter.Reason.
 func Reasons() []string {
 	return []string{
 		ReasonDeliveryLimit, ReasonRejected, ReasonSessionEnded, ReasonUnconfirmed, ReasonAckTimeout, ReasonNotAuthorized, ReasonTooLarge,
-		ReasonOperator,
+		ReasonOperator, ReasonNoMember,
 	}
 }
