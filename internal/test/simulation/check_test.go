@@ -2,7 +2,6 @@ package simulation_test
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -66,7 +65,7 @@ func (w *workload) recordRun() *record.Run {
 		Plan: w.plan.summary(), Seed: w.plan.seed, Nodes: w.plan.countMembers(), Settings: w.plan.listEffectiveSettings(),
 		IsExact: w.plan.isExact && w.plan.hasWitness, Delay: w.plan.delay, End: w.c.History.Now(),
 		Faults: w.timeline.listSince(0), Evidence: w.c.Evidence(), Retained: map[string]string{}, Findings: w.listFindings(),
-		Groups: map[string]*record.Group{}, IsStrict: w.plan.isStrict, SlowCommit: w.plan.findSlowCommit(),
+		Groups: map[string]*record.Group{}, IsStrict: w.plan.isStrict, HasSmallDisks: w.plan.hasSmallDisks, SlowCommit: w.plan.findSlowCommit(),
 		LoadEnd: record.Time(w.endedAt.Load()), MayOverlap: !w.plan.isSequential, ReadyTimes: w.readiness.List(),
 	}
 	if w.hasFailed() { // the clients have not finished, so their messages prove nothing
@@ -212,12 +211,12 @@ func (in inspection) addCounts(n *simulation.Node) {
 
 // addDeadLetters lists the dead letters as an operator would, so that one that was counted but not kept does not appear.
 func (in inspection) addDeadLetters(n *simulation.Node) {
-	for _, name := range slices.Sorted(maps.Keys(in.w.declared)) {
-		declared := in.w.declared[name]
-		if !declared.BuriesUnconfirmed {
+	for _, report := range slices.SortedFunc(slices.Values(n.Parts().Groups.Reports()), func(a, b groupinfo.Report) int { return a.Compare(b.Key) }) {
+		name := report.Name
+		if declared, ok := in.w.declared[name]; ok && !declared.BuriesUnconfirmed {
 			continue
 		}
-		err := n.Parts().Groups.DeadLetters(declared.Key, "", func(d groupinfo.DeadLetter) bool {
+		err := n.Parts().Groups.DeadLetters(report.Key, "", func(d groupinfo.DeadLetter) bool {
 			payload := string(simulation.Unpad(d.Message.Payload))
 			in.run.DeadLetters = append(in.run.DeadLetters, record.DeadLetter{Group: name, Client: d.Member, Payload: payload, Reason: d.Reason})
 			return true

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
@@ -76,6 +77,8 @@ type publisher struct {
 	stirred chan struct{}
 	sent    []*simulation.Sending
 	feeds   bool // the group of the job plan
+	// ownTopic gets all messages of the publisher, if it is set.
+	ownTopic string
 	// counterTopics are the topics that sendCounter has used.
 	counterTopics []string
 }
@@ -308,8 +311,11 @@ func (s *subscriber) recordHistory() *record.Subscriber {
 	if s.filter == topics[0] {
 		topics = topics[:1]
 	}
-	if s.group == jobGroup || s.filter == jobFilter {
+	if s.group == jobGroup || strings.HasSuffix(s.filter, jobFilter) {
 		topics = s.w.listJobTopics()
+	}
+	if strings.HasSuffix(s.filter, orderTopic) {
+		topics = []string{orderTopic}
 	}
 	client := s.Record()
 	if s.recurs {

@@ -198,6 +198,9 @@ func (n *Node) startOnce() error {
 	log.Logger = slog.New(logs{h: n.c.History, host: n.host, level: n.c.o.Level.Level()})
 	n.c.Net.booted(n.host)
 	n.c.History.Add(n.Name, "start")
+	if free := n.c.o.FreeSpace; free > 0 {
+		n.SetDiskUsage(free, 2*free)
+	}
 	system, w := n.system(n.host, n.disk), &witness{n: n, host: n.host, placed: map[string]string{}}
 	if n.c.o.CollectsEvidence {
 		system.Observers = append(system.Observers, w)

@@ -150,6 +150,8 @@ type plan struct {
 	isExact bool
 	// isStrict plans start from an installation. They have one event at a time, and clients that reconnect only because of an event.
 	isStrict bool
+	// hasSmallDisks: the nodes have no room for large backlogs, which therefore refuse their publishers.
+	hasSmallDisks bool
 	// changesAccounts: an operator adds users and rules while the load runs.
 	changesAccounts bool
 	// slowVoter is nil unless one voter takes long for each commit.

@@ -18,9 +18,11 @@ const (
 	strictInterval = 250 * time.Millisecond
 	// A counter has only a few values, so that some counters end during each event. Later values would hide a wrong one.
 	counterValues, openCounters = 4, 3
+	// orderTopic is that of the undeclared group. The checker expects that a message goes to one group at most.
+	orderTopic = "jobs/orders"
 )
 
-// addStrictClients gives each data node the same kinds of clients. All have durable sessions, and all groups are declared.
+// addStrictClients gives each data node the same kinds of clients. The first ones have durable sessions and declared groups.
 func (w *workload) addStrictClients() {
 	rng := w.source(0)
 	// With the longer times, consumers fall further behind for as long as the events last.
@@ -50,8 +52,23 @@ func (w *workload) addStrictClients() {
 		}
 		addConsumer("watcher", jobFilter, w.anyNode(rng), drawWork()/2)
 	}
+	w.addTransientClients()
 	for _, a := range w.listActors() {
 		a.Timeout = 10*time.Second + 10*w.plan.findSlowCommit()
+	}
+}
+
+// addTransientClients adds subscribers with clean sessions, and an undeclared group that gets QoS 2 jobs.
+func (w *workload) addTransientClients() {
+	rng := w.source(5)
+	areWorkersDurable := rng.IntN(2) == 0
+	for _, n := range w.dataNodes() {
+		screen := w.addSubscriber("screen-"+n.Name, "t/#", false)
+		screen.node, screen.steady = n, true
+		w.addPublisher("shop-"+n.Name, n, true).ownTopic = orderTopic
+		helper := w.addSubscriber("helper-"+n.Name, "$share/undeclared/"+orderTopic, areWorkersDurable)
+		helper.node, helper.steady = n, true
+		helper.group, helper.Work = "undeclared", pick(rng, 0, strictInterval/4)
 	}
 }
 
@@ -102,22 +119,26 @@ func (p *publisher) runSteadily() {
 		case p.Connected() == nil || p.isStuck():
 			p.move()
 			_, _ = p.dial(p.Connect)
+		case p.ownTopic == "" && !p.feeds:
+			p.send()
+		case p.Open() >= 6: // it waits for acknowledgements
 		case p.feeds:
 			p.sendCounter()
 		default:
-			p.send()
+			p.sendJob(p.ownTopic)
 		}
 	}
 }
 
 func (p *publisher) sendCounter() {
-	if p.Open() >= 6 {
-		return
-	}
 	topic := fmt.Sprintf("j/%s.%d", p.ID, len(p.sent)/counterValues+p.rng.IntN(openCounters))
 	if !slices.Contains(p.counterTopics, topic) {
 		p.counterTopics = append(p.counterTopics, topic)
 	}
+	p.sendJob(topic)
+}
+
+func (p *publisher) sendJob(topic string) {
 	p.sent = append(p.sent, p.Publish(topic, fmt.Sprintf("%s:%s:q2:%04d", p.ID, topic, len(p.sent)), 2, false))
 }
 

@@ -76,6 +76,7 @@ func newStrictPlan(seed uint64) plan {
 		}
 	}
 	p.drawSequence(rng, 1+rng.IntN(3), time.Minute, kinds...)
+	p.hasSmallDisks = seed%5 == 0
 	for i := range p.faults {
 		p.faults[i].hitsWitness = rng.IntN(5) == 0
 		p.faults[i].lasts += 20 * p.findSlowCommit() // otherwise the event would end before a slow takeover is due
@@ -98,9 +99,29 @@ func (w *workload) runEvents() {
 			return
 		}
 		w.runEvent(s, rand.New(rand.NewPCG(s.seed, 0)))
-		w.repeat("recovering from "+s.name(), w.checkWhole)
+		w.awaitRecovery(s)
 	}
 	time.Sleep(3 * time.Second)
+}
+
+// awaitRecovery returns when the cluster is whole. If that takes long with small disks, it makes room for a new copy, as doctor advises.
+func (w *workload) awaitRecovery(s step) {
+	setFreeSpace := func(bytes uint64) {
+		for _, n := range w.nodes() {
+			n.SetDiskUsage(bytes, 2*bytes)
+		}
+	}
+	makesRoomAt, hasMadeRoom := time.Now().Add(20*time.Second), false
+	w.repeat("recovering from "+s.name(), func() error {
+		if w.plan.hasSmallDisks && time.Now().After(makesRoomAt) {
+			setFreeSpace(2 * smallFreeSpace)
+			hasMadeRoom = true
+		}
+		return w.checkWhole()
+	})
+	if hasMadeRoom {
+		setFreeSpace(smallFreeSpace)
+	}
 }
 
 // checkWhole returns an error unless all nodes serve with current copies, all clients are connected, and no session is moving.

@@ -130,13 +130,23 @@ func TestSeed(t *testing.T) {
 	})
 }
 
+// smallFreeSpace is above message_store.min_free_space, and within a reserve that suits the size of the simulated backlogs.
+const smallFreeSpace = 64<<20 + 48<<10
+
 func (p *plan) listOptions() simulation.Options {
 	settings := p.listConfiguredSettings()
 	if p.jobs != nil {
 		settings["delayed_publish"] = "on"
 	}
+	if p.checksResidue() {
+		settings["undeclared_dead_letter_expiry"] = "10m"
+	}
+	var freeSpace uint64
+	if p.hasSmallDisks {
+		freeSpace, settings["message_store.reserved_space"] = smallFreeSpace, "64KB"
+	}
 	return simulation.Options{
-		Seed: p.seed, Nodes: p.countMembers(), HasWitness: p.hasWitness, Spare: p.count(actionJoin), Settings: settings,
+		FreeSpace: freeSpace, Seed: p.seed, Nodes: p.countMembers(), HasWitness: p.hasWitness, Spare: p.count(actionJoin), Settings: settings,
 		Loss: usualLoss, LeaveTimeout: 20 * time.Second, CollectsEvidence: true, ClockErrors: p.clockErrors,
 		PadsPayloads: p.seed%3 == 0, SyncTime: p.findHardware().syncTime, ShiftsTasks: true,
 		Level: slog.LevelDebug, // logging takes locks, so a choice of levels would change the history

@@ -16,7 +16,7 @@ type imbalance struct {
 // checkCounts checks that accepted = waiting + retrying + in flight + completed + dead + dropped + moved.
 func (k *checker) checkCounts(c record.Group, jobs []delivery) {
 	b := imbalance{c.Waiting + c.Retrying + c.InFlight + c.Completed + c.Dead + c.Dropped + c.Moved - c.Accepted, jobs}
-	if b.surplus == 0 {
+	if b.surplus == 0 || k.IsStrict && isCountedInMemory(c, jobs) {
 		return
 	}
 	f := record.Finding{Kind: record.KindCounts}
@@ -28,6 +28,11 @@ func (k *checker) checkCounts(c record.Group, jobs []delivery) {
 	}
 	f.Text = fmt.Sprintf("%+v differ by %+d; jobs that have ended twice: %v", c, b.surplus, f.Payloads)
 	k.judge(findExcuses(k, b, k.rules.counts), f)
+}
+
+// isCountedInMemory reports whether a group's jobs need no transaction, with which their counts would be stored.
+func isCountedInMemory(c record.Group, jobs []delivery) bool {
+	return !c.IsDeclared && len(jobs) > 0 && !jobs[0].to[0].Durable
 }
 
 // listFates returns the elements of Ends or Returns that belong to a job.

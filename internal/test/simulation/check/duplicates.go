@@ -29,6 +29,9 @@ func (k *checker) checkDuplicates(d delivery) {
 		return
 	}
 	for _, again := range d.listDuplicates() {
+		if again.isForNewSession() {
+			continue
+		}
 		f := d.describe(record.KindTwice, "%v got %s again at %.3f", d.to, d.Payload, again.second.At.Seconds())
 		if d.QoS == 2 || len(k.listDispatches(d, again.second.At)) > 1 {
 			k.judge(findExcuses(k, again, k.rules.twice), f)
@@ -36,6 +39,12 @@ func (k *checker) checkDuplicates(d delivery) {
 			k.judge(nil, f)
 		}
 	}
+}
+
+// isForNewSession reports whether a QoS 0 message was still on its way to a node when the client began another clean session there.
+// Each of the two sessions has then got it once.
+func (d duplicate) isForNewSession() bool {
+	return d.QoS == 0 && !d.to.isGroup() && !d.second.by.Durable && d.first.Connection != d.second.Connection
 }
 
 // hasRepeatedStep reports whether a node has repeated an earlier step, and the two steps match. That needs two versions of the

@@ -8,7 +8,7 @@ import (
 )
 
 func (k *checker) checkLoss(d delivery) {
-	if !d.isDone() && k.isPromised(d) && !k.isKeptAsUnconfirmed(d) {
+	if !d.isDone() && k.isPromised(d) && !k.isKeptAsUnconfirmed(d) && !k.isKeptAsAbandoned(d) {
 		k.judge(findExcuses(k, d, k.rules.lost), d.describe(record.KindLost, "%v lacks %s", d.to, d.Payload))
 	}
 }
@@ -25,6 +25,14 @@ func (k *checker) isKeptAsUnconfirmed(d delivery) bool {
 		member := d.to.find(end.Client)
 		wasInterrupted := func(x record.Dispatch) bool { return x.Client == member.ID && k.wasInterrupted(member, x.At, end.At) }
 		return k.hasUnconfirmedLetter(member, d.Payload) && slices.ContainsFunc(k.listDispatches(d, end.At), wasInterrupted)
+	})
+}
+
+// isKeptAsAbandoned reports whether a job is a dead letter because its undeclared group has ended without a member in sight.
+func (k *checker) isKeptAsAbandoned(d delivery) bool {
+	isKept := slices.Contains(k.DeadLetters, record.DeadLetter{Group: d.to[0].Group, Payload: d.Payload, Reason: "no_member"})
+	return isKept && slices.ContainsFunc(k.Drops, func(x record.Drop) bool {
+		return x.Payload == d.Payload && x.Reason == "no_member" && k.lacksMembers(d.to, x.Node, x.At)
 	})
 }
 
@@ -184,6 +192,30 @@ func (k *checker) wasForCleanSession(d delivery) bool {
 		hasEnded := c.To < until || k.hasDrop(d.Payload, s.ID, "session_ended") || k.areApart(c.Node, clients, e.at, until)
 		return e.node == c.Node && c.From <= e.at && c.To > d.First().At && hasEnded && k.isImpaired(c.Node, d.First().At, until)
 	})
+}
+
+// hasEndedWithConnection reports whether a fault has ended the connection of a clean session, and with it the session [MQTT-3.1.2-6].
+// A later message of the same publisher, topic and QoS may have arrived only if this one waited behind a cut.
+func (k *checker) hasEndedWithConnection(d delivery) bool {
+	s := d.to[0]
+	if d.to.isGroup() || s.Durable {
+		return false
+	}
+	later := d.from.Messages[slices.Index(d.from.Messages, d.Message)+1:]
+	for i, c := range s.Connections {
+		if c.Subscribed >= d.First().At || c.To <= d.Acknowledged {
+			continue
+		}
+		hasGap := slices.ContainsFunc(later, func(m *record.Message) bool {
+			isOnConnection := func(a arrival) bool { return a.by == s && a.Connection == i }
+			return m.Topic == d.Topic && m.QoS == d.QoS && slices.ContainsFunc(k.arrivals[m.Payload], isOnConnection)
+		})
+		if c.To == record.Never || hasGap && !k.areApart(d.First().Node, c.Node, d.First().At, c.To) {
+			return false
+		}
+		return k.isImpaired(c.Node, d.First().At, d.Acknowledged+2*time.Second)
+	}
+	return false
 }
 
 // wasHiddenFromOrigin reports whether the publisher's node could not reach the node of a clean session, or could not know of the session.

@@ -69,6 +69,7 @@ func newRules() rules {
 			impossible("lost/destroyed", (*checker).wasDestroyed),
 			impossible("lost/bound-job", (*checker).wasBoundToCleanMember),
 			impossible("lost/retry-request", (*checker).mayHaveLostRequest),
+			impossible("lost/ended-session", (*checker).hasEndedWithConnection),
 			chosen("lost/limit", limitQueues, (*checker).wasDroppedAtLimit),
 			chosen("lost/clean-session", limitClean, (*checker).wasForCleanSession),
 			chosen("lost/undeclared-group", limitUndeclared, (*checker).wasInUndeclaredGroup),

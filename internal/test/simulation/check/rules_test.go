@@ -35,6 +35,13 @@ func listLossExamples() []example {
 			func(s story) { s.lackCopy("n2", 101*sec) },
 		},
 		{
+			"lost/ended-session",
+			func(s story) {
+				s.lose("m9").disturb("n1", record.Cut).sub.Durable, s.sub.Connections[0].To = false, 110*sec
+			},
+			func(s story) { s.Faults = nil },
+		},
+		{
 			"lost/destroyed", // the firewall blocks both directions, so n3 has kept its version
 			func(s story) {
 				s.lose("m9").lackCopy("n2", 0).disturb("n3", record.Cut, record.OneWay).disturb("n2", lostDisk...)

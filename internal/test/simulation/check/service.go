@@ -31,6 +31,41 @@ func (k *checker) checkTreatment() {
 			k.report(record.KindDenied, d.Client, "%s has counted a message of %s as %s at %.3f", d.Node, d.Client, d.Reason, d.At.Seconds())
 		}
 	}
+	k.checkDrops()
+}
+
+// checkDrops accepts no drop of an acknowledged message at a limit, because a strict run sets none. It does not depend on whom the
+// message was promised to.
+func (k *checker) checkDrops() {
+	for _, x := range k.Drops {
+		if !slices.Contains([]string{"queue_full", "spool_full", "unconfirmed_dropped", "dead_letter_dropped", "not_retained"}, x.Reason) {
+			continue
+		}
+		isLost := func(m *record.Message) bool {
+			if m.Payload != x.Payload || m.Acknowledged == record.Never {
+				return false
+			}
+			return x.Reason != "not_retained" || len(m.Attempts) == 1 // a failed commit is not acknowledged, so the publisher tries again
+		}
+		for _, p := range k.Publishers {
+			if slices.ContainsFunc(p.Messages, isLost) {
+				k.report(record.KindLost, x.Client, "%s has dropped %s as %s at %.3f", x.Node, x.Payload, x.Reason, x.At.Seconds())
+			}
+		}
+	}
+}
+
+// wasRefused reports whether a small disk has refused a publisher shortly before some time. MQTT 3 can only close the connection for that.
+func (k *checker) wasRefused(client string, at record.Time) bool {
+	return k.HasSmallDisks && slices.ContainsFunc(k.Drops, func(x record.Drop) bool {
+		return x.Client == client && x.Reason == "publish_refused" && x.At <= at && at <= x.At+2*readyMargin
+	})
+}
+
+// wasUnregistered reports whether a client with a clean session was disconnected when its node regained a majority. That can end the
+// registrations that the node has made alone, and a clean session cannot outlive its registration.
+func (k *checker) wasUnregistered(cl *record.Client, c record.Connection) bool {
+	return !cl.Durable && k.hasOutage(record.NoQuorum, c.Node, c.To-readyMargin, c.To)
 }
 
 func (k *checker) report(kind record.Kind, client, format string, args ...any) {
@@ -42,7 +77,8 @@ func (k *checker) checkClient(cl *record.Client) {
 		k.report(record.KindDenied, cl.ID, "%s got %s from %s at %.3f", cl.ID, d.Packet, d.Node, d.At.Seconds())
 	}
 	for _, c := range cl.Connections {
-		if isClosedByNode(c) && k.staysReady(c.Node, c.To) && !k.isDuring(c.To, c.Node, record.Rebalance) {
+		hasReason := k.isDuring(c.To, c.Node, record.Rebalance) || k.wasRefused(cl.ID, c.To) || k.wasUnregistered(cl, c)
+		if isClosedByNode(c) && k.staysReady(c.Node, c.To) && !hasReason {
 			k.report(record.KindDisconnected, cl.ID, "%s has disconnected %s at %.3f, although it stayed ready", c.Node, cl.ID, c.To.Seconds())
 		}
 	}

@@ -78,8 +78,9 @@ const (
 )
 
 // checkService reports each long time without any acknowledgement. The publishers of a strict run never pause before LoadEnd.
+// With small disks, they also wait for the consumers.
 func (k *checker) checkService() {
-	if !k.IsStrict {
+	if !k.IsStrict || k.HasSmallDisks {
 		return
 	}
 	var all []delivery

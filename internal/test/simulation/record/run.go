@@ -36,6 +36,8 @@ type Run struct {
 	// IsStrict means that events have happened one at a time. The checker then demands more, and applies no chosen rule except
 	// those on power cuts.
 	IsStrict bool
+	// HasSmallDisks means that large backlogs refuse their publishers.
+	HasSmallDisks bool
 	// MayOverlap means that the test has injected faults without waiting for the cluster to recover between them.
 	MayOverlap bool
 	// SlowCommit is the time that one voter adds to a commit of the metadata.
