@@ -289,7 +289,7 @@ func TestDelayedMessagesAreRefusedOpenly(t *testing.T) {
 			}
 		}
 		s.expectLosses("publish_denied", 12)
-		s.expectLosses("queue_full", 1)
+		s.expectLosses("publish_refused", 3)
 		s.awaitMetric("delayed_messages", 2)
 	}, "max_publish_delay", "1m", "max_delayed_messages", "2", "overflow_wait", "1s")
 }

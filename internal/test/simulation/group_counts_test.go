@@ -66,7 +66,7 @@ func TestCountsOfAGroupAfterAPowerFailure(t *testing.T) {
 func countUnfinishedJobs(c *simulation.Cluster) (count int) {
 	for _, n := range c.Nodes {
 		for _, r := range n.Parts().Groups.Reports() {
-			count += int(r.Accepted) - int(r.Completed)
+			count += int(r.Accepted) - int(r.Completed) - int(r.Dead) // an interrupted exchange leaves a dead letter
 		}
 	}
 	return count
@@ -116,7 +116,7 @@ func expectCounts(c *simulation.Cluster, jobs int) {
 		}
 	}
 	if open := countUnfinishedJobs(c); accepted != jobs || open != 0 {
-		c.T.Errorf("%d jobs count as accepted and %d as completed, want %d", accepted, accepted-open, jobs)
+		c.T.Errorf("%d jobs count as accepted and %d as finished, want %d", accepted, accepted-open, jobs)
 	}
 }
 

@@ -148,25 +148,24 @@ func TestLimitOfSessionExpiry(t *testing.T) {
 	}, "max_session_expiry", "30s")
 }
 
-// Each limit is lowered below what is stored, as an upgrade may do.
-func TestLimitOfRetainedLeavesNoOutdatedValue(t *testing.T) {
+func TestLimitOfRetainedRefusesTheValueAndKeepsTheFormerOne(t *testing.T) {
 	runWorkQueue(t, func(q *workQueue, a, b *simulation.Node) {
-		device := connect(q.Cluster, "door", 4, false, a)
+		device := connect(q.Cluster, "door", 5, false, a)
 		for _, setting := range []string{"max_retained_message_size", "max_retained_bytes", "max_retained_memory"} {
-			update := func(payload string, want ...string) {
-				publish(q.Cluster, device, "door", payload, 1, true)
+			update := func(payload, want string) {
+				isRefused := q.awaitAnswers([]*simulation.Sending{device.Publish("door", payload, 1, true)}) > 0
 				reader := connect(q.Cluster, fmt.Sprint(setting, len(payload)), 5, false, b)
 				defer reader.Disconnect()
 				subscribe(q.Cluster, reader, "door", 0)
 				time.Sleep(time.Second)
-				if got := payloads(reader); !slices.Equal(got, want) {
-					q.T.Errorf("%s: a new subscriber got %q, want %q", setting, got, want)
+				if got := payloads(reader); !slices.Equal(got, []string{want}) || isRefused != (payload != want) {
+					q.T.Errorf("%s: a new subscriber got %q, want %q; refused: %v", setting, got, want, isRefused)
 				}
 			}
 			update("open", "open")
 			q.setLimit(setting, "100")
 			update("closed", "closed")
-			update(strings.Repeat("x", 500))
+			update(strings.Repeat("x", 500), "closed")
 			q.setLimit(setting, "1MB")
 		}
 	})

@@ -29,7 +29,7 @@ func (k *checker) checkDuplicates(d delivery) {
 		return
 	}
 	for _, again := range d.listDuplicates() {
-		if again.isForNewSession() {
+		if k.isForNewSession(again) {
 			continue
 		}
 		f := d.describe(record.KindTwice, "%v got %s again at %.3f", d.to, d.Payload, again.second.At.Seconds())
@@ -43,8 +43,11 @@ func (k *checker) checkDuplicates(d delivery) {
 
 // isForNewSession reports whether a QoS 0 message was still on its way to a node when the client began another clean session there.
 // Each of the two sessions has then got it once.
-func (d duplicate) isForNewSession() bool {
-	return d.QoS == 0 && !d.to.isGroup() && !d.second.by.Durable && d.first.Connection != d.second.Connection
+func (k *checker) isForNewSession(d duplicate) bool {
+	if d.QoS > 0 || d.to.isGroup() || d.second.by.Durable || d.first.Node == d.second.Node {
+		return false
+	}
+	return slices.ContainsFunc(k.listSteps(d.delivery, d.second.At, queued), func(s step) bool { return s.node == d.second.Node })
 }
 
 // hasRepeatedStep reports whether a node has repeated an earlier step, and the two steps match. That needs two versions of the
