@@ -82,7 +82,7 @@ func (c historyCopy) runOnNodes(ctx context.Context) (*pb.CopyHistoryResult, err
 		return c.runOn(ctx, name)
 	}))
 	sum := c.sumResults(parts, failures)
-	sum.Effect.Warnings = append(doubts, listCopyWarnings(sum, failures)...)
+	sum.Effect.Warnings = slices.Concat(doubts, listCopyWarnings(sum, failures))
 	sum.Incomplete = len(doubts) > 0 || sum.GetMissed() > 0
 	return sum, nil
 }

@@ -66,7 +66,8 @@ func (f *Failover) describeBacklog(node message.NodeID) waits.Wait {
 		counts, _ = stored.(map[group.Key]int64)
 		if !ok {
 			var err error
-			if counts, err = f.cfg.StandIns.CountJobs(node); err == nil { // otherwise the wait is reported without a number
+			counts, err = f.cfg.StandIns.CountJobs(node)
+			if err == nil { // otherwise the wait is reported without a number
 				f.contacts.backlogs.Store(node, counts)
 			}
 		}

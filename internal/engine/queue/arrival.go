@@ -125,7 +125,8 @@ func (in *arrival) admitMessage() (bool, error) {
 	if !mustKeep && !isStored && q.opts.HasAutoOnline {
 		return in.admitUnstored(), nil
 	}
-	if in.qos > 0 && mayExceed || mustKeep && q.isRefusing() {
+	mustNotDrop := mustKeep && q.isRefusing()
+	if in.qos > 0 && mayExceed || mustNotDrop {
 		in.admitBeyondLimits()
 		return true, nil
 	}

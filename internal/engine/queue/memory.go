@@ -174,7 +174,8 @@ func (s shedding) cutList(memory *entryList, limit int64) bool {
 			ahead = total - older
 		}
 		fits := ahead < limit && !s.q.isTooLarge(int(e.size))
-		if fits || e.seq != 0 || !e.isJob() && s.q.mustKeep(e.msg, e.qos) {
+		mustStay := !e.isJob() && s.q.mustKeep(e.msg, e.qos)
+		if fits || e.seq != 0 || mustStay {
 			return true
 		}
 		s.q.m.droppedMemory.Inc()

@@ -7,10 +7,12 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/storedjob"
 )
 
-// The parts of a job's entry.
 type (
-	Job     = storedjob.Job
-	Death   = storedjob.Death
+	// Job has the fields that only a message of a shared group needs.
+	Job = storedjob.Job
+	// Death says why a group has given up a job.
+	Death = storedjob.Death
+	// Request is what a member has asked for during an attempt.
 	Request = storedjob.Request
 )
 

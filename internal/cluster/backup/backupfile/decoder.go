@@ -154,7 +154,8 @@ func (d *decoder) decodeQueued(r *clusterpb.BackupMessage) (err error) {
 	q := Queued{WithoutSession: r.GetWithoutSession(), Entry: Entry{
 		QoS: byte(r.GetQos()), Retain: r.GetRetain(), SubscriptionIDs: r.GetSubscriptionIds(), Group: r.GetGroup(), Filter: r.GetFilter(),
 	}}
-	if q.Entry.Job, err = decodeJob(r); err != nil {
+	q.Entry.Job, err = decodeJob(r)
+	if err != nil {
 		return err
 	}
 	if !q.WithoutSession {

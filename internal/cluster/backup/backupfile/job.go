@@ -25,7 +25,8 @@ func decodeJob(r *clusterpb.BackupMessage) (j storedjob.Job, _ error) {
 		return decodeFormerJob(r.GetJob()), nil
 	}
 	in := fields.Reader{Rest: r.GetStoredJob()}
-	if j.Read(&in, false); in.Err != nil || len(in.Rest) > 0 {
+	j.Read(&in, false)
+	if in.Err != nil || len(in.Rest) > 0 {
 		return j, damaged("a job is invalid")
 	}
 	return j, nil
