@@ -218,8 +218,8 @@ func jobSettings() []Setting {
 		},
 		{
 			Key: "events.kept", Type: TypeInt, Min: 1, Max: 1000000, Default: "1000",
-			Doc: "The number of client events that this node keeps for `mqadmin events`. " +
-				"Events about nodes, listeners and bans are kept in a separate list of the same size.",
+			Doc: "The number of connections and disconnections that this node keeps for `mqadmin events`. " +
+				"It keeps as many refusals and other problems of clients, and as many events about nodes, listeners and bans.",
 		},
 		{
 			Key: "losses.topic_levels", Type: TypeInt, Min: 1, Max: 100, Default: "2",

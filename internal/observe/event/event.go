@@ -63,25 +63,42 @@ func (e *Event) Place() string {
 	return e.Address
 }
 
-// ofClients reports whether the event is one of the many that clients cause.
-func (e *Event) ofClients() bool { return e.Type < MemberJoined }
+// The rings of a Log. Many ordinary connections must displace neither a refusal nor the loss of a member.
+const (
+	ofConnections = iota
+	ofTroubles
+	ofCluster
+	ringCount
+)
+
+func (t Type) chooseRing() int {
+	switch {
+	case t >= MemberJoined:
+		return ofCluster
+	case t == ClientConnected, t == ClientDisconnected, t == SessionTakenOver:
+		return ofConnections
+	}
+	return ofTroubles
+}
 
 // Log has the latest events. Its methods may be called from any goroutine; a nil Log
 // keeps none.
 type Log struct {
-	mu sync.Mutex // guards the fields below
-	// clients has the events of clients, others all other ones, so that many reconnecting clients
-	// do not displace the loss of a member.
-	clients, others ring
-	next            uint64          // number of the next event; the first is 1
-	changed         latch.Broadcast // woken by each event
+	mu      sync.Mutex // guards the fields below
+	rings   [ringCount]ring
+	next    uint64          // number of the next event; the first is 1
+	changed latch.Broadcast // woken by each event
 	// failures and probes limit the events about strangers, see AddFailure and AddProbe.
 	failures, probes limiter
 }
 
-// New returns a Log that keeps the given number of events of clients, and as many others.
+// New returns a Log that keeps the given number of events in each of its rings.
 func New(kept int) *Log {
-	return &Log{clients: ring{size: kept}, others: ring{size: kept}, next: 1}
+	l := &Log{next: 1}
+	for i := range l.rings {
+		l.rings[i].size = kept
+	}
+	return l
 }
 
 // Add notes an event; its time is now.
@@ -97,11 +114,7 @@ func (l *Log) Add(e Event) {
 // add requires that the caller has locked mu.
 func (l *Log) add(e Event) {
 	e.Time = time.Now()
-	r := &l.others
-	if e.ofClients() {
-		r = &l.clients
-	}
-	r.put(numbered{l.next, e})
+	l.rings[e.Type.chooseRing()].put(numbered{l.next, e})
 	l.next++
 	l.changed.Wake()
 }
@@ -118,16 +131,22 @@ func (l *Log) FindLatest(n uint32, match func(*Event) bool) (from, end uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	from = l.next
-	for a, b := 1, 1; n > 0 && (a <= len(l.clients.s) || b <= len(l.others.s)); {
-		r, i := &l.clients, &a
-		if a > len(l.clients.s) || b <= len(l.others.s) && l.others.last(b).number > l.clients.last(a).number {
-			r, i = &l.others, &b
+	var visited [ringCount]int
+	for n > 0 {
+		var newest *numbered
+		var chosen int
+		for i := range l.rings {
+			if r := &l.rings[i]; visited[i] < len(r.s) && (newest == nil || r.last(visited[i]+1).number > newest.number) {
+				newest, chosen = r.last(visited[i]+1), i
+			}
 		}
-		if e := r.last(*i); match(&e.Event) {
-			from = e.number
+		if newest == nil {
+			break
+		}
+		if visited[chosen]++; match(&newest.Event) {
+			from = newest.number
 			n--
 		}
-		*i++
 	}
 	return from, l.next
 }
@@ -147,20 +166,27 @@ func (l *Log) Read(from, end uint64) (events []Event, next, lost uint64) {
 // read requires that the caller has locked mu.
 func (l *Log) read(from, end uint64) (events []Event, next, lost uint64) {
 	next = min(end, l.next)
-	a, b := l.clients.since(from), l.others.since(from)
-	events = make([]Event, 0, min(a+b, maxRead))
-	for a+b > 0 {
-		r, n := &l.clients, &a
-		if a == 0 || b > 0 && l.others.last(b).number < l.clients.last(a).number {
-			r, n = &l.others, &b
+	var left [ringCount]int
+	var total int
+	for i := range l.rings {
+		left[i] = l.rings[i].since(from)
+		total += left[i]
+	}
+	events = make([]Event, 0, min(total, maxRead))
+	for range total {
+		var oldest *numbered
+		var chosen int
+		for i := range l.rings {
+			if r := &l.rings[i]; left[i] > 0 && (oldest == nil || r.last(left[i]).number < oldest.number) {
+				oldest, chosen = r.last(left[i]), i
+			}
 		}
-		e := r.last(*n)
-		if e.number >= next || len(events) == maxRead {
-			next = min(next, e.number)
+		if oldest.number >= next || len(events) == maxRead {
+			next = min(next, oldest.number)
 			break
 		}
-		events = append(events, e.Event)
-		*n--
+		events = append(events, oldest.Event)
+		left[chosen]--
 	}
 	return events, next, next - max(from, 1) - uint64(len(events))
 }

@@ -34,6 +34,18 @@ func TestEventsOfClientsAreKeptApart(t *testing.T) {
 	}
 }
 
+func TestConnectionsDoNotDisplaceARefusal(t *testing.T) {
+	l := New(2)
+	l.Add(Event{Type: ClientRefused, Reason: "banned"})
+	for i := range 4 {
+		l.Add(Event{Type: ClientConnected, Reason: fmt.Sprint(i)})
+	}
+	events, _, _ := l.Read(0, math.MaxUint64)
+	if d := cmp.Diff([]string{"banned", "2", "3"}, reasons(events)); d != "" {
+		t.Error(d)
+	}
+}
+
 // Whoever reads too slowly is told how many events it has missed.
 func TestSlowReader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
