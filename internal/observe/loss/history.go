@@ -13,19 +13,20 @@ func newHistory(sc scale) history {
 	return history{scale: sc, clients: newTable(sc), topics: newTable(sc)}
 }
 
-// add counts n messages. A key without a name gets no row.
-func (h *history) add(now uint32, client, topic Key, r Reason, n uint64) {
+// add counts the messages of a cell. A key without a name gets no row.
+func (h *history) add(client, topic Key, c cell) {
+	now := c.at
 	if step := now / h.scale.step; step != h.thinned {
 		h.thinned = step
 		h.all.fold(h.scale, now)
 		h.clients.thin(now)
 		h.topics.thin(now)
 	}
-	h.all.add(h.scale, now, r, n)
+	h.all.add(h.scale, c)
 	if client.Name != "" {
-		h.clients.add(client, now, r, n)
+		h.clients.add(client, c)
 	}
 	if topic.Name != "" {
-		h.topics.add(topic, now, r, n)
+		h.topics.add(topic, c)
 	}
 }

@@ -85,24 +85,24 @@ type Key struct{ Mountpoint, Name string }
 type Row struct {
 	Key
 	Counts [reasons]uint64
-	// LastMinutes has the minute of each reason's last loss, or 0.
-	LastMinutes [reasons]uint32
+	// LastSeconds has the Unix time of each reason's last loss, or 0.
+	LastSeconds [reasons]uint32
 	// Partial: the key had no row for a part of the time. Its losses in that part are only in the
 	// total.
 	Partial bool
 }
 
-// FindLast returns when the last loss was counted, or the zero time. It is less exact for older losses.
-func (r Row) FindLast() time.Time { return optionalTimeOf(slices.Max(r.LastMinutes[:])) }
+// FindLast returns when the last loss was counted, or the zero time.
+func (r Row) FindLast() time.Time { return optionalTimeOf(slices.Max(r.LastSeconds[:])) }
 
 // FindLastOf is FindLast for one reason.
-func (r Row) FindLastOf(why Reason) time.Time { return optionalTimeOf(r.LastMinutes[why]) }
+func (r Row) FindLastOf(why Reason) time.Time { return optionalTimeOf(r.LastSeconds[why]) }
 
-func optionalTimeOf(minute uint32) time.Time {
-	if minute == 0 {
+func optionalTimeOf(seconds uint32) time.Time {
+	if seconds == 0 {
 		return time.Time{}
 	}
-	return timeOf(minute)
+	return time.Unix(int64(seconds), 0)
 }
 
 // Sum is the number of messages.
@@ -166,14 +166,13 @@ func (l *Ledger) Add(x Loss) {
 		return
 	}
 	l.Announce(x)
-	n := uint64(max(x.Messages, 1))
 	client, topic := Key{x.Client.Mountpoint, x.Client.ClientID}, Key{x.Client.Mountpoint, prefix(x.Topic, l.topicLevels)}
-	now := minuteOf(time.Now())
+	c := newCell(time.Now(), x.Reason, uint64(max(x.Messages, 1)))
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.changes.Add(1)
-	l.day.add(now, client, topic, x.Reason, n)
-	l.month.add(now, client, topic, x.Reason, n)
+	l.day.add(client, topic, c)
+	l.month.add(client, topic, c)
 }
 
 // chooseHistory returns the most exact history that covers a time.

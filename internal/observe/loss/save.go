@@ -41,6 +41,7 @@ type savedCell struct {
 	At       uint32
 	Reason   string
 	Messages uint64
+	Offset   uint16
 }
 
 // Changes returns a number that grows with each recorded loss.
@@ -115,7 +116,7 @@ func (s savedSeries) restore() series {
 
 func saveCells(cells []cell) (saved []savedCell) {
 	for _, c := range cells {
-		saved = append(saved, savedCell{c.at, c.reason.String(), c.n})
+		saved = append(saved, savedCell{c.at, c.reason.String(), c.n, c.offset})
 	}
 	return saved
 }
@@ -124,7 +125,7 @@ func saveCells(cells []cell) (saved []savedCell) {
 func restoreCells(saved []savedCell) (cells []cell) {
 	for _, c := range saved {
 		if i := slices.Index(names[:], c.Reason); i >= 0 {
-			cells = append(cells, cell{c.At, Reason(i), c.Messages})
+			cells = append(cells, cell{c.At, Reason(i), c.Offset, c.Messages})
 		}
 	}
 	return cells

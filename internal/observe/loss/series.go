@@ -33,7 +33,13 @@ func (sc scale) findStart(now uint32, since time.Duration) uint32 {
 type cell struct {
 	at     uint32 // where it begins
 	reason Reason
+	// offset is the number of seconds from at to the last loss.
+	offset uint16
 	n      uint64
+}
+
+func newCell(t time.Time, r Reason, n uint64) cell {
+	return cell{at: minuteOf(t), reason: r, offset: uint16(t.Unix() % 60), n: n}
 }
 
 // series has cells only for the times in which there were losses.
@@ -41,22 +47,22 @@ type series struct {
 	minutes, periods []cell // oldest first
 }
 
-func (s *series) add(sc scale, now uint32, r Reason, n uint64) {
-	if len(s.minutes) > 0 && s.minutes[0].at+sc.exact < now {
-		s.fold(sc, now)
+func (s *series) add(sc scale, c cell) {
+	if len(s.minutes) > 0 && s.minutes[0].at+sc.exact < c.at {
+		s.fold(sc, c.at)
 	}
-	s.minutes = put(s.minutes, now, r, n)
+	s.minutes = put(s.minutes, c)
 }
 
-// put adds to the cell of that time and reason, which is among the last.
-func put(cells []cell, at uint32, r Reason, n uint64) []cell {
-	for i := len(cells) - 1; i >= 0 && cells[i].at >= at; i-- {
-		if cells[i].at == at && cells[i].reason == r {
-			cells[i].n += n
+// put adds c to the cell of its time and reason, which is among the last.
+func put(cells []cell, c cell) []cell {
+	for i := len(cells) - 1; i >= 0 && cells[i].at >= c.at; i-- {
+		if old := &cells[i]; old.at == c.at && old.reason == c.reason {
+			old.n, old.offset = old.n+c.n, max(old.offset, c.offset)
 			return cells
 		}
 	}
-	return append(cells, cell{at, r, n})
+	return append(cells, c)
 }
 
 // fold combines old minutes into periods, and deletes the periods that are too old.
@@ -64,7 +70,9 @@ func (s *series) fold(sc scale, now uint32) {
 	old := 0
 	for ; old < len(s.minutes) && s.minutes[old].at+sc.exact < now; old++ {
 		c := s.minutes[old]
-		s.periods = put(s.periods, c.at/sc.step*sc.step, c.reason, c.n)
+		late := c.at % sc.step
+		c.at, c.offset = c.at-late, c.offset+uint16(60*late)
+		s.periods = put(s.periods, c)
 	}
 	s.minutes = drop(s.minutes, old)
 	old = 0
@@ -88,7 +96,7 @@ func (s *series) addTo(r *Row, from uint32) {
 		for _, c := range cells {
 			if c.at >= from {
 				r.Counts[c.reason] += c.n
-				r.LastMinutes[c.reason] = max(r.LastMinutes[c.reason], c.at)
+				r.LastSeconds[c.reason] = max(r.LastSeconds[c.reason], 60*c.at+uint32(c.offset))
 			}
 		}
 	}

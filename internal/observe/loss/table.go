@@ -29,13 +29,13 @@ type entry struct {
 
 func newTable(sc scale) table { return table{scale: sc, by: map[Key]*entry{}} }
 
-func (t *table) add(k Key, now uint32, r Reason, n uint64) {
+func (t *table) add(k Key, c cell) {
 	e := t.by[k]
 	if e == nil {
-		e = t.enter(k, now)
+		e = t.enter(k, c.at)
 	}
-	e.series.add(t.scale, now, r, n)
-	e.rank += n
+	e.series.add(t.scale, c)
+	e.rank += c.n
 	heap.Fix(&t.heap, e.at)
 }
 
