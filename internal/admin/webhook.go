@@ -8,6 +8,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/fanout"
+	"github.com/mqadmin/mqadmin/internal/base/redact"
 )
 
 // Webhooks are the HTTP endpoints that the plugin vmq_webhooks of this node calls.
@@ -37,6 +38,9 @@ func (v webhookService) ShowWebhooks(ctx context.Context, _ *pb.ShowWebhooksRequ
 func (v webhookService) RegisterWebhook(ctx context.Context, req *pb.RegisterWebhookRequest) (*pb.RegisterWebhookResponse, error) {
 	if err := needHookAndEndpoint(req.GetHook(), req.GetEndpoint()); err != nil {
 		return nil, err
+	}
+	if redact.IsMasked(req.GetEndpoint()) {
+		return nil, invalidArgument("endpoint", "the endpoint "+redact.MaskedRule)
 	}
 	return &pb.RegisterWebhookResponse{Effect: newEffect(req, counts{"webhooks_registered": 1})}, v.s.cfg.Webhooks.Register(ctx, req)
 }

@@ -42,6 +42,8 @@ func (c *Config) With(key, value string, everywhere bool) (*Config, error) {
 		return nil, newUnknownError(key)
 	case !s.Runtime:
 		return nil, &runtimeError{key + " takes effect only after a restart", ErrRestart}
+	case (s.Secret || strings.Contains(value, "://")) && redact.IsMasked(value):
+		return nil, &runtimeError{key + " " + redact.MaskedRule, ErrValue}
 	}
 	at := Origin{Kind: FromRuntime, Everywhere: everywhere}
 	d := c.clone()

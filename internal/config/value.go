@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"math/big"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -121,23 +123,22 @@ func (s *Setting) parseFlag(text string) (any, error) {
 
 // parseBytes reads an integer with KB, MB or GB (all upper or all lower
 // case), binary multiples.
+// sizeForm matches a size as VerneMQ's settings have it, and as the console prints it.
+var sizeForm = regexp.MustCompile(`^(\d+(?:\.\d+)?) ?(|B|[KMGT]i?B|[kmgt]b)$`)
+
 func (s *Setting) parseBytes(text string) (any, error) {
-	digits, factor := text, int64(1)
-	for _, u := range []struct {
-		upper, lower string
-		factor       int64
-	}{{"KB", "kb", 1 << 10}, {"MB", "mb", 1 << 20}, {"GB", "gb", 1 << 30}} {
-		if d, ok := strings.CutSuffix(text, u.upper); ok {
-			digits, factor = d, u.factor
-		} else if d, ok := strings.CutSuffix(text, u.lower); ok {
-			digits, factor = d, u.factor
-		}
-	}
-	n, err := strconv.ParseInt(digits, 10, 64)
-	if err != nil || n < 0 || n > math.MaxInt64/factor {
+	parts := sizeForm.FindStringSubmatch(text)
+	if parts == nil {
 		return nil, s.expected()
 	}
-	return n * factor, nil
+	power := 1 + strings.IndexByte("KMGT", strings.ToUpper(parts[2] + "B")[0])
+	size, _ := new(big.Rat).SetString(parts[1]) // sizeForm has checked it
+	size.Mul(size, big.NewRat(1<<(10*power), 1))
+	whole := new(big.Int).Quo(size.Num(), size.Denom())
+	if !whole.IsInt64() || power == 0 && !size.IsInt() {
+		return nil, s.expected()
+	}
+	return whole.Int64(), nil
 }
 
 // parseDuration reads a number of the setting's unit, or a duration.

@@ -14,6 +14,15 @@ import (
 // Mask replaces a secret. It is that of url.URL.Redacted.
 const Mask = "xxxxx"
 
+// maskInText finds Mask as a whole word of a URL or a header, and the texts that stand for a secret setting.
+var maskInText = regexp.MustCompile(`(^|[/:=?& ])` + Mask + `($|[/:@?&\s])|^(\*\*\*|<redacted>)$`)
+
+// IsMasked reports whether a text was copied from an output that hides its secrets.
+func IsMasked(text string) bool { return maskInText.MatchString(text) }
+
+// MaskedRule completes an error that begins with the name of a masked value.
+const MaskedRule = "has the mask that stands for a secret in the broker's output; enter the secret itself"
+
 // urlInText finds a URL.
 var urlInText = regexp.MustCompile(`[A-Za-z]*://[^\s"]+`)
 

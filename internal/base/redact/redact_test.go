@@ -40,3 +40,14 @@ func TestSecretsInPaths(t *testing.T) {
 		}
 	}
 }
+
+func TestIsMasked(t *testing.T) {
+	for text, want := range map[string]bool{
+		"postgres://ann:xxxxx@db/plant": true, "https://host/in?token=xxxxx": true, "X-Key: xxxxx": true, "xxxxx": true, "***": true,
+		"postgres://ann:xxxxxx@db/plant": false, "https://xxxxx.example/in": false, "": false,
+	} {
+		if got := IsMasked(text); got != want {
+			t.Errorf("%q: got %v", text, got)
+		}
+	}
+}

@@ -16,12 +16,13 @@ var (
 	ErrNoUnit = errors.New("has no unit")
 
 	number       = regexp.MustCompile(`^[0-9]+(\.[0-9]+)?$`)
-	durationPart = regexp.MustCompile(`[0-9.]+[a-z]+`)
+	durationPart = regexp.MustCompile(`([0-9.]+) ?([a-z]+) ?`)
 )
 
 // ParseDuration is time.ParseDuration with the further units min, d, w and f, which is VerneMQ's fortnight.
+// It also accepts durations as the console prints them, such as "3 h 5 min" and "7 days".
 func ParseDuration(text string) (time.Duration, error) {
-	d, err := time.ParseDuration(durationPart.ReplaceAllStringFunc(text, convertToMinutes))
+	d, err := time.ParseDuration(durationPart.ReplaceAllStringFunc(text, convertUnit))
 	switch {
 	case err == nil:
 		return d, nil
@@ -31,13 +32,20 @@ func ParseDuration(text string) (time.Duration, error) {
 	return 0, fmt.Errorf("%.80q is not a duration such as 30s, 90m, 12h or 7d", text)
 }
 
-func convertToMinutes(part string) string {
+// convertUnit returns a number and its unit in a form that package time knows.
+func convertUnit(part string) string {
 	const day = 24 * 60
-	unit := strings.TrimLeft(part, "0123456789.")
-	minutes := map[string]float64{"min": 1, "d": day, "w": 7 * day, "f": 14 * day}[unit]
-	n, err := strconv.ParseFloat(strings.TrimSuffix(part, unit), 64)
+	words := durationPart.FindStringSubmatch(part)
+	digits, unit := words[1], words[2]
+	if unit == "second" || unit == "seconds" {
+		unit = "s"
+	}
+	minutes := map[string]float64{
+		"min": 1, "minute": 1, "minutes": 1, "hour": 60, "hours": 60, "d": day, "day": day, "days": day, "w": 7 * day, "f": 14 * day,
+	}[unit]
+	n, err := strconv.ParseFloat(digits, 64)
 	if err != nil || minutes == 0 {
-		return part
+		return digits + unit
 	}
 	return strconv.FormatFloat(n*minutes, 'f', -1, 64) + "m"
 }

@@ -11,13 +11,13 @@ func TestParseDuration(t *testing.T) {
 	const day = 24 * time.Hour
 	for text, want := range map[string]time.Duration{
 		"0": 0, "250ms": 250 * time.Millisecond, "90min": 90 * time.Minute, "1.5h": 90 * time.Minute, "1d12h": 36 * time.Hour, "2w": 14 * day, "1f": 14 * day,
-		"1min30s": 90 * time.Second, "-1d": -day,
+		"1min30s": 90 * time.Second, "-1d": -day, "7 days": 7 * day, "3 h 5 min": 185 * time.Minute, "90 seconds": 90 * time.Second,
 	} {
 		if got, err := ParseDuration(text); got != want || err != nil {
 			t.Errorf("%s: got %v, %v; want %v", text, got, err, want)
 		}
 	}
-	for _, text := range []string{"", "d", "1M", "1 day", "1y", "1ds", "1mins", "1..2d", "999999999w"} {
+	for _, text := range []string{"", "d", "1M", "1 year", "1y", "1ds", "1mins", "1..2d", "999999999w"} {
 		if got, err := ParseDuration(text); err == nil {
 			t.Errorf("%q was read as %v", text, got)
 		}
