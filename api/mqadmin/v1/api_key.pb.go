@@ -392,7 +392,9 @@ func (x *DeleteApiKeyRequest) GetDryRun() bool {
 type DeleteApiKeyResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// What the call changed. It counts keys_deleted.
-	Effect        *Effect `protobuf:"bytes,1,opt,name=effect,proto3" json:"effect,omitempty"`
+	Effect *Effect `protobuf:"bytes,1,opt,name=effect,proto3" json:"effect,omitempty"`
+	// The key that was deleted.
+	Key           *ApiKey `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -430,6 +432,13 @@ func (*DeleteApiKeyResponse) Descriptor() ([]byte, []int) {
 func (x *DeleteApiKeyResponse) GetEffect() *Effect {
 	if x != nil {
 		return x.Effect
+	}
+	return nil
+}
+
+func (x *DeleteApiKeyResponse) GetKey() *ApiKey {
+	if x != nil {
+		return x.Key
 	}
 	return nil
 }
@@ -564,9 +573,10 @@ const file_mqadmin_v1_api_key_proto_rawDesc = "" +
 	"\x13DeleteApiKeyRequest\x12\x15\n" +
 	"\x03key\x18\x01 \x01(\tB\x03\x80\x01\x01R\x03key\x12\x14\n" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x17\n" +
-	"\adry_run\x18\x03 \x01(\bR\x06dryRun\"B\n" +
+	"\adry_run\x18\x03 \x01(\bR\x06dryRun\"h\n" +
 	"\x14DeleteApiKeyResponse\x12*\n" +
-	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"*\n" +
+	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\x12$\n" +
+	"\x03key\x18\x02 \x01(\v2\x12.mqadmin.v1.ApiKeyR\x03key\"*\n" +
 	"\x12ShowApiKeysRequest\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\"=\n" +
 	"\x13ShowApiKeysResponse\x12&\n" +
@@ -609,18 +619,19 @@ var file_mqadmin_v1_api_key_proto_depIdxs = []int32{
 	7,  // 4: mqadmin.v1.ApiKey.expires_at:type_name -> google.protobuf.Timestamp
 	7,  // 5: mqadmin.v1.ApiKey.created_at:type_name -> google.protobuf.Timestamp
 	9,  // 6: mqadmin.v1.DeleteApiKeyResponse.effect:type_name -> mqadmin.v1.Effect
-	2,  // 7: mqadmin.v1.ShowApiKeysResponse.keys:type_name -> mqadmin.v1.ApiKey
-	0,  // 8: mqadmin.v1.ApiKeyService.CreateApiKey:input_type -> mqadmin.v1.CreateApiKeyRequest
-	3,  // 9: mqadmin.v1.ApiKeyService.DeleteApiKey:input_type -> mqadmin.v1.DeleteApiKeyRequest
-	5,  // 10: mqadmin.v1.ApiKeyService.ShowApiKeys:input_type -> mqadmin.v1.ShowApiKeysRequest
-	1,  // 11: mqadmin.v1.ApiKeyService.CreateApiKey:output_type -> mqadmin.v1.CreateApiKeyResponse
-	4,  // 12: mqadmin.v1.ApiKeyService.DeleteApiKey:output_type -> mqadmin.v1.DeleteApiKeyResponse
-	6,  // 13: mqadmin.v1.ApiKeyService.ShowApiKeys:output_type -> mqadmin.v1.ShowApiKeysResponse
-	11, // [11:14] is the sub-list for method output_type
-	8,  // [8:11] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	2,  // 7: mqadmin.v1.DeleteApiKeyResponse.key:type_name -> mqadmin.v1.ApiKey
+	2,  // 8: mqadmin.v1.ShowApiKeysResponse.keys:type_name -> mqadmin.v1.ApiKey
+	0,  // 9: mqadmin.v1.ApiKeyService.CreateApiKey:input_type -> mqadmin.v1.CreateApiKeyRequest
+	3,  // 10: mqadmin.v1.ApiKeyService.DeleteApiKey:input_type -> mqadmin.v1.DeleteApiKeyRequest
+	5,  // 11: mqadmin.v1.ApiKeyService.ShowApiKeys:input_type -> mqadmin.v1.ShowApiKeysRequest
+	1,  // 12: mqadmin.v1.ApiKeyService.CreateApiKey:output_type -> mqadmin.v1.CreateApiKeyResponse
+	4,  // 13: mqadmin.v1.ApiKeyService.DeleteApiKey:output_type -> mqadmin.v1.DeleteApiKeyResponse
+	6,  // 14: mqadmin.v1.ApiKeyService.ShowApiKeys:output_type -> mqadmin.v1.ShowApiKeysResponse
+	12, // [12:15] is the sub-list for method output_type
+	9,  // [9:12] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_api_key_proto_init() }

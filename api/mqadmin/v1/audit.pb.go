@@ -23,7 +23,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// ShowAuditRequest selects entries.
+// ShowAuditRequest selects entries. Texts match in any letter case.
 type ShowAuditRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Maximum number of entries to return. The value 0 selects the default of 100
@@ -38,7 +38,12 @@ type ShowAuditRequest struct {
 	// Selects entries in which the name of the API method contains this text.
 	Method string `protobuf:"bytes,4,opt,name=method,proto3" json:"method,omitempty"`
 	// If true, only failed calls are returned.
-	Failed        bool `protobuf:"varint,5,opt,name=failed,proto3" json:"failed,omitempty"`
+	Failed bool `protobuf:"varint,5,opt,name=failed,proto3" json:"failed,omitempty"`
+	// Selects the entries that were written before this time. To get the next page, set it to the time of
+	// the oldest entry of the previous page.
+	Until *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=until,proto3" json:"until,omitempty"`
+	// Selects entries in which the arguments contain this text.
+	Arguments     string `protobuf:"bytes,7,opt,name=arguments,proto3" json:"arguments,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -108,6 +113,20 @@ func (x *ShowAuditRequest) GetFailed() bool {
 	return false
 }
 
+func (x *ShowAuditRequest) GetUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Until
+	}
+	return nil
+}
+
+func (x *ShowAuditRequest) GetArguments() string {
+	if x != nil {
+		return x.Arguments
+	}
+	return ""
+}
+
 // ShowAuditResponse contains one batch of audit log entries.
 type ShowAuditResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -171,7 +190,8 @@ type AuditEntry struct {
 	Remote string `protobuf:"bytes,5,opt,name=remote,proto3" json:"remote,omitempty"`
 	// Service and method.
 	Method string `protobuf:"bytes,6,opt,name=method,proto3" json:"method,omitempty"`
-	// The request as JSON, without secrets.
+	// The request as JSON, without secrets. If the call has created or deleted an API key, the field
+	// key_label names that key.
 	Arguments string `protobuf:"bytes,7,opt,name=arguments,proto3" json:"arguments,omitempty"`
 	// The node that the caller asked to handle the call. The field is empty if the requested node is
 	// the node that wrote the audit entry.
@@ -298,13 +318,15 @@ var File_mqadmin_v1_audit_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_audit_proto_rawDesc = "" +
 	"\n" +
 	"\x16mqadmin/v1/audit.proto\x12\n" +
-	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18mqadmin/v1/options.proto\"\xa2\x01\n" +
+	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18mqadmin/v1/options.proto\"\xfe\x01\n" +
 	"\x10ShowAuditRequest\x12\x14\n" +
 	"\x05limit\x18\x01 \x01(\rR\x05limit\x120\n" +
 	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x16\n" +
 	"\x06caller\x18\x03 \x01(\tR\x06caller\x12\x16\n" +
 	"\x06method\x18\x04 \x01(\tR\x06method\x12\x16\n" +
-	"\x06failed\x18\x05 \x01(\bR\x06failed\"E\n" +
+	"\x06failed\x18\x05 \x01(\bR\x06failed\x126\n" +
+	"\x05until\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe8\xc1\x18\x06R\x05until\x12\"\n" +
+	"\targuments\x18\a \x01(\tB\x04\xe8\xc1\x18\x06R\targuments\"E\n" +
 	"\x11ShowAuditResponse\x120\n" +
 	"\aentries\x18\x01 \x03(\v2\x16.mqadmin.v1.AuditEntryR\aentries\"\xb9\x02\n" +
 	"\n" +
@@ -347,16 +369,17 @@ var file_mqadmin_v1_audit_proto_goTypes = []any{
 }
 var file_mqadmin_v1_audit_proto_depIdxs = []int32{
 	3, // 0: mqadmin.v1.ShowAuditRequest.since:type_name -> google.protobuf.Timestamp
-	2, // 1: mqadmin.v1.ShowAuditResponse.entries:type_name -> mqadmin.v1.AuditEntry
-	3, // 2: mqadmin.v1.AuditEntry.time:type_name -> google.protobuf.Timestamp
-	4, // 3: mqadmin.v1.AuditEntry.took:type_name -> google.protobuf.Duration
-	0, // 4: mqadmin.v1.AuditService.ShowAudit:input_type -> mqadmin.v1.ShowAuditRequest
-	1, // 5: mqadmin.v1.AuditService.ShowAudit:output_type -> mqadmin.v1.ShowAuditResponse
-	5, // [5:6] is the sub-list for method output_type
-	4, // [4:5] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	3, // 1: mqadmin.v1.ShowAuditRequest.until:type_name -> google.protobuf.Timestamp
+	2, // 2: mqadmin.v1.ShowAuditResponse.entries:type_name -> mqadmin.v1.AuditEntry
+	3, // 3: mqadmin.v1.AuditEntry.time:type_name -> google.protobuf.Timestamp
+	4, // 4: mqadmin.v1.AuditEntry.took:type_name -> google.protobuf.Duration
+	0, // 5: mqadmin.v1.AuditService.ShowAudit:input_type -> mqadmin.v1.ShowAuditRequest
+	1, // 6: mqadmin.v1.AuditService.ShowAudit:output_type -> mqadmin.v1.ShowAuditResponse
+	6, // [6:7] is the sub-list for method output_type
+	5, // [5:6] is the sub-list for method input_type
+	5, // [5:5] is the sub-list for extension type_name
+	5, // [5:5] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_audit_proto_init() }

@@ -168,7 +168,10 @@ type Problem struct {
 	// Stable name of the kind of problem, such as node_down.
 	Kind string `protobuf:"bytes,6,opt,name=kind,proto3" json:"kind,omitempty"`
 	// The command line with which `help` ends, quoted for a POSIX shell. It may be empty.
-	Command       string `protobuf:"bytes,7,opt,name=command,proto3" json:"command,omitempty"`
+	Command string `protobuf:"bytes,7,opt,name=command,proto3" json:"command,omitempty"`
+	// The steps that the advice of the check "status" mentions. If there is a command, it is that of the
+	// first step.
+	Steps         []*Step `protobuf:"bytes,8,rep,name=steps,proto3" json:"steps,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -252,12 +255,19 @@ func (x *Problem) GetCommand() string {
 	return ""
 }
 
+func (x *Problem) GetSteps() []*Step {
+	if x != nil {
+		return x.Steps
+	}
+	return nil
+}
+
 var File_mqadmin_v1_doctor_proto protoreflect.FileDescriptor
 
 const file_mqadmin_v1_doctor_proto_rawDesc = "" +
 	"\n" +
 	"\x17mqadmin/v1/doctor.proto\x12\n" +
-	"mqadmin.v1\x1a\x18mqadmin/v1/options.proto\"\x15\n" +
+	"mqadmin.v1\x1a\x18mqadmin/v1/options.proto\x1a\x15mqadmin/v1/step.proto\"\x15\n" +
 	"\x13CheckClusterRequest\"\xea\x01\n" +
 	"\x14CheckClusterResponse\x12/\n" +
 	"\bproblems\x18\x01 \x03(\v2\x13.mqadmin.v1.ProblemR\bproblems\x12\x14\n" +
@@ -265,7 +275,7 @@ const file_mqadmin_v1_doctor_proto_rawDesc = "" +
 	"\arunning\x18\x03 \x01(\rR\arunning\x12!\n" +
 	"\fpaths_tested\x18\x04 \x01(\rR\vpathsTested\x12#\n" +
 	"\rpaths_working\x18\x05 \x01(\rR\fpathsWorking\x12)\n" +
-	"\x05notes\x18\x06 \x03(\v2\x13.mqadmin.v1.ProblemR\x05notes\"\xa9\x01\n" +
+	"\x05notes\x18\x06 \x03(\v2\x13.mqadmin.v1.ProblemR\x05notes\"\xd1\x01\n" +
 	"\aProblem\x12\x14\n" +
 	"\x05check\x18\x01 \x01(\tR\x05check\x12\x1a\n" +
 	"\bcritical\x18\x02 \x01(\bR\bcritical\x12\x12\n" +
@@ -273,7 +283,8 @@ const file_mqadmin_v1_doctor_proto_rawDesc = "" +
 	"\x04help\x18\x04 \x01(\tR\x04help\x12\x16\n" +
 	"\x06manual\x18\x05 \x01(\tR\x06manual\x12\x12\n" +
 	"\x04kind\x18\x06 \x01(\tR\x04kind\x12\x18\n" +
-	"\acommand\x18\a \x01(\tR\acommand2\x7f\n" +
+	"\acommand\x18\a \x01(\tR\acommand\x12&\n" +
+	"\x05steps\x18\b \x03(\v2\x10.mqadmin.v1.StepR\x05steps2\x7f\n" +
 	"\rDoctorService\x12n\n" +
 	"\fCheckCluster\x12\x1f.mqadmin.v1.CheckClusterRequest\x1a .mqadmin.v1.CheckClusterResponse\"\x1b\xc8\xc1\x18\x02\xd2\xc1\x18\x13POST /cluster/checkB5Z3github.com/mqadmin/mqadmin/api/mqadmin/v1;mqadminv1b\x06proto3"
 
@@ -294,17 +305,19 @@ var file_mqadmin_v1_doctor_proto_goTypes = []any{
 	(*CheckClusterRequest)(nil),  // 0: mqadmin.v1.CheckClusterRequest
 	(*CheckClusterResponse)(nil), // 1: mqadmin.v1.CheckClusterResponse
 	(*Problem)(nil),              // 2: mqadmin.v1.Problem
+	(*Step)(nil),                 // 3: mqadmin.v1.Step
 }
 var file_mqadmin_v1_doctor_proto_depIdxs = []int32{
 	2, // 0: mqadmin.v1.CheckClusterResponse.problems:type_name -> mqadmin.v1.Problem
 	2, // 1: mqadmin.v1.CheckClusterResponse.notes:type_name -> mqadmin.v1.Problem
-	0, // 2: mqadmin.v1.DoctorService.CheckCluster:input_type -> mqadmin.v1.CheckClusterRequest
-	1, // 3: mqadmin.v1.DoctorService.CheckCluster:output_type -> mqadmin.v1.CheckClusterResponse
-	3, // [3:4] is the sub-list for method output_type
-	2, // [2:3] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	3, // 2: mqadmin.v1.Problem.steps:type_name -> mqadmin.v1.Step
+	0, // 3: mqadmin.v1.DoctorService.CheckCluster:input_type -> mqadmin.v1.CheckClusterRequest
+	1, // 4: mqadmin.v1.DoctorService.CheckCluster:output_type -> mqadmin.v1.CheckClusterResponse
+	4, // [4:5] is the sub-list for method output_type
+	3, // [3:4] is the sub-list for method input_type
+	3, // [3:3] is the sub-list for extension type_name
+	3, // [3:3] is the sub-list for extension extendee
+	0, // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_doctor_proto_init() }
@@ -313,6 +326,7 @@ func file_mqadmin_v1_doctor_proto_init() {
 		return
 	}
 	file_mqadmin_v1_options_proto_init()
+	file_mqadmin_v1_step_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -771,7 +771,9 @@ type GroupFinding struct {
 	// Advice. It may be empty.
 	Help string `protobuf:"bytes,4,opt,name=help,proto3" json:"help,omitempty"`
 	// A command line that follows the advice, quoted for a POSIX shell. It may be empty.
-	Command       string `protobuf:"bytes,5,opt,name=command,proto3" json:"command,omitempty"`
+	Command string `protobuf:"bytes,5,opt,name=command,proto3" json:"command,omitempty"`
+	// The steps that the advice mentions. If there is a command, it is that of the first step.
+	Steps         []*Step `protobuf:"bytes,6,rep,name=steps,proto3" json:"steps,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -839,6 +841,13 @@ func (x *GroupFinding) GetCommand() string {
 		return x.Command
 	}
 	return ""
+}
+
+func (x *GroupFinding) GetSteps() []*Step {
+	if x != nil {
+		return x.Steps
+	}
+	return nil
 }
 
 // GroupPartition describes the jobs of a group on one node.
@@ -1665,7 +1674,9 @@ type InspectGroupRequest struct {
 	// If true, the response includes the figures of the last hour.
 	History bool `protobuf:"varint,4,opt,name=history,proto3" json:"history,omitempty"`
 	// If true, the call covers only this node. Nodes set this field when they call each other.
-	LocalOnly     bool `protobuf:"varint,5,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
+	LocalOnly bool `protobuf:"varint,5,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
+	// If one of the listed jobs has this id, the response has its whole payload.
+	JobId         string `protobuf:"bytes,6,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1733,6 +1744,13 @@ func (x *InspectGroupRequest) GetLocalOnly() bool {
 		return x.LocalOnly
 	}
 	return false
+}
+
+func (x *InspectGroupRequest) GetJobId() string {
+	if x != nil {
+		return x.JobId
+	}
+	return ""
 }
 
 // InspectGroupResponse describes one group.
@@ -3515,7 +3533,7 @@ var File_mqadmin_v1_group_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\n" +
 	"\x16mqadmin/v1/group.proto\x12\n" +
-	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/history.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\x1a\x17mqadmin/v1/retain.proto\x1a\x15mqadmin/v1/wait.proto\"\x83\a\n" +
+	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/history.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\x1a\x17mqadmin/v1/retain.proto\x1a\x15mqadmin/v1/step.proto\x1a\x15mqadmin/v1/wait.proto\"\x83\a\n" +
 	"\rGroupSettings\x12&\n" +
 	"\fmax_messages\x18\x01 \x01(\x03H\x00R\vmaxMessages\x88\x01\x01\x12 \n" +
 	"\tmax_bytes\x18\x02 \x01(\x03H\x01R\bmaxBytes\x88\x01\x01\x12\x1f\n" +
@@ -3618,14 +3636,15 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\rerror_seconds\x18\x05 \x01(\x01R\ferrorSeconds\x12'\n" +
 	"\x0ffailing_seconds\x18\x06 \x01(\x01R\x0efailingSeconds\x12,\n" +
 	"\x0fsuccess_seconds\x18\a \x01(\x01H\x00R\x0esuccessSeconds\x88\x01\x01B\x12\n" +
-	"\x10_success_seconds\"\x83\x01\n" +
+	"\x10_success_seconds\"\xab\x01\n" +
 	"\fGroupFinding\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x1d\n" +
 	"\n" +
 	"is_problem\x18\x02 \x01(\bR\tisProblem\x12\x12\n" +
 	"\x04text\x18\x03 \x01(\tR\x04text\x12\x12\n" +
 	"\x04help\x18\x04 \x01(\tR\x04help\x12\x18\n" +
-	"\acommand\x18\x05 \x01(\tR\acommand\"\xf7\x04\n" +
+	"\acommand\x18\x05 \x01(\tR\acommand\x12&\n" +
+	"\x05steps\x18\x06 \x03(\v2\x10.mqadmin.v1.StepR\x05steps\"\xf7\x04\n" +
 	"\x0eGroupPartition\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\awaiting\x18\x02 \x01(\x03R\awaiting\x12#\n" +
@@ -3713,7 +3732,7 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\x12ShowGroupsResponse\x12)\n" +
 	"\x06groups\x18\x01 \x03(\v2\x11.mqadmin.v1.GroupR\x06groups\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x123\n" +
-	"\bfailures\x18\x03 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\x98\x01\n" +
+	"\bfailures\x18\x03 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\xb5\x01\n" +
 	"\x13InspectGroupRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -3722,7 +3741,8 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"mountpoint\x12\x18\n" +
 	"\ahistory\x18\x04 \x01(\bR\ahistory\x12\x1d\n" +
 	"\n" +
-	"local_only\x18\x05 \x01(\bR\tlocalOnly\"\xf6\x02\n" +
+	"local_only\x18\x05 \x01(\bR\tlocalOnly\x12\x1b\n" +
+	"\x06job_id\x18\x06 \x01(\tB\x04\xe8\xc1\x18\x06R\x05jobId\"\xf6\x02\n" +
 	"\x14InspectGroupResponse\x12'\n" +
 	"\x05group\x18\x01 \x01(\v2\x11.mqadmin.v1.GroupR\x05group\x121\n" +
 	"\amembers\x18\x02 \x03(\v2\x17.mqadmin.v1.GroupMemberR\amembers\x125\n" +
@@ -3972,15 +3992,16 @@ var file_mqadmin_v1_group_proto_goTypes = []any{
 	(*ReleaseJobsResponse)(nil),       // 31: mqadmin.v1.ReleaseJobsResponse
 	(*durationpb.Duration)(nil),       // 32: google.protobuf.Duration
 	(*HistoryGap)(nil),                // 33: mqadmin.v1.HistoryGap
-	(*Wait)(nil),                      // 34: mqadmin.v1.Wait
-	(*timestamppb.Timestamp)(nil),     // 35: google.protobuf.Timestamp
-	(*MessageProperties)(nil),         // 36: mqadmin.v1.MessageProperties
-	(*NodeFailure)(nil),               // 37: mqadmin.v1.NodeFailure
-	(*Effect)(nil),                    // 38: mqadmin.v1.Effect
-	(*CopyHistoryRequest)(nil),        // 39: mqadmin.v1.CopyHistoryRequest
-	(*ReadHistoryRequest)(nil),        // 40: mqadmin.v1.ReadHistoryRequest
-	(*CopyHistoryResponse)(nil),       // 41: mqadmin.v1.CopyHistoryResponse
-	(*ReadHistoryResponse)(nil),       // 42: mqadmin.v1.ReadHistoryResponse
+	(*Step)(nil),                      // 34: mqadmin.v1.Step
+	(*Wait)(nil),                      // 35: mqadmin.v1.Wait
+	(*timestamppb.Timestamp)(nil),     // 36: google.protobuf.Timestamp
+	(*MessageProperties)(nil),         // 37: mqadmin.v1.MessageProperties
+	(*NodeFailure)(nil),               // 38: mqadmin.v1.NodeFailure
+	(*Effect)(nil),                    // 39: mqadmin.v1.Effect
+	(*CopyHistoryRequest)(nil),        // 40: mqadmin.v1.CopyHistoryRequest
+	(*ReadHistoryRequest)(nil),        // 41: mqadmin.v1.ReadHistoryRequest
+	(*CopyHistoryResponse)(nil),       // 42: mqadmin.v1.CopyHistoryResponse
+	(*ReadHistoryResponse)(nil),       // 43: mqadmin.v1.ReadHistoryResponse
 }
 var file_mqadmin_v1_group_proto_depIdxs = []int32{
 	32, // 0: mqadmin.v1.GroupSettings.ack_timeout:type_name -> google.protobuf.Duration
@@ -3996,80 +4017,81 @@ var file_mqadmin_v1_group_proto_depIdxs = []int32{
 	2,  // 10: mqadmin.v1.Group.sink_runners:type_name -> mqadmin.v1.SinkRunner
 	5,  // 11: mqadmin.v1.Group.failing_members:type_name -> mqadmin.v1.GroupMember
 	33, // 12: mqadmin.v1.Group.history_gap:type_name -> mqadmin.v1.HistoryGap
-	34, // 13: mqadmin.v1.GroupPartition.waits:type_name -> mqadmin.v1.Wait
-	35, // 14: mqadmin.v1.GroupJob.accepted_at:type_name -> google.protobuf.Timestamp
-	35, // 15: mqadmin.v1.GroupJob.dead_at:type_name -> google.protobuf.Timestamp
-	35, // 16: mqadmin.v1.GroupJob.expires_at:type_name -> google.protobuf.Timestamp
-	36, // 17: mqadmin.v1.GroupJob.properties:type_name -> mqadmin.v1.MessageProperties
-	35, // 18: mqadmin.v1.GroupJob.due_at:type_name -> google.protobuf.Timestamp
-	1,  // 19: mqadmin.v1.ShowGroupsResponse.groups:type_name -> mqadmin.v1.Group
-	37, // 20: mqadmin.v1.ShowGroupsResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	1,  // 21: mqadmin.v1.InspectGroupResponse.group:type_name -> mqadmin.v1.Group
-	5,  // 22: mqadmin.v1.InspectGroupResponse.members:type_name -> mqadmin.v1.GroupMember
-	6,  // 23: mqadmin.v1.InspectGroupResponse.oldest_jobs:type_name -> mqadmin.v1.GroupJob
-	7,  // 24: mqadmin.v1.InspectGroupResponse.history:type_name -> mqadmin.v1.GroupSample
-	37, // 25: mqadmin.v1.InspectGroupResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	6,  // 26: mqadmin.v1.InspectGroupResponse.retrying_jobs:type_name -> mqadmin.v1.GroupJob
-	0,  // 27: mqadmin.v1.AddGroupRequest.settings:type_name -> mqadmin.v1.GroupSettings
-	38, // 28: mqadmin.v1.AddGroupResponse.effect:type_name -> mqadmin.v1.Effect
-	0,  // 29: mqadmin.v1.SetGroupRequest.settings:type_name -> mqadmin.v1.GroupSettings
-	38, // 30: mqadmin.v1.SetGroupResponse.effect:type_name -> mqadmin.v1.Effect
-	38, // 31: mqadmin.v1.DeleteGroupResponse.effect:type_name -> mqadmin.v1.Effect
-	38, // 32: mqadmin.v1.PurgeGroupResponse.effect:type_name -> mqadmin.v1.Effect
-	37, // 33: mqadmin.v1.PurgeGroupResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	35, // 34: mqadmin.v1.ShowDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	35, // 35: mqadmin.v1.ShowDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	6,  // 36: mqadmin.v1.ShowDeadLettersResponse.dead_letters:type_name -> mqadmin.v1.GroupJob
-	37, // 37: mqadmin.v1.ShowDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	35, // 38: mqadmin.v1.ReplayDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	35, // 39: mqadmin.v1.ReplayDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	38, // 40: mqadmin.v1.ReplayDeadLettersResponse.effect:type_name -> mqadmin.v1.Effect
-	37, // 41: mqadmin.v1.ReplayDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	35, // 42: mqadmin.v1.DeleteDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	35, // 43: mqadmin.v1.DeleteDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	38, // 44: mqadmin.v1.DeleteDeadLettersResponse.effect:type_name -> mqadmin.v1.Effect
-	37, // 45: mqadmin.v1.DeleteDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	35, // 46: mqadmin.v1.SearchDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	35, // 47: mqadmin.v1.SearchDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	6,  // 48: mqadmin.v1.SearchDeadLettersResponse.dead_letters:type_name -> mqadmin.v1.GroupJob
-	37, // 49: mqadmin.v1.SearchDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	38, // 50: mqadmin.v1.MoveJobsResponse.effect:type_name -> mqadmin.v1.Effect
-	37, // 51: mqadmin.v1.MoveJobsResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	38, // 52: mqadmin.v1.ReleaseJobsResponse.effect:type_name -> mqadmin.v1.Effect
-	37, // 53: mqadmin.v1.ReleaseJobsResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	8,  // 54: mqadmin.v1.GroupService.ShowGroups:input_type -> mqadmin.v1.ShowGroupsRequest
-	10, // 55: mqadmin.v1.GroupService.InspectGroup:input_type -> mqadmin.v1.InspectGroupRequest
-	12, // 56: mqadmin.v1.GroupService.AddGroup:input_type -> mqadmin.v1.AddGroupRequest
-	14, // 57: mqadmin.v1.GroupService.SetGroup:input_type -> mqadmin.v1.SetGroupRequest
-	16, // 58: mqadmin.v1.GroupService.DeleteGroup:input_type -> mqadmin.v1.DeleteGroupRequest
-	18, // 59: mqadmin.v1.GroupService.PurgeGroup:input_type -> mqadmin.v1.PurgeGroupRequest
-	28, // 60: mqadmin.v1.GroupService.MoveJobs:input_type -> mqadmin.v1.MoveJobsRequest
-	39, // 61: mqadmin.v1.GroupService.CopyHistory:input_type -> mqadmin.v1.CopyHistoryRequest
-	40, // 62: mqadmin.v1.GroupService.ReadHistory:input_type -> mqadmin.v1.ReadHistoryRequest
-	30, // 63: mqadmin.v1.GroupService.ReleaseJobs:input_type -> mqadmin.v1.ReleaseJobsRequest
-	26, // 64: mqadmin.v1.GroupService.SearchDeadLetters:input_type -> mqadmin.v1.SearchDeadLettersRequest
-	20, // 65: mqadmin.v1.GroupService.ShowDeadLetters:input_type -> mqadmin.v1.ShowDeadLettersRequest
-	22, // 66: mqadmin.v1.GroupService.ReplayDeadLetters:input_type -> mqadmin.v1.ReplayDeadLettersRequest
-	24, // 67: mqadmin.v1.GroupService.DeleteDeadLetters:input_type -> mqadmin.v1.DeleteDeadLettersRequest
-	9,  // 68: mqadmin.v1.GroupService.ShowGroups:output_type -> mqadmin.v1.ShowGroupsResponse
-	11, // 69: mqadmin.v1.GroupService.InspectGroup:output_type -> mqadmin.v1.InspectGroupResponse
-	13, // 70: mqadmin.v1.GroupService.AddGroup:output_type -> mqadmin.v1.AddGroupResponse
-	15, // 71: mqadmin.v1.GroupService.SetGroup:output_type -> mqadmin.v1.SetGroupResponse
-	17, // 72: mqadmin.v1.GroupService.DeleteGroup:output_type -> mqadmin.v1.DeleteGroupResponse
-	19, // 73: mqadmin.v1.GroupService.PurgeGroup:output_type -> mqadmin.v1.PurgeGroupResponse
-	29, // 74: mqadmin.v1.GroupService.MoveJobs:output_type -> mqadmin.v1.MoveJobsResponse
-	41, // 75: mqadmin.v1.GroupService.CopyHistory:output_type -> mqadmin.v1.CopyHistoryResponse
-	42, // 76: mqadmin.v1.GroupService.ReadHistory:output_type -> mqadmin.v1.ReadHistoryResponse
-	31, // 77: mqadmin.v1.GroupService.ReleaseJobs:output_type -> mqadmin.v1.ReleaseJobsResponse
-	27, // 78: mqadmin.v1.GroupService.SearchDeadLetters:output_type -> mqadmin.v1.SearchDeadLettersResponse
-	21, // 79: mqadmin.v1.GroupService.ShowDeadLetters:output_type -> mqadmin.v1.ShowDeadLettersResponse
-	23, // 80: mqadmin.v1.GroupService.ReplayDeadLetters:output_type -> mqadmin.v1.ReplayDeadLettersResponse
-	25, // 81: mqadmin.v1.GroupService.DeleteDeadLetters:output_type -> mqadmin.v1.DeleteDeadLettersResponse
-	68, // [68:82] is the sub-list for method output_type
-	54, // [54:68] is the sub-list for method input_type
-	54, // [54:54] is the sub-list for extension type_name
-	54, // [54:54] is the sub-list for extension extendee
-	0,  // [0:54] is the sub-list for field type_name
+	34, // 13: mqadmin.v1.GroupFinding.steps:type_name -> mqadmin.v1.Step
+	35, // 14: mqadmin.v1.GroupPartition.waits:type_name -> mqadmin.v1.Wait
+	36, // 15: mqadmin.v1.GroupJob.accepted_at:type_name -> google.protobuf.Timestamp
+	36, // 16: mqadmin.v1.GroupJob.dead_at:type_name -> google.protobuf.Timestamp
+	36, // 17: mqadmin.v1.GroupJob.expires_at:type_name -> google.protobuf.Timestamp
+	37, // 18: mqadmin.v1.GroupJob.properties:type_name -> mqadmin.v1.MessageProperties
+	36, // 19: mqadmin.v1.GroupJob.due_at:type_name -> google.protobuf.Timestamp
+	1,  // 20: mqadmin.v1.ShowGroupsResponse.groups:type_name -> mqadmin.v1.Group
+	38, // 21: mqadmin.v1.ShowGroupsResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	1,  // 22: mqadmin.v1.InspectGroupResponse.group:type_name -> mqadmin.v1.Group
+	5,  // 23: mqadmin.v1.InspectGroupResponse.members:type_name -> mqadmin.v1.GroupMember
+	6,  // 24: mqadmin.v1.InspectGroupResponse.oldest_jobs:type_name -> mqadmin.v1.GroupJob
+	7,  // 25: mqadmin.v1.InspectGroupResponse.history:type_name -> mqadmin.v1.GroupSample
+	38, // 26: mqadmin.v1.InspectGroupResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	6,  // 27: mqadmin.v1.InspectGroupResponse.retrying_jobs:type_name -> mqadmin.v1.GroupJob
+	0,  // 28: mqadmin.v1.AddGroupRequest.settings:type_name -> mqadmin.v1.GroupSettings
+	39, // 29: mqadmin.v1.AddGroupResponse.effect:type_name -> mqadmin.v1.Effect
+	0,  // 30: mqadmin.v1.SetGroupRequest.settings:type_name -> mqadmin.v1.GroupSettings
+	39, // 31: mqadmin.v1.SetGroupResponse.effect:type_name -> mqadmin.v1.Effect
+	39, // 32: mqadmin.v1.DeleteGroupResponse.effect:type_name -> mqadmin.v1.Effect
+	39, // 33: mqadmin.v1.PurgeGroupResponse.effect:type_name -> mqadmin.v1.Effect
+	38, // 34: mqadmin.v1.PurgeGroupResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	36, // 35: mqadmin.v1.ShowDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	36, // 36: mqadmin.v1.ShowDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	6,  // 37: mqadmin.v1.ShowDeadLettersResponse.dead_letters:type_name -> mqadmin.v1.GroupJob
+	38, // 38: mqadmin.v1.ShowDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	36, // 39: mqadmin.v1.ReplayDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	36, // 40: mqadmin.v1.ReplayDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	39, // 41: mqadmin.v1.ReplayDeadLettersResponse.effect:type_name -> mqadmin.v1.Effect
+	38, // 42: mqadmin.v1.ReplayDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	36, // 43: mqadmin.v1.DeleteDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	36, // 44: mqadmin.v1.DeleteDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	39, // 45: mqadmin.v1.DeleteDeadLettersResponse.effect:type_name -> mqadmin.v1.Effect
+	38, // 46: mqadmin.v1.DeleteDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	36, // 47: mqadmin.v1.SearchDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	36, // 48: mqadmin.v1.SearchDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	6,  // 49: mqadmin.v1.SearchDeadLettersResponse.dead_letters:type_name -> mqadmin.v1.GroupJob
+	38, // 50: mqadmin.v1.SearchDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	39, // 51: mqadmin.v1.MoveJobsResponse.effect:type_name -> mqadmin.v1.Effect
+	38, // 52: mqadmin.v1.MoveJobsResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	39, // 53: mqadmin.v1.ReleaseJobsResponse.effect:type_name -> mqadmin.v1.Effect
+	38, // 54: mqadmin.v1.ReleaseJobsResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	8,  // 55: mqadmin.v1.GroupService.ShowGroups:input_type -> mqadmin.v1.ShowGroupsRequest
+	10, // 56: mqadmin.v1.GroupService.InspectGroup:input_type -> mqadmin.v1.InspectGroupRequest
+	12, // 57: mqadmin.v1.GroupService.AddGroup:input_type -> mqadmin.v1.AddGroupRequest
+	14, // 58: mqadmin.v1.GroupService.SetGroup:input_type -> mqadmin.v1.SetGroupRequest
+	16, // 59: mqadmin.v1.GroupService.DeleteGroup:input_type -> mqadmin.v1.DeleteGroupRequest
+	18, // 60: mqadmin.v1.GroupService.PurgeGroup:input_type -> mqadmin.v1.PurgeGroupRequest
+	28, // 61: mqadmin.v1.GroupService.MoveJobs:input_type -> mqadmin.v1.MoveJobsRequest
+	40, // 62: mqadmin.v1.GroupService.CopyHistory:input_type -> mqadmin.v1.CopyHistoryRequest
+	41, // 63: mqadmin.v1.GroupService.ReadHistory:input_type -> mqadmin.v1.ReadHistoryRequest
+	30, // 64: mqadmin.v1.GroupService.ReleaseJobs:input_type -> mqadmin.v1.ReleaseJobsRequest
+	26, // 65: mqadmin.v1.GroupService.SearchDeadLetters:input_type -> mqadmin.v1.SearchDeadLettersRequest
+	20, // 66: mqadmin.v1.GroupService.ShowDeadLetters:input_type -> mqadmin.v1.ShowDeadLettersRequest
+	22, // 67: mqadmin.v1.GroupService.ReplayDeadLetters:input_type -> mqadmin.v1.ReplayDeadLettersRequest
+	24, // 68: mqadmin.v1.GroupService.DeleteDeadLetters:input_type -> mqadmin.v1.DeleteDeadLettersRequest
+	9,  // 69: mqadmin.v1.GroupService.ShowGroups:output_type -> mqadmin.v1.ShowGroupsResponse
+	11, // 70: mqadmin.v1.GroupService.InspectGroup:output_type -> mqadmin.v1.InspectGroupResponse
+	13, // 71: mqadmin.v1.GroupService.AddGroup:output_type -> mqadmin.v1.AddGroupResponse
+	15, // 72: mqadmin.v1.GroupService.SetGroup:output_type -> mqadmin.v1.SetGroupResponse
+	17, // 73: mqadmin.v1.GroupService.DeleteGroup:output_type -> mqadmin.v1.DeleteGroupResponse
+	19, // 74: mqadmin.v1.GroupService.PurgeGroup:output_type -> mqadmin.v1.PurgeGroupResponse
+	29, // 75: mqadmin.v1.GroupService.MoveJobs:output_type -> mqadmin.v1.MoveJobsResponse
+	42, // 76: mqadmin.v1.GroupService.CopyHistory:output_type -> mqadmin.v1.CopyHistoryResponse
+	43, // 77: mqadmin.v1.GroupService.ReadHistory:output_type -> mqadmin.v1.ReadHistoryResponse
+	31, // 78: mqadmin.v1.GroupService.ReleaseJobs:output_type -> mqadmin.v1.ReleaseJobsResponse
+	27, // 79: mqadmin.v1.GroupService.SearchDeadLetters:output_type -> mqadmin.v1.SearchDeadLettersResponse
+	21, // 80: mqadmin.v1.GroupService.ShowDeadLetters:output_type -> mqadmin.v1.ShowDeadLettersResponse
+	23, // 81: mqadmin.v1.GroupService.ReplayDeadLetters:output_type -> mqadmin.v1.ReplayDeadLettersResponse
+	25, // 82: mqadmin.v1.GroupService.DeleteDeadLetters:output_type -> mqadmin.v1.DeleteDeadLettersResponse
+	69, // [69:83] is the sub-list for method output_type
+	55, // [55:69] is the sub-list for method input_type
+	55, // [55:55] is the sub-list for extension type_name
+	55, // [55:55] is the sub-list for extension extendee
+	0,  // [0:55] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_group_proto_init() }
@@ -4082,6 +4104,7 @@ func file_mqadmin_v1_group_proto_init() {
 	file_mqadmin_v1_options_proto_init()
 	file_mqadmin_v1_query_proto_init()
 	file_mqadmin_v1_retain_proto_init()
+	file_mqadmin_v1_step_proto_init()
 	file_mqadmin_v1_wait_proto_init()
 	file_mqadmin_v1_group_proto_msgTypes[0].OneofWrappers = []any{}
 	file_mqadmin_v1_group_proto_msgTypes[1].OneofWrappers = []any{}

@@ -937,9 +937,11 @@ type DisconnectSessionResponse struct {
 	// Node that held the session. The field is empty if no node held the session.
 	Node string `protobuf:"bytes,3,opt,name=node,proto3" json:"node,omitempty"`
 	// Number of jobs that became dead letters because an undeclared group lost its last member.
-	DeletedJobs   uint64 `protobuf:"varint,4,opt,name=deleted_jobs,json=deletedJobs,proto3" json:"deleted_jobs,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	DeletedJobs uint64 `protobuf:"varint,4,opt,name=deleted_jobs,json=deletedJobs,proto3" json:"deleted_jobs,omitempty"`
+	// Number of messages that were waiting for the session when it was deleted.
+	DeletedMessages uint64 `protobuf:"varint,5,opt,name=deleted_messages,json=deletedMessages,proto3" json:"deleted_messages,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *DisconnectSessionResponse) Reset() {
@@ -996,6 +998,13 @@ func (x *DisconnectSessionResponse) GetNode() string {
 func (x *DisconnectSessionResponse) GetDeletedJobs() uint64 {
 	if x != nil {
 		return x.DeletedJobs
+	}
+	return 0
+}
+
+func (x *DisconnectSessionResponse) GetDeletedMessages() uint64 {
+	if x != nil {
+		return x.DeletedMessages
 	}
 	return 0
 }
@@ -2166,12 +2175,13 @@ const file_mqadmin_v1_session_proto_rawDesc = "" +
 	"\acleanup\x18\x03 \x01(\bR\acleanup\x12\x1d\n" +
 	"\n" +
 	"local_only\x18\x04 \x01(\bR\tlocalOnly\x12\x17\n" +
-	"\adry_run\x18\x05 \x01(\bR\x06dryRun\"\x90\x01\n" +
+	"\adry_run\x18\x05 \x01(\bR\x06dryRun\"\xbb\x01\n" +
 	"\x19DisconnectSessionResponse\x12\"\n" +
 	"\fdisconnected\x18\x01 \x01(\bR\fdisconnected\x12\x18\n" +
 	"\acleaned\x18\x02 \x01(\bR\acleaned\x12\x12\n" +
 	"\x04node\x18\x03 \x01(\tR\x04node\x12!\n" +
-	"\fdeleted_jobs\x18\x04 \x01(\x04R\vdeletedJobs\"\x92\x02\n" +
+	"\fdeleted_jobs\x18\x04 \x01(\x04R\vdeletedJobs\x12)\n" +
+	"\x10deleted_messages\x18\x05 \x01(\x04R\x0fdeletedMessages\"\x92\x02\n" +
 	"\x19DisconnectSessionsRequest\x12\x1d\n" +
 	"\n" +
 	"client_ids\x18\x01 \x03(\tR\tclientIds\x12\x14\n" +

@@ -1087,9 +1087,11 @@ type SinkTestResult struct {
 	// What the test has verified, or why it has failed.
 	Text string `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
 	// The values of the sample, in the order of the placeholders.
-	Values        []*SinkValue `protobuf:"bytes,4,rep,name=values,proto3" json:"values,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Values []*SinkValue `protobuf:"bytes,4,rep,name=values,proto3" json:"values,omitempty"`
+	// True if the test has passed, but the last delivery of the sink on this node has failed.
+	DeliveriesFail bool `protobuf:"varint,5,opt,name=deliveries_fail,json=deliveriesFail,proto3" json:"deliveries_fail,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *SinkTestResult) Reset() {
@@ -1148,6 +1150,13 @@ func (x *SinkTestResult) GetValues() []*SinkValue {
 		return x.Values
 	}
 	return nil
+}
+
+func (x *SinkTestResult) GetDeliveriesFail() bool {
+	if x != nil {
+		return x.DeliveriesFail
+	}
+	return false
 }
 
 // DeleteSinkRequest names a sink, and says what becomes of its jobs.
@@ -1401,12 +1410,13 @@ const file_mqadmin_v1_sink_proto_rawDesc = "" +
 	"\x06_value\"}\n" +
 	"\x10TestSinkResponse\x124\n" +
 	"\aresults\x18\x01 \x03(\v2\x1a.mqadmin.v1.SinkTestResultR\aresults\x123\n" +
-	"\bfailures\x18\x02 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\x7f\n" +
+	"\bfailures\x18\x02 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\xa8\x01\n" +
 	"\x0eSinkTestResult\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
 	"\x06passed\x18\x02 \x01(\bR\x06passed\x12\x12\n" +
 	"\x04text\x18\x03 \x01(\tR\x04text\x12-\n" +
-	"\x06values\x18\x04 \x03(\v2\x15.mqadmin.v1.SinkValueR\x06values\"\xb6\x01\n" +
+	"\x06values\x18\x04 \x03(\v2\x15.mqadmin.v1.SinkValueR\x06values\x12'\n" +
+	"\x0fdeliveries_fail\x18\x05 \x01(\bR\x0edeliveriesFail\"\xb6\x01\n" +
 	"\x11DeleteSinkRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
