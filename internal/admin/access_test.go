@@ -308,7 +308,7 @@ func TestWhatIsWrittenDown(t *testing.T) {
 	}
 	who := "key " + key.ID()
 	want := []line{
-		{who, "ApiKeyService/CreateApiKey", `{"scope":"metrics","secret":"***"}`, "OK", "n1"},
+		{who, "ApiKeyService/CreateApiKey", `{"key_label":"18545a3f77f390fb","scope":"metrics","secret":"***"}`, "OK", "n1"},
 		{who, "ApiKeyService/DeleteApiKey", `{"key":"***"}`, "NotFound", "n1"},
 		{"", "NodeService/PingNode", `{}`, "Unauthenticated", "n1"},
 	}

@@ -111,9 +111,9 @@ type Peers = query.Peers
 type APIKeys interface {
 	// Create creates a key and returns its secret.
 	Create(ctx context.Context, r apikey.Request) (string, apikey.Key, error)
-	// PlanCreate and CheckDelete report what Create and Delete would do.
+	// PlanCreate and PlanDelete report what Create and Delete would do.
 	PlanCreate(r apikey.Request) (apikey.Plan, error)
-	CheckDelete(reference, scope string) error
+	PlanDelete(reference, scope string) (apikey.Key, error)
 	// Delete revokes the key with that secret, ID or name.
 	Delete(ctx context.Context, reference, scope string) error
 	List(scope string) ([]apikey.Key, error)

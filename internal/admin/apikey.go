@@ -80,7 +80,7 @@ func (k keyService) DeleteApiKey(ctx context.Context, req *pb.DeleteApiKeyReques
 	if req.GetKey() == "" {
 		return nil, missing("key", "no key was given")
 	}
-	err := k.s.cfg.Keys.CheckDelete(req.GetKey(), req.GetScope())
+	key, err := k.s.cfg.Keys.PlanDelete(req.GetKey(), req.GetScope())
 	if !req.GetDryRun() {
 		err = k.s.cfg.Keys.Delete(ctx, req.GetKey(), req.GetScope())
 	}
@@ -90,12 +90,16 @@ func (k keyService) DeleteApiKey(ctx context.Context, req *pb.DeleteApiKeyReques
 	if errors.Is(err, apikey.ErrUnknown) && !k.existsInAnyScope(req.GetKey()) { // with the wrong scope, the key would stay valid
 		err = findReason(err).MarkGoalReached()
 	}
-	return &pb.DeleteApiKeyResponse{Effect: k.s.warnInEffect(newEffect(req, counts{"keys_deleted": 1}))}, err
+	if err != nil {
+		return nil, err
+	}
+	return &pb.DeleteApiKeyResponse{Key: k.toProto(key), Effect: k.s.warnInEffect(newEffect(req, counts{"keys_deleted": 1}))}, nil
 }
 
 func (k keyService) existsInAnyScope(reference string) bool {
 	return slices.ContainsFunc(apikey.Scopes(), func(scope string) bool {
-		return !errors.Is(k.s.cfg.Keys.CheckDelete(reference, scope), apikey.ErrUnknown)
+		_, err := k.s.cfg.Keys.PlanDelete(reference, scope)
+		return !errors.Is(err, apikey.ErrUnknown)
 	})
 }
 

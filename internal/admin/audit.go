@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"log/slog"
 	"strings"
@@ -42,7 +43,7 @@ func (a auditService) ShowAudit(req *pb.ShowAuditRequest, stream grpc.ServerStre
 	if a.s.cfg.Audit == nil {
 		return apierror.New(pb.ErrorReason_ERROR_REASON_AUDIT_OFF, "the audit log is disabled on this node", "setting", "log.audit")
 	}
-	q := audit.Query{Limit: int(req.GetLimit()), Caller: req.GetCaller(), Method: req.GetMethod(), Failed: req.GetFailed()}
+	q := audit.Query{Limit: int(req.GetLimit()), Caller: req.GetCaller(), Method: req.GetMethod(), Arguments: req.GetArguments(), Failed: req.GetFailed()}
 	if q.Limit == 0 {
 		q.Limit = defaultAuditLimit
 	}
@@ -51,6 +52,9 @@ func (a auditService) ShowAudit(req *pb.ShowAuditRequest, stream grpc.ServerStre
 	}
 	if req.GetSince() != nil {
 		q.Since = req.GetSince().AsTime()
+	}
+	if req.GetUntil() != nil {
+		q.Until = req.GetUntil().AsTime()
 	}
 	entries, err := a.s.cfg.Audit.Read(q)
 	if err != nil {
@@ -85,7 +89,9 @@ type call struct {
 	method  string
 	target  string // the member that was to answer, "" for this one
 	request proto.Message
-	start   time.Time
+	// response is nil for a stream.
+	response any
+	start    time.Time
 	// group is set when a key with the role worker begins to take the jobs of that group.
 	group *atomic.Pointer[string]
 }
@@ -97,6 +103,9 @@ func (s *Server) audit(ctx context.Context, c call, err error) {
 	code := status.Code(err)
 	if errors.Is(err, context.Canceled) { // gRPC converts this error only when it sends the status
 		code = codes.Canceled
+	}
+	if code == codes.Canceled && isOpenEnded(c.request) {
+		code, err = codes.OK, nil
 	}
 	refused := code == codes.Unauthenticated || code == codes.PermissionDenied
 	reads := s.isReadOnly(c.method) && !refused
@@ -113,7 +122,7 @@ func (s *Server) audit(ctx context.Context, c call, err error) {
 		return
 	}
 	e := audit.Entry{
-		Time: time.Now(), Caller: c.id.Name, Method: strings.TrimPrefix(c.method, ownPrefix), Arguments: arguments(c.request),
+		Time: time.Now(), Caller: c.id.Name, Method: strings.TrimPrefix(c.method, ownPrefix), Arguments: c.describeArguments(),
 		Target: c.target, Code: code.String(), Took: time.Since(c.start),
 	}
 	if c.id.isNode() {
@@ -183,6 +192,29 @@ func (s *Server) keepEntry(e audit.Entry) {
 		s.unkept.Inc()
 		s.cfg.Logger.Error("could not write an admin API call to the audit log", "method", e.Method, "caller", e.Caller, "error", err)
 	}
+}
+
+// isOpenEnded reports whether a request opens a stream whose normal end is that its caller cancels it.
+func isOpenEnded(req proto.Message) bool {
+	switch req.(type) {
+	case *pb.TraceClientRequest, *pb.TraceTopicRequest, *pb.WatchMessagesRequest, *pb.WatchEventsRequest:
+		return true
+	}
+	return false
+}
+
+// describeArguments also names the API key that a call has created or deleted, because the request may identify it only by its secret.
+func (c *call) describeArguments() string {
+	text := arguments(c.request)
+	resp, ok := c.response.(interface{ GetKey() *pb.ApiKey })
+	if !ok || resp.GetKey().GetId() == "" || c.method == pb.IdentityService_ShowIdentity_FullMethodName {
+		return text
+	}
+	fields := map[string]any{}
+	_ = json.Unmarshal([]byte(text), &fields) // the label is worth having without the other fields
+	fields["key_label"] = strings.TrimSpace(resp.GetKey().GetId() + " " + resp.GetKey().GetName())
+	encoded, _ := json.Marshal(fields) // it has only the types of JSON
+	return string(encoded)
 }
 
 // arguments returns a request as text for the audit log, without the values of

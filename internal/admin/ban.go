@@ -2,6 +2,9 @@ package admin
 
 import (
 	"context"
+	"fmt"
+	"net/netip"
+	"strings"
 	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
@@ -64,8 +67,38 @@ func (v banService) AddBan(ctx context.Context, req *pb.AddBanRequest) (*pb.AddB
 		return nil, err
 	}
 	effect := newEffect(req, counts{"bans_added": oneIf(!replaced), "bans_replaced": oneIf(replaced && !isSame)})
-	warnings := impact.DescribeBan(ctx, v.s.lists, groupService{s: v.s}, t)
+	if replaced && !isSame {
+		effect.Warnings = []string{"the ban replaces one that " + describeEnd(old)}
+	}
+	warnings := append(findBanMistakes(t), impact.DescribeBan(ctx, v.s.lists, groupService{s: v.s}, t)...)
 	return &pb.AddBanResponse{Ban: banToProto(b), Replaced: replaced, Effect: v.s.warnInEffect(effect), Warnings: warnings}, nil
+}
+
+func describeEnd(b ban.Ban) string {
+	if b.Expires == 0 {
+		return "never ends"
+	}
+	return "ends at " + time.UnixMilli(b.Expires).UTC().Format(time.RFC3339)
+}
+
+// findBanMistakes warns of a name that is valid, but that probably no client has.
+func findBanMistakes(t ban.Target) []string {
+	_, notRange := netip.ParsePrefix(t.Name)
+	_, notAddress := netip.ParseAddr(t.Name)
+	var hint string
+	switch {
+	case t.Kind == ban.ByAddress:
+		return nil
+	case notRange == nil || notAddress == nil:
+		hint = "to keep out the clients of an address, ban by address"
+	case strings.Contains(t.Name, "*"):
+		hint = "* is not a wildcard"
+	case strings.TrimSpace(t.Name) != t.Name:
+		hint = "it has a space at its beginning or end"
+	default:
+		return nil
+	}
+	return []string{fmt.Sprintf("the ban applies only to exactly the name %.200q; %s", t.Name, hint)}
 }
 
 // find returns the active ban of these clients.

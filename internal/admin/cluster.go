@@ -15,6 +15,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/readiness"
+	"github.com/mqadmin/mqadmin/internal/admin/remedy"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 )
@@ -195,11 +196,11 @@ func (c clusterService) warnAfterJoin(ctx context.Context) (warnings []string) {
 	}
 	for _, w := range readiness.FindWeaknesses(view) {
 		if w.Weight == readiness.Risk { // the links and the lag of a new member still change
-			warnings = append(warnings, strings.TrimSpace(w.Text+". "+w.Help+" "+w.Command))
+			warnings = append(warnings, strings.TrimSpace(w.Text+". "+w.Help+" "+remedy.FormatCommand(w.Step)))
 		}
 	}
 	if a := readiness.AdviseNetsplit(view); a != nil {
-		warnings = append(warnings, a.Text+". "+a.Help+" "+a.Command)
+		warnings = append(warnings, a.Text+". "+a.Help+" "+remedy.FormatCommand(a.Step))
 	}
 	return warnings
 }

@@ -173,16 +173,22 @@ func checkOneGroup(req groupspec.Named, selected []groupinfo.Key, noun string) e
 func (v groupService) InspectGroup(ctx context.Context, req *pb.InspectGroupRequest) (*pb.InspectGroupResponse, error) {
 	if req.GetLocalOnly() {
 		resp := v.readOwnDetails(groupspec.KeyOf(req), req.GetHistory())
+		describe := func(j groupinfo.Job) *pb.GroupJob {
+			if j.ID == req.GetJobId() {
+				return v.describeJob(j, math.MaxInt)
+			}
+			return v.describeJob(j, jobPreviewBytes)
+		}
 		jobs, err := v.s.cfg.Groups.OldestJobs(groupspec.KeyOf(req), groupstats.OldestJobs)
 		for _, j := range jobs {
-			resp.OldestJobs = append(resp.OldestJobs, v.describeJob(j, jobPreviewBytes))
+			resp.OldestJobs = append(resp.OldestJobs, describe(j))
 		}
 		if err != nil {
 			return resp, err
 		}
 		jobs, err = v.s.cfg.Groups.NextRetries(groupspec.KeyOf(req), groupstats.OldestJobs)
 		for _, j := range jobs {
-			described := v.describeJob(j, jobPreviewBytes)
+			described := describe(j)
 			described.DueAt = timestamppb.New(j.Due)
 			resp.RetryingJobs = append(resp.RetryingJobs, described)
 		}
@@ -193,13 +199,16 @@ func (v groupService) InspectGroup(ctx context.Context, req *pb.InspectGroupRequ
 		return nil, err
 	}
 	parts, failures, err := askForGroups(ctx, v.s, g, v.InspectGroup, pb.GroupServiceClient.InspectGroup,
-		&pb.InspectGroupRequest{Name: g.Name, Topic: g.Filter, Mountpoint: g.Mountpoint, History: req.GetHistory(), LocalOnly: true})
+		&pb.InspectGroupRequest{Name: g.Name, Topic: g.Filter, Mountpoint: g.Mountpoint, History: req.GetHistory(), JobId: req.GetJobId(), LocalOnly: true})
 	if err != nil {
 		return nil, err
 	}
 	resp := groupstats.SumDetails(parts, failures)
 	if resp.GetGroup() == nil && failures == nil { // it has just ended
 		return nil, checkOneGroup(req, nil, "group")
+	}
+	if req.GetJobId() != "" {
+		return resp, checkListSize(ctx, resp)
 	}
 	return resp, nil
 }

@@ -74,7 +74,7 @@ func (v groupService) findTarget(ctx context.Context, from groupinfo.Key, req tr
 		return nil, invalidArgument("to", "jobs cannot move to their own group; name another group")
 	case len(others) == 0:
 		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_GROUP_UNKNOWN,
-			fmt.Sprintf("the mountpoint of the jobs has no group %.200q that could receive them; declare it first, or check its topic", req.GetTo()))
+			fmt.Sprintf("the mountpoint of the jobs has no group %.200q that could receive them; declare it first, or check its topic", req.GetTo()), "argument", "to")
 	}
 	return others[0], nil
 }

@@ -100,11 +100,15 @@ func (s *Server) interceptUnary(ctx context.Context, req any, info *grpc.UnarySe
 			resp, err = s.forwardStop(ctx, c.target, method, stop)
 			return err
 		}
+		serve := next
 		if c.target != "" {
-			resp, err = s.forwardUnary(ctx, c.target, method, req)
+			serve = func(ctx context.Context, req any) (any, error) { return s.forwardUnary(ctx, c.target, method, req) }
+		}
+		if err := checkCeilings(ctx, m, serve); err != nil {
 			return err
 		}
-		resp, err = next(ctx, req)
+		resp, err = serve(ctx, req)
+		c.response = resp
 		return err
 	})
 	return resp, err

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 
 	"google.golang.org/grpc"
@@ -23,9 +24,12 @@ func (ss sessionService) DisconnectSession(ctx context.Context, req *pb.Disconne
 	if err != nil {
 		return nil, err
 	}
-	var lostJobs uint64
+	var lostJobs, lostMessages uint64
 	if !req.GetLocalOnly() {
 		lostJobs = ss.s.previewDisconnects(ctx, []message.SessionID{id}, req.GetCleanup())
+	}
+	if !req.GetLocalOnly() && req.GetCleanup() {
+		lostMessages = ss.s.countWaiting(ctx, id)
 	}
 	var resp *pb.DisconnectSessionResponse
 	if req.GetDryRun() {
@@ -34,7 +38,7 @@ func (ss sessionService) DisconnectSession(ctx context.Context, req *pb.Disconne
 		resp, err = ss.s.cfg.Owners.Disconnect(ctx, req)
 	}
 	if resp.GetDisconnected() || resp.GetCleaned() {
-		resp.DeletedJobs = lostJobs
+		resp.DeletedJobs, resp.DeletedMessages = lostJobs, lostMessages
 	}
 	return resp, err
 }
@@ -45,14 +49,26 @@ func (s *Server) planDisconnect(ctx context.Context, id message.SessionID, clean
 	if plan.GetNode() == "" {
 		return plan, nil
 	}
-	req := &pb.ShowSessionsRequest{Fields: []string{"is_online"}, Limit: 1, Filters: []*pb.Filter{
+	row, err := s.readSession(ctx, id)
+	plan.Cleaned, plan.Disconnected = cleanup, row.GetIsOnline()
+	return plan, err
+}
+
+// countWaiting returns 0 for a session whose node does not answer. That is no reason to refuse its deletion.
+func (s *Server) countWaiting(ctx context.Context, id message.SessionID) uint64 {
+	row, _ := s.readSession(ctx, id)
+	return uint64(row.GetQueueSize())
+}
+
+// readSession returns the state and the queue size of a session, or nil if no node that answers has it.
+func (s *Server) readSession(ctx context.Context, id message.SessionID) (row *pb.SessionRow, err error) {
+	req := &pb.ShowSessionsRequest{Fields: []string{"is_online", "queue_size"}, Limit: 1, Filters: []*pb.Filter{
 		{Field: "client_id", Operator: pb.Filter_OPERATOR_EQUAL, Value: id.ClientID},
 		{Field: "mountpoint", Operator: pb.Filter_OPERATOR_EQUAL, Value: id.Mountpoint},
-		{Field: "is_online", Operator: pb.Filter_OPERATOR_EQUAL, Value: "true"},
 	}}
-	plan.Cleaned = cleanup
-	return plan, s.lists.ShowSessions(ctx, limitsOf(ctx), req, func(resp *pb.ShowSessionsResponse) error {
-		plan.Disconnected = plan.GetDisconnected() || len(resp.GetRows()) > 0
+	err = s.lists.ShowSessions(ctx, limitsOf(ctx), req, func(resp *pb.ShowSessionsResponse) error {
+		row = cmp.Or(row, cmp.Or(resp.GetRows()...))
 		return nil
 	})
+	return row, err
 }

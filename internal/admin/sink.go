@@ -154,7 +154,7 @@ func (v sinkService) TestSink(ctx context.Context, req *pb.TestSinkRequest) (*pb
 		ctx, cancel := leaveTimeToAnswer(ctx) // a target that hangs fails its test, and not the call
 		defer cancel()
 		r := v.s.cfg.Sinks.Test(ctx, d, sample)
-		result := &pb.SinkTestResult{Node: v.s.cfg.Name, Passed: r.HasPassed, Text: r.Text}
+		result := &pb.SinkTestResult{Node: v.s.cfg.Name, Passed: r.HasPassed, DeliveriesFail: r.DeliveriesFail, Text: r.Text}
 		for _, value := range r.Values {
 			result.Values = append(result.Values, &pb.SinkValue{Placeholder: value.Placeholder, Type: value.Type, Value: value.Text})
 		}

@@ -44,7 +44,7 @@ func (b *Broker) clientChecks() readiness.Checks {
 			Fails: func() bool { return b.members.Status.IsCordoned() && b.hasStoppedListener() },
 		},
 		{
-			Code: readiness.ListenerStopped, Text: "A listener is not running", Help: "Restart or delete it. To find it, run on that node: mqadmin listener show",
+			Code: readiness.ListenerStopped, Text: "A listener is not running", Help: "Restart or delete it.",
 			Fails: func() bool { return b.hasStoppedListener() && !b.members.Status.IsCordoned() },
 		},
 		{

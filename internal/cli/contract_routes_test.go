@@ -20,6 +20,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/mqadmin/mqadmin/internal/admin/effect"
 	"github.com/mqadmin/mqadmin/internal/admin/rest"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 )
@@ -76,7 +77,7 @@ func (r contractRun) checkRouteSlips() {
 		if code, answer := call.send(""); code != http.StatusOK {
 			r.t.Errorf("expected the dry run without a slip to succeed: %s", answer)
 		}
-		delete(call.fields, string(command.DryRunField(route.Call.Input()).Name()))
+		delete(call.fields, string(effect.DryRunField(route.Call.Input()).Name()))
 		call.checkSlips(selectsExisting(cmd))
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/protobuf/types/descriptorpb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/effect"
 	"github.com/mqadmin/mqadmin/internal/admin/rest"
 	"github.com/mqadmin/mqadmin/internal/base/pipe"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
@@ -126,7 +127,7 @@ func isChanging(r rest.Route) bool {
 // The package client recognizes a change by that field.
 func TestEveryChangingCallHasADryRun(t *testing.T) {
 	for _, r := range rest.Routes() {
-		if isChanging(r) && command.DryRunField(r.Call.Input()) == nil {
+		if isChanging(r) && effect.DryRunField(r.Call.Input()) == nil {
 			t.Errorf("%s has no field dry_run; add it, or add the call to readingPosts if it changes nothing", r.Call.Input().Name())
 		}
 	}

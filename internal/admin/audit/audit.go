@@ -94,16 +94,21 @@ func (l *Log) Close() error { return l.file.Close() }
 // Query chooses entries; zero fields choose all.
 type Query struct {
 	Limit int
-	Since time.Time
-	// Caller is a part of Entry.Caller or Entry.For, Method of Entry.Method.
-	Caller, Method string
-	Failed         bool
+	// Since is inclusive, and Until is exclusive.
+	Since, Until time.Time
+	// These are parts of the fields of an entry, in any letter case. Caller also matches Entry.For.
+	Caller, Method, Arguments string
+	Failed                    bool
 }
 
 func (q Query) match(e Entry) bool {
-	return !e.Time.Before(q.Since) &&
-		(strings.Contains(e.Caller, q.Caller) || e.For != "" && strings.Contains(e.For, q.Caller)) &&
-		strings.Contains(e.Method, q.Method) && (!q.Failed || e.Code != "OK")
+	isInPeriod := !e.Time.Before(q.Since) && (q.Until.IsZero() || e.Time.Before(q.Until))
+	return isInPeriod && (contains(e.Caller, q.Caller) || contains(e.For, q.Caller)) &&
+		contains(e.Method, q.Method) && contains(e.Arguments, q.Arguments) && (!q.Failed || e.Code != "OK")
+}
+
+func contains(text, part string) bool {
+	return part == "" || strings.Contains(strings.ToLower(text), strings.ToLower(part))
 }
 
 // Read returns the newest q.Limit entries that pass, oldest first. Lines that

@@ -11,96 +11,110 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/fanout"
 )
 
 // auditPage has the administrative actions.
 type auditPage struct {
-	Caller, Method string
-	Failed         bool
-	Actions        []*action
-	Failures       []*pb.NodeFailure
+	Caller, Method, Arguments string
+	Failed                    bool
+	Calls                     []*auditedCall
+	Failures                  []*pb.NodeFailure
+	// First and Next are addresses of other pages; empty for none.
+	First, Next string
 }
 
-// action is one call of a user, with all nodes that recorded it. The first node received the call.
-type action struct {
+// auditedCall is one call of a user, with all nodes that recorded it. The first node received the call.
+type auditedCall struct {
 	*pb.AuditEntry
 	Nodes []string
 }
 
-// auditRows is how many entries the page has.
+// auditRows is how many entries of each node a page has at most.
 const auditRows = 100
 
 // audit shows the newest entries of all members. The page does not refresh itself, because with log.audit.reads each
 // refresh would add entries.
 func (s *Console) audit(r *request) error {
 	q := r.URL.Query()
-	p := auditPage{Caller: q.Get("caller"), Method: q.Get("method"), Failed: q.Get("failed") != ""}
+	p := auditPage{Caller: r.queryText("caller"), Method: r.queryText("method"), Arguments: r.queryText("arguments"), Failed: q.Get("failed") != ""}
 	view, running, err := r.showCluster()
 	if err != nil {
 		return err
 	}
-	req := &pb.ShowAuditRequest{Limit: auditRows, Caller: p.Caller, Method: strings.Replace(p.Method, ".", "Service/", 1), Failed: p.Failed}
-	answers := askAll(r.Context(), running, func(ctx context.Context, _ string) ([]*pb.AuditEntry, error) {
+	method := strings.Replace(p.Method, ".", "Service/", 1)
+	req := &pb.ShowAuditRequest{Limit: auditRows, Caller: p.Caller, Method: method, Arguments: p.Arguments, Failed: p.Failed}
+	if until, err := time.Parse(time.RFC3339Nano, q.Get("page")); err == nil {
+		req.Until = timestamppb.New(until)
+	}
+	answers := fanout.AskEach(r.Context(), running, func(ctx context.Context, _ string) ([]*pb.AuditEntry, error) {
 		stream, err := pb.NewAuditServiceClient(r.conn).ShowAudit(ctx, req)
 		var entries []*pb.AuditEntry
-		err = receiveAll(stream, err, func(resp *pb.ShowAuditResponse) { entries = append(entries, resp.GetEntries()...) })
+		err = fanout.ReceiveAll(stream, err, func(resp *pb.ShowAuditResponse) { entries = append(entries, resp.GetEntries()...) })
 		return entries, err
 	})
-	p.Failures = listDownNodes(view)
-	var entries []*pb.AuditEntry
-	for _, a := range answers {
-		if status.Code(a.Err) == codes.PermissionDenied {
-			return a.Err
-		}
-		if a.Err != nil {
-			p.Failures = append(p.Failures, &pb.NodeFailure{Node: a.Node, Message: messageOf(a.Err)})
-		}
-		entries = append(entries, a.Value...)
+	if i := slices.IndexFunc(answers, func(a fanout.Answer[[]*pb.AuditEntry]) bool { return status.Code(a.Err) == codes.PermissionDenied }); i >= 0 {
+		return answers[i].Err
 	}
-	p.Actions = mergeForwarded(entries)
-	slices.SortStableFunc(p.Actions, func(a, b *action) int { return b.GetTime().AsTime().Compare(a.GetTime().AsTime()) })
-	p.Actions = p.Actions[:min(len(p.Actions), auditRows)]
+	lists, failures := fanout.Split(answers)
+	entries, nextToken := cutEntries(lists)
+	p.Calls, p.Failures = mergeForwarded(entries), append(listDownNodes(view), failures...)
+	slices.SortStableFunc(p.Calls, func(a, b *auditedCall) int { return b.GetTime().AsTime().Compare(a.GetTime().AsTime()) })
+	p.First, p.Next = linkPages("audit", q.Get("page"), nextToken, "caller", p.Caller, "method", p.Method, "arguments", p.Arguments, "failed", q.Get("failed"))
 	s.render(r, http.StatusOK, "audit", "Audit log", p)
 	return nil
+}
+
+// cutEntries returns the entries of the period for which the lists of all nodes are complete, and the token of the page before it.
+func cutEntries(lists [][]*pb.AuditEntry) (entries []*pb.AuditEntry, nextToken string) {
+	var start time.Time
+	for _, list := range lists {
+		if len(list) == auditRows && list[0].GetTime().AsTime().After(start) {
+			start = list[0].GetTime().AsTime()
+			nextToken = start.Format(time.RFC3339Nano)
+		}
+	}
+	return slices.DeleteFunc(slices.Concat(lists...), func(e *pb.AuditEntry) bool { return e.GetTime().AsTime().Before(start) }), nextToken
 }
 
 // clockTolerance is how far the clocks of two nodes may differ for their entries to be merged.
 const clockTolerance = 2 * time.Second
 
-// mergeForwarded makes one action of a call and the calls that it caused on other nodes. An entry with a different
-// result, or whose original call is not in the list, stays an action of its own.
-func mergeForwarded(entries []*pb.AuditEntry) []*action {
-	var actions, unmatched []*action
+// mergeForwarded makes one row of a call and the calls that it caused on other nodes. An entry with a different
+// result, or whose original call is not in the list, stays a row of its own.
+func mergeForwarded(entries []*pb.AuditEntry) []*auditedCall {
+	var calls, unmatched []*auditedCall
 	for _, e := range entries {
 		if e.GetFor() == "" {
-			actions = append(actions, &action{e, []string{e.GetNode()}})
+			calls = append(calls, &auditedCall{e, []string{e.GetNode()}})
 		}
 	}
 	for _, e := range entries {
 		if e.GetFor() == "" {
 			continue
 		}
-		var origin *action
+		var origin *auditedCall
 		least := clockTolerance
-		for _, a := range actions {
+		for _, a := range calls {
 			isSame := e.GetCaller() == "node "+a.GetNode() && e.GetFor() == a.GetCaller() && e.GetMethod() == a.GetMethod() && e.GetCode() == a.GetCode()
 			if d := a.distanceTo(e.GetTime().AsTime()); isSame && d < least && !slices.Contains(a.Nodes, e.GetNode()) {
 				origin, least = a, d
 			}
 		}
 		if origin == nil {
-			unmatched = append(unmatched, &action{e, []string{e.GetNode()}})
+			unmatched = append(unmatched, &auditedCall{e, []string{e.GetNode()}})
 		} else {
 			origin.Nodes = append(origin.Nodes, e.GetNode())
 		}
 	}
-	return append(actions, unmatched...)
+	return append(calls, unmatched...)
 }
 
 // distanceTo returns how long before or after the call a time is, or 0 if the call was running then.
-func (a *action) distanceTo(t time.Time) time.Duration {
+func (a *auditedCall) distanceTo(t time.Time) time.Duration {
 	end := a.GetTime().AsTime()
 	return max(end.Add(-a.GetTook().AsDuration()).Sub(t), t.Sub(end), 0)
 }
@@ -109,7 +123,7 @@ func (a *action) distanceTo(t time.Time) time.Duration {
 type argument struct{ Name, Value string }
 
 // Fields returns the arguments of the call. Arguments that were truncated are not valid JSON and stay one text.
-func (a *action) Fields() []argument {
+func (a *auditedCall) Fields() []argument {
 	var fields map[string]json.RawMessage
 	if err := json.Unmarshal([]byte(a.GetArguments()), &fields); err != nil {
 		return []argument{{Value: a.GetArguments()}}

@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"net/http"
+	"net/netip"
 	"net/url"
 	"slices"
 	"strconv"
@@ -17,8 +18,6 @@ import (
 // banPage has the bans.
 type banPage struct {
 	Bans []*pb.Ban
-	// Done confirms the last action.
-	Done string
 	// Search is a part of the names that are shown.
 	Search string
 	// First and Next are addresses of other pages; empty for none.
@@ -35,7 +34,7 @@ func (s *Console) bans(r *request) error {
 		return err
 	}
 	q := r.URL.Query()
-	p := banPage{Done: done[q.Get("done")], Search: q.Get("q")}
+	p := banPage{Search: r.queryText("q")}
 	found := slices.DeleteFunc(resp.GetBans(), func(b *pb.Ban) bool {
 		return !strings.Contains(cmp.Or(b.GetClientId(), b.GetUser(), b.GetAddress()), p.Search)
 	})
@@ -57,33 +56,35 @@ func (s *Console) bans(r *request) error {
 }
 
 // addBan keeps a client, a user or an address out.
-func (s *Console) addBan(r *request) error {
-	f := r.PostForm
-	req := &pb.AddBanRequest{Reason: f.Get("reason")}
-	switch what := r.formText("what"); f.Get("by") {
+func addBan(r *request) (any, error) {
+	req := &pb.AddBanRequest{Reason: r.formText("reason"), Mountpoint: r.formText("mountpoint")}
+	switch what := r.formText("what"); r.formText("by") {
 	case "user":
-		req.User, req.Mountpoint = what, r.formText("mountpoint")
+		req.User = what
 	case "address":
 		req.Address = what
 	default:
-		req.ClientId, req.Mountpoint = what, r.formText("mountpoint")
+		req.ClientId = what
 	}
-	if life := banLives[f.Get("life")]; life > 0 {
+	if life := banLives[r.formText("life")]; life > 0 {
 		req.ExpiresAt = timestamppb.New(time.Now().Add(life))
 	}
-	if _, err := pb.NewBanServiceClient(r.conn).AddBan(r.Context(), req); err != nil {
-		return err
-	}
-	return s.confirm(r, pageURL("bans"), "banned", nil)
+	return pb.NewBanServiceClient(r.conn).AddBan(r.Context(), req)
 }
 
-// deleteBan removes a ban.
-func (s *Console) deleteBan(r *request) error {
-	_, err := pb.NewBanServiceClient(r.conn).DeleteBan(r.Context(), &pb.DeleteBanRequest{
+func deleteBan(r *request) (any, error) {
+	return pb.NewBanServiceClient(r.conn).DeleteBan(r.Context(), &pb.DeleteBanRequest{
 		ClientId: r.formText("client"), User: r.formText("user"), Address: r.formText("address"), Mountpoint: r.formText("mountpoint"),
 	})
-	if err != nil {
-		return err
+}
+
+// appliesTo reports whether a ban would have kept out the client of an event.
+func appliesTo(b *pb.Ban, e *pb.Event) bool {
+	if b.GetAddress() == "" {
+		hasName := cmp.Or(b.GetClientId(), e.GetClientId()) == e.GetClientId() && cmp.Or(b.GetUser(), e.GetUser()) == e.GetUser()
+		return hasName && b.GetMountpoint() == e.GetMountpoint()
 	}
-	return s.confirm(r, pageURL("bans"), "unbanned", nil)
+	peer, _ := netip.ParseAddrPort(e.GetAddress()) // no ban contains an invalid one
+	addresses, _ := netip.ParsePrefix(b.GetAddress())
+	return addresses.Contains(peer.Addr()) || b.GetAddress() == peer.Addr().String()
 }

@@ -6,16 +6,19 @@ import (
 	"net/http"
 	"slices"
 
-	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
+	"github.com/mqadmin/mqadmin/api/client"
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/effect"
+	"github.com/mqadmin/mqadmin/internal/admin/fanout"
 )
 
 // bridgePage has the bridges of all nodes.
 type bridgePage struct {
 	Bridges  []bridge
 	Failures []*pb.NodeFailure
-	Done     string
 }
 
 // bridge is a bridge as the node On reports it.
@@ -43,8 +46,8 @@ func (s *Console) bridges(r *request) error {
 	if err != nil {
 		return err
 	}
-	p := bridgePage{Done: done[r.URL.Query().Get("done")], Failures: listDownNodes(view)}
-	for _, a := range askAll(r.Context(), running, func(ctx context.Context, _ string) (*pb.ShowBridgesResponse, error) {
+	p := bridgePage{Failures: listDownNodes(view)}
+	for _, a := range fanout.AskEach(r.Context(), running, func(ctx context.Context, _ string) (*pb.ShowBridgesResponse, error) {
 		return pb.NewBridgeServiceClient(r.conn).ShowBridges(ctx, &pb.ShowBridgesRequest{})
 	}) {
 		if a.Err != nil {
@@ -59,21 +62,38 @@ func (s *Console) bridges(r *request) error {
 	return nil
 }
 
-// addressNode returns a context whose calls go to the node that the form names.
-func (r *request) addressNode() context.Context {
-	return metadata.AppendToOutgoingContext(r.Context(), nodeKey, r.PostForm.Get("node"))
+func startBridge(r *request) (any, error) {
+	return changeBridge(r, func(ctx context.Context) (any, error) {
+		return pb.NewBridgeServiceClient(r.conn).StartBridge(ctx, &pb.StartBridgeRequest{Name: r.formText("name")})
+	})
 }
 
-func (s *Console) startBridge(r *request) error {
-	if _, err := pb.NewBridgeServiceClient(r.conn).StartBridge(r.addressNode(), &pb.StartBridgeRequest{Name: r.formText("name")}); err != nil {
-		return err
-	}
-	return s.confirm(r, pageURL("bridges"), "bridge-started", nil)
+func stopBridge(r *request) (any, error) {
+	return changeBridge(r, func(ctx context.Context) (any, error) {
+		return pb.NewBridgeServiceClient(r.conn).StopBridge(ctx, &pb.StopBridgeRequest{Name: r.formText("name")})
+	})
 }
 
-func (s *Console) stopBridge(r *request) error {
-	if _, err := pb.NewBridgeServiceClient(r.conn).StopBridge(r.addressNode(), &pb.StopBridgeRequest{Name: r.formText("name")}); err != nil {
-		return err
+// changeBridge makes a call on the node that the form names, or else on all nodes that have the bridge.
+func changeBridge(r *request, call func(context.Context) (any, error)) (any, error) {
+	if node := r.formText("node"); node != "" {
+		return call(client.OnNode(r.Context(), node))
 	}
-	return s.confirm(r, pageURL("bridges"), "bridge-stopped", nil)
+	view, running, err := r.showCluster()
+	if err != nil {
+		return nil, err
+	}
+	report := effect.Report{Failures: listDownNodes(view)}
+	for _, a := range fanout.Ask(running, func(node string) (any, error) { return call(client.OnNode(r.Context(), node)) }) {
+		switch err = cmp.Or(err, a.Err); {
+		case a.Err == nil:
+			report.Add(a.Value)
+		case status.Code(a.Err) != codes.NotFound:
+			report.Failures = append(report.Failures, &pb.NodeFailure{Node: a.Node, Message: a.ErrorText()})
+		}
+	}
+	if report.Counts == nil {
+		return nil, err
+	}
+	return report, nil
 }

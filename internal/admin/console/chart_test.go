@@ -4,7 +4,6 @@ import (
 	"math"
 	"strings"
 	"testing"
-	"time"
 )
 
 func TestChart(t *testing.T) {
@@ -26,14 +25,8 @@ func TestChart(t *testing.T) {
 
 func TestFormats(t *testing.T) {
 	for got, want := range map[string]string{
-		span(30 * time.Hour): "30 h", count(0): "0", count(-1234): "-1,234", count(1234567): "1,234,567", count(999): "999",
-		size(1023): "1023 B", size(1024): "1.0 KiB", size(150 << 20): "150 MiB", size(1<<50 + 1<<49): "1.5 PiB",
 		rate(0): "0", rate(5): "5", rate(0.96): "1", rate(0.01): "< 0.1", rate(9.94): "9.9", rate(1234.5): "1,235", rate(math.NaN()): "–",
-		span(1500 * time.Millisecond): "1 s", span(90 * time.Minute): "1 h 30 min", span(72 * time.Hour): "3 days", span(-time.Second): "0 ms",
 		delay(250): "250 µs", delay(1500): "1.5 ms", delay(25_000): "25 ms",
-		shellWord("VerneMQ@10.0.0.1"): "VerneMQ@10.0.0.1", shellWord("$(reboot) it's"): `'$(reboot) it'\''s'`,
-		countOf(1, "day"): "1 day", countOf(2000, "day"): "2,000 days",
-		name("a\u200bb\tc"): "a⟨U+200B⟩b⟨U+0009⟩c", name("größe 7"): "größe 7",
 		preview([]byte("21.5 °C"), 0).Text:                "21.5 °C",
 		preview([]byte{0, 1, 0xfe}, 0).Text:               "0001 fe",
 		preview([]byte(strings.Repeat("é", 200)), 0).Text: strings.Repeat("é", 128),

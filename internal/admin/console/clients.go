@@ -31,9 +31,9 @@ type clientSearch struct {
 	Nodes        []option
 	Found        sessionPage
 	// Total is the number of matching clients. If counting took too long, it is a lower bound and CountURL is set.
-	Total       int64
-	CountURL    string
-	Error, Done string
+	Total    int64
+	CountURL string
+	Error    string
 	// First and Next are addresses of other pages; empty for none.
 	First, Next string
 	// IsLive: asking again costs little.
@@ -97,9 +97,6 @@ func (p *clientSearch) Orders() (choices []option) {
 // IsFiltered reports whether the search leaves out any clients.
 func (p *clientSearch) IsFiltered() bool { return p.Text != "" || p.State != "" || p.Node != "" }
 
-// URL is the address of the first page of this search.
-func (p *clientSearch) URL() string { return p.link() }
-
 // link returns the address of the first page of this search, with some parameters replaced.
 func (p *clientSearch) link(namesAndValues ...string) string {
 	var kept []string
@@ -125,7 +122,7 @@ func (p *clientSearch) buildRequest() *pb.ShowSessionsRequest {
 	switch field := searchFields[p.By]; {
 	case p.Text == "":
 	case p.By == "topic":
-		req.Receives = p.Text
+		selectSubscribers(req, p.Text)
 	case field == "":
 		p.By = "client"
 		fallthrough
@@ -156,7 +153,7 @@ func (p *clientSearch) buildRequest() *pb.ShowSessionsRequest {
 // clients lists sessions.
 func (s *Console) clients(r *request) error {
 	q := r.URL.Query()
-	p := &clientSearch{Text: q.Get("q"), By: q.Get("by"), State: q.Get("state"), Node: q.Get("node"), Order: q.Get("order"), Done: describeBulk(q), query: q}
+	p := &clientSearch{Text: r.queryText("q"), By: q.Get("by"), State: q.Get("state"), Node: q.Get("node"), Order: q.Get("order"), query: q}
 	view, _, err := r.showCluster()
 	if err != nil {
 		return err
@@ -218,8 +215,11 @@ func (r *request) countSessions(ctx context.Context, receives string, filters []
 }
 
 // searchExpression is the regular expression of a text as people write it: found anywhere,
-// with * for any characters, and from the beginning if it ends with one.
+// with * for any characters, from the beginning if it ends with one, and exactly if it is in quotation marks.
 func searchExpression(text string) string {
+	if len(text) > 2 && text[0] == '"' && text[len(text)-1] == '"' {
+		return "^" + regexp.QuoteMeta(text[1:len(text)-1]) + "$"
+	}
 	parts := strings.Split(text, "*")
 	for i, p := range parts {
 		parts[i] = regexp.QuoteMeta(p)

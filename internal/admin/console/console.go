@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/mqadmin/mqadmin/internal/admin"
+	"github.com/mqadmin/mqadmin/internal/admin/doctor"
 	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 )
 
@@ -64,9 +65,9 @@ type Config struct {
 // Console serves the pages.
 type Console struct {
 	Config
-	mux          *http.ServeMux
-	certificates cache[[]certificate]
-	longQueues   cache[[]longQueue]
+	mux      *http.ServeMux
+	survey   doctor.Survey
+	attempts attempts
 }
 
 // New returns a Console.
@@ -74,35 +75,29 @@ func New(c Config) *Console {
 	if c.Links == nil {
 		c.Links = &Links{}
 	}
-	s := &Console{Config: c, mux: http.NewServeMux()}
+	s := &Console{Config: c, mux: http.NewServeMux(), attempts: newAttempts()}
 	s.mux.Handle("GET "+assetPath, http.HandlerFunc(serveAsset))
 	s.mux.HandleFunc("GET "+Path+"login", s.showLogin)
 	s.mux.HandleFunc("POST "+Path+"login", s.login)
 	s.mux.HandleFunc("GET "+linkPath, s.followLink)
 	for pattern, page := range map[string]func(*request) error{
-		"GET {$}": s.overview, "GET nodes": s.nodes, "GET losses": s.losses, "GET events": s.events, "GET audit": s.audit, "POST logout": s.logout,
-		"GET clients": s.clients, "POST clients/disconnect": s.disconnectSelected,
-		"GET client": s.client, "POST client/disconnect": s.disconnect, "POST client/purge": s.purge,
-		"GET topics": s.topics, "GET messages": s.messages, "POST messages/publish": s.publish, "POST messages/subscribe": s.subscribe,
-		"GET trace-client": s.showClientTrace, "POST trace/client": s.traceClient, "POST trace/stop": s.stopTraces,
-		"GET trace-topic": s.showTopicTrace, "POST trace/topic": s.traceTopic, "GET unmatched": s.unmatched,
-		"GET sink": s.sink, "POST sink/add": s.addSink, "POST sink/set": s.setSink, "POST sink/test": s.testSink, "POST sink/delete": s.deleteSink,
-		"GET groups": s.groups, "GET group": s.group, "POST group/pause": s.pauseGroup, "POST group/purge": s.purgeGroup,
-		"POST group/replay": s.replayDeadLetters, "POST group/discard": s.deleteDeadLetters, "POST group/move": s.moveJobs, "POST group/release": s.releaseJobs,
-		"POST group/copy": s.copyHistory,
-		"GET declaration": s.declaration, "POST group/add": s.addGroup, "POST group/set": s.setGroup, "POST group/delete": s.deleteGroup,
-		"POST nodes/drain": s.drainNode, "POST nodes/uncordon": s.uncordonNode,
+		"GET {$}": s.overview, "GET nodes": s.nodes, "GET bridges": s.bridges, "GET losses": s.losses, "GET events": s.events, "GET audit": s.audit,
+		"GET clients": s.clients, "GET client": s.client, "GET bans": s.bans,
+		"GET topics": s.topics, "GET unmatched": s.unmatched, "GET retained": s.retained,
+		"GET groups": s.groups, "GET group": s.group, "GET job": s.job, "GET dead-letter": s.deadLetter,
+		"GET declaration": s.declaration, "GET sink": s.sink,
+		"GET users": s.users, "GET user": s.user, "GET permissions": s.permissions, "GET keys": s.keys,
+		"GET settings": s.settings, "GET setting": s.setting,
 		"GET manual": s.manualIndex, "GET manual/{$}": s.manualIndex, "GET manual/{page}": s.manual,
-		"GET bridges": s.bridges, "POST bridges/start": s.startBridge, "POST bridges/stop": s.stopBridge,
-		"GET users": s.users, "GET user": s.user, "POST users/add": s.addUser, "POST users/password": s.setPassword, "POST users/delete": s.deleteUser,
-		"POST users/set":  s.setUser,
-		"GET permissions": s.permissions, "POST permissions/add": s.addRule, "POST permissions/delete": s.deleteRule,
-		"GET keys": s.keys, "POST keys/create": s.createKey, "POST keys/revoke": s.revokeKey,
-		"GET bans": s.bans, "POST bans/add": s.addBan, "POST bans/delete": s.deleteBan,
-		"GET settings": s.settings, "GET setting": s.setting, "POST settings/set": s.changeSetting, "POST settings/reset": s.resetSetting,
+		"GET messages": s.messages, "GET trace-client": s.showClientTrace, "GET trace-topic": s.showTopicTrace,
+		// These are no actions, because they change nothing in the broker.
+		"POST messages/subscribe": s.subscribe, "POST trace/client": s.traceClient, "POST trace/topic": s.traceTopic, "POST logout": s.logout,
 	} {
 		method, path, _ := strings.Cut(pattern, " ")
 		s.mux.Handle(method+" "+Path+path, s.page(page))
+	}
+	for path, a := range actions {
+		s.mux.Handle("POST "+Path+path, s.page(s.serveAction(a)))
 	}
 	s.mux.Handle("GET "+Path, s.page(func(r *request) error {
 		s.fail(r, http.StatusNotFound, "There is no such page.")
@@ -158,6 +153,14 @@ type request struct {
 	conn grpc.ClientConnInterface
 	// token is part of every form, as pages of other sites cannot read it.
 	token string
+	// next is set by an action after which the page of its form is of no use.
+	next string
+}
+
+func (r *request) withContext(ctx context.Context) *request {
+	other := *r
+	other.Request = r.WithContext(ctx)
+	return &other
 }
 
 // newInternalRequest returns a request that can call the admin API, but has no browser to respond to.

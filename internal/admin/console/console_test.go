@@ -231,39 +231,17 @@ func TestForgedRequests(t *testing.T) {
 	if len(a.ended) > 0 {
 		t.Fatalf("calls were made: %v", a.ended)
 	}
-	resp := v.send(http.MethodPost, Path+"client/disconnect", form(token))
-	if resp.StatusCode != http.StatusSeeOther || len(a.ended) != 1 || a.ended[0].GetClientId() != "c1" || a.ended[0].GetCleanup() {
-		t.Errorf("%s, %v", resp.Status, a.ended)
-	}
-	if _, text := v.page(strings.TrimPrefix(resp.Header.Get("Location"), Path)); !strings.Contains(text, done["disconnected"]) {
-		t.Errorf("the page does not tell what was done: %s", text)
-	}
-	all := form(token)
-	all.Set("cleanup", "1")
-	if resp := v.send(http.MethodPost, Path+"client/disconnect", all); !strings.HasSuffix(resp.Header.Get("Location"), "done=deleted") ||
-		!a.ended[1].GetCleanup() {
-		t.Errorf("%s, %v", resp.Header.Get("Location"), a.ended)
+	_, page := v.post("client/disconnect", url.Values{"id": {"c1"}})
+	if expectOnPage(t, page, "1 connection was closed."); len(a.ended) != 1 || a.ended[0].GetClientId() != "c1" || a.ended[0].GetCleanup() {
+		t.Errorf("got %v", a.ended)
 	}
 }
 
-func TestActions(t *testing.T) {
+func TestBanForm(t *testing.T) {
 	a := &api{id: "c1"}
 	v := enter(t, newConsole(a, keyRing(), 1), "boss")
-	send := func(path string, form url.Values, want string) {
-		t.Helper()
-		form.Set("token", v.token("client?id=c1"))
-		resp := v.send(http.MethodPost, Path+path, form)
-		if resp.StatusCode != http.StatusSeeOther || !strings.HasSuffix(resp.Header.Get("Location"), want) {
-			t.Errorf("%s: %s, %s", path, resp.Status, resp.Header.Get("Location"))
-		}
-	}
-	send("client/purge", url.Values{"id": {"c1"}}, "client?id=c1&done=purged")
-	send("bans/add", url.Values{"what": {"c1"}, "life": {"24h"}, "reason": {"floods"}, "mountpoint": {"m"}}, "bans?done=banned")
-	send("bans/add", url.Values{"what": {"192.0.2.0/24"}, "by": {"address"}}, "bans?done=banned")
-	send("bans/delete", url.Values{"user": {"bob"}}, "bans?done=unbanned")
-	if len(a.purged) != 1 || a.purged[0] != "c1" || len(a.unbanned) != 1 || a.unbanned[0].GetUser() != "bob" {
-		t.Errorf("%v, %v", a.purged, a.unbanned)
-	}
+	v.post("bans/add", url.Values{"what": {"c1 "}, "life": {"24h"}, "reason": {"floods"}, "mountpoint": {"m"}})
+	v.post("bans/add", url.Values{"what": {"192.0.2.0/24"}, "by": {"address"}})
 	client, address := a.banned[0], a.banned[1]
 	if life := time.Until(client.GetExpiresAt().AsTime()); client.GetClientId() != "c1" || client.GetMountpoint() != "m" || client.GetReason() != "floods" ||
 		life < 23*time.Hour || life > 24*time.Hour {
@@ -280,6 +258,7 @@ func everyPage() []string {
 		"losses", "losses?by=client", "losses?by=topic", "events", "users", "user?name=x", "permissions?topic=x", "keys", "bans", "settings", "setting?key=x",
 		"groups", "group?name=x", "group?name=history", "declaration?history", "declaration", "declaration?name=x", "audit", "login", "nothing",
 		"trace-client", "trace-topic", "unmatched", "sink", "sink?type=http", "sink?type=kafka", "sink?name=postgres", "sink?name=http",
+		"job?name=x&id=1", "dead-letter?name=x&id=1", "retained?topic=x",
 	}
 }
 
@@ -357,7 +336,7 @@ func TestProblems(t *testing.T) {
 	for _, want := range []string{
 		"n2 has been down for 1 h 0 min", "manual/recovery#when-a-majority-is-lost-for-good",
 		"The disk of n1 is nearly full: 20 B free of 1000 B", "bad.pem cannot be read: c1, on n1",
-		"n1 dropped 20 messages in the last ten minutes", "The queue of c1 is full: 5 messages wait", "A certificate expires in 7 days: c1 in cert.pem, on n1",
+		"n1 dropped 5 messages in the last ten minutes", "The queue of c1 is full: 5 messages wait", "A certificate expires in 7 days: c1 in cert.pem, on n1",
 	} {
 		i := strings.Index(text, want)
 		if i < last {
@@ -378,6 +357,7 @@ func TestSearch(t *testing.T) {
 		"q=a.b":                     `client_id MATCH a\.b`,
 		"q=dev-*&state=online":      `client_id MATCH ^dev-; is_online EQUAL true`,
 		"q=a*b&by=user":             `user MATCH ^a.*b$`,
+		"q=%22ann%22+&by=user":      `user MATCH ^ann$`,
 		"q=10.0.&by=address":        `peer_host MATCH 10\.0\.`,
 		"q=lab/t&by=topic":          `lab/t`,
 		"q=x&by=nonsense&order=bad": `client_id MATCH x`,
@@ -431,7 +411,7 @@ func (v *visitor) submitFrom(page, action string) {
 }
 
 func TestFormsKeepLineBreaksInNames(t *testing.T) {
-	for _, id := range []string{"a\nb", "a\rb", "a\r\nb", "a%0Ab"} {
+	for _, id := range []string{"a\nb", "a\rb", "a\r\nb", "a%0Ab", " a "} {
 		a := &api{id: id}
 		v := enter(t, newConsole(a, keyRing(), 1), "boss")
 		page := "client?id=" + url.QueryEscape(id)
@@ -463,12 +443,5 @@ func TestBansHavePages(t *testing.T) {
 		if got := strings.Count(page, "<bdi>user-"); got != want || strings.Contains(page, `rel="next"`) != (want == pageRows) {
 			t.Errorf("%s has %d bans, want %d", path, got, want)
 		}
-	}
-}
-
-func TestLongNamesAreCut(t *testing.T) {
-	long := strings.Repeat("é", shownName)
-	if got := name(long); got != long[:shownName]+"…" || !strings.Contains(shellWord(long), long) {
-		t.Errorf("shown as %s, and in commands as %s", got, shellWord(long))
 	}
 }

@@ -1,11 +1,7 @@
 package console
 
 import (
-	"net/url"
 	"time"
-
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
@@ -15,10 +11,8 @@ import (
 // letterFilter has the conditions for dead letters as a form has them. An empty field is no condition.
 type letterFilter groupspec.SelectorText
 
-func readLetterFilter(v url.Values) letterFilter {
-	return letterFilter{
-		Reason: v.Get("reason"), Outcome: v.Get("outcome"), MessageTopic: v.Get("message_topic"), Since: v.Get("since"), Until: v.Get("until"),
-	}
+func readLetterFilter(read func(field string) string) letterFilter {
+	return letterFilter{Reason: read("reason"), Outcome: read("outcome"), MessageTopic: read("message_topic"), Since: read("since"), Until: read("until")}
 }
 
 // IsSet reports whether the filter has a condition.
@@ -35,26 +29,34 @@ func (f letterFilter) listParameters() []string {
 }
 
 func (f letterFilter) parseSelector() (groupspec.Selector, error) {
-	s, err := groupspec.SelectorText(f).Parse(time.Now())
-	if err != nil {
-		return s, status.Error(codes.InvalidArgument, err.Error())
-	}
-	return s, nil
+	return groupspec.SelectorText(f).Parse(time.Now())
 }
 
-// fixTimes replaces durations with the times in s, so that a later action applies to the period that the page has shown.
-func (f letterFilter) fixTimes(s groupspec.Selector) letterFilter {
+// fixTimes returns the filter with the times of s, so that a later action applies only to the period that the page has shown.
+func (f letterFilter) fixTimes(s groupspec.Selector, shown time.Time) letterFilter {
 	if s.Since != nil {
 		f.Since = s.Since.AsTime().Format(time.RFC3339Nano)
 	}
-	if s.Until != nil {
-		f.Until = s.Until.AsTime().Format(time.RFC3339Nano)
+	if s.Until != nil && s.Until.AsTime().Before(shown) {
+		shown = s.Until.AsTime()
 	}
+	f.Until = shown.UTC().Format(time.RFC3339Nano)
 	return f
 }
 
+// Selected returns the number of dead letters that the filter selects, or 0 if the page does not know it.
+func (p groupPage) Selected() int64 {
+	switch {
+	case !p.Filter.IsSet():
+		return p.GetGroup().GetDeadLetters()
+	case p.First == "" && p.Next == "":
+		return int64(len(p.DeadLetters))
+	}
+	return 0
+}
+
 // loadDeadLetters adds the dead letters that the address of the page selects.
-func (p *groupPage) loadDeadLetters(r *request, g groupspec.Named) error {
+func (p *groupPage) loadDeadLetters(r *request, g groupspec.Named, shown time.Time) error {
 	s, err := p.Filter.parseSelector()
 	if err != nil {
 		return err
@@ -67,15 +69,15 @@ func (p *groupPage) loadDeadLetters(r *request, g groupspec.Named) error {
 	if err != nil {
 		return err
 	}
-	p.DeadLetters, p.Shown = resp.GetDeadLetters(), p.Filter.fixTimes(s)
+	p.DeadLetters, p.Shown = resp.GetDeadLetters(), p.Filter.fixTimes(s, shown)
 	p.First, p.Next = linkPages("group", token, resp.GetNextPageToken(), append(listGroupParameters(g), p.Filter.listParameters()...)...)
 	return nil
 }
 
 // readSelector returns the dead letters that a form acts on.
 func (r *request) readSelector() (groupspec.Selector, error) {
-	filter := readLetterFilter(r.PostForm)
-	filter.MessageTopic = r.formText("message_topic")
+	filter := readLetterFilter(r.formText)
+	filter.Since, filter.Until = r.formText(seenPrefix+"since"), r.formText(seenPrefix+"until")
 	s, err := filter.parseSelector()
 	if r.PostForm.Has("id") {
 		s.ID = new(r.PostForm.Get("id"))
@@ -83,35 +85,26 @@ func (r *request) readSelector() (groupspec.Selector, error) {
 	return s, err
 }
 
-func (s *Console) replayDeadLetters(r *request) error {
+func replayDeadLetters(r *request) (any, error) {
 	selector, err := r.readSelector()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	req := &pb.ReplayDeadLettersRequest{
 		Id: selector.ID, Reason: selector.Reason, Outcome: selector.Outcome, MessageTopic: selector.MessageTopic, Since: selector.Since, Until: selector.Until,
 	}
 	req.Name, req.Topic, req.Mountpoint = r.readGroup()
-	r.removeDeadlines()
-	resp, err := pb.NewGroupServiceClient(r.conn).ReplayDeadLetters(r.Context(), req)
-	if err != nil {
-		return err
-	}
-	return s.confirmOnNodes(r, groupURL(req), "dead-replayed", resp.GetEffect(), resp.GetFailures())
+	return pb.NewGroupServiceClient(r.conn).ReplayDeadLetters(r.Context(), req)
 }
 
-func (s *Console) deleteDeadLetters(r *request) error {
+func deleteDeadLetters(r *request) (any, error) {
 	selector, err := r.readSelector()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	req := &pb.DeleteDeadLettersRequest{
 		Id: selector.ID, Reason: selector.Reason, Outcome: selector.Outcome, MessageTopic: selector.MessageTopic, Since: selector.Since, Until: selector.Until,
 	}
 	req.Name, req.Topic, req.Mountpoint = r.readGroup()
-	resp, err := pb.NewGroupServiceClient(r.conn).DeleteDeadLetters(r.Context(), req)
-	if err != nil {
-		return err
-	}
-	return s.confirmOnNodes(r, groupURL(req), "dead-deleted", resp.GetEffect(), resp.GetFailures())
+	return pb.NewGroupServiceClient(r.conn).DeleteDeadLetters(r.Context(), req)
 }

@@ -30,18 +30,10 @@ func (a *api) SetGroup(_ context.Context, req *pb.SetGroupRequest) (*pb.SetGroup
 func TestOnlyEditedSettingsAreSent(t *testing.T) {
 	a := &api{}
 	form, _ := url.ParseQuery("name=g&window=4&former_window=4&max_messages=&former_max_messages=9&policy=default&former_policy=by_topic")
-	_, target := enter(t, newConsole(a, keyRing(), 1), "boss").post("group/set", form)
+	_, page := enter(t, newConsole(a, keyRing(), 1), "boss").post("group/set", form)
 	want := &pb.SetGroupRequest{Name: "g", Settings: &pb.GroupSettings{MaxMessages: new(int64(0)), Policy: new("")}}
-	if d := cmp.Diff(want, a.changed, protocmp.Transform()); d != "" || !strings.HasSuffix(target, "done=group-set") {
-		t.Errorf("%s\n%s", target, d)
-	}
-}
-
-func TestAMistakeKeepsTheEnteredSettings(t *testing.T) {
-	a := &api{}
-	code, page := enter(t, newConsole(a, keyRing(), 1), "boss").post("group/set", url.Values{"name": {"g"}, "ack_timeout": {"soon"}, "window": {"17"}})
-	if code != http.StatusBadRequest || !strings.Contains(page, "ack_timeout must be a duration") || !strings.Contains(page, `value="17"`) || a.changed != nil {
-		t.Errorf("%d, %v: %s", code, a.changed, page)
+	if d := cmp.Diff(want, a.changed, protocmp.Transform()); d != "" || !strings.Contains(page, `data-url="/console/group?name=g"`) {
+		t.Errorf("%s\n%s", page, d)
 	}
 }
 

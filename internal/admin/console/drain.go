@@ -4,7 +4,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/mqadmin/mqadmin/api/client"
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/fanout"
 	"github.com/mqadmin/mqadmin/internal/admin/readiness"
 )
 
@@ -12,31 +14,25 @@ import (
 var errNoNode = status.Error(codes.InvalidArgument, "the name of the node is missing")
 
 // drainNode responds when the last client is disconnected.
-func (s *Console) drainNode(r *request) error {
-	if r.PostForm.Get("node") == "" {
-		return errNoNode
+func drainNode(r *request) (any, error) {
+	if r.formText("node") == "" {
+		return nil, errNoNode
 	}
-	r.removeDeadlines()
 	var result *pb.DrainResult
-	stream, err := pb.NewMaintenanceServiceClient(r.conn).DrainNode(r.addressNode(), &pb.DrainNodeRequest{AcceptOutage: r.PostForm.Has("accept_outage")})
-	if err := receiveAll(stream, err, func(resp *pb.DrainNodeResponse) { result = resp.GetResult() }); err != nil {
-		return err
+	req := &pb.DrainNodeRequest{AcceptOutage: r.PostForm.Has("accept_outage")}
+	stream, err := pb.NewMaintenanceServiceClient(r.conn).DrainNode(client.OnNode(r.Context(), r.formText("node")), req)
+	err = fanout.ReceiveAll(stream, err, func(resp *pb.DrainNodeResponse) { result = resp.GetResult() })
+	if err == nil && result == nil {
+		err = status.Error(codes.Unavailable, "the drain ended without a result; repeat it")
 	}
-	if result == nil {
-		return status.Error(codes.Unavailable, "the drain ended without a result; repeat it")
-	}
-	return s.confirmOnNodes(r, pageURL("nodes"), "node-drained", &pb.Effect{Changed: result.GetChanged()}, nil)
+	return result, err
 }
 
-func (s *Console) uncordonNode(r *request) error {
-	if r.PostForm.Get("node") == "" {
-		return errNoNode
+func uncordonNode(r *request) (any, error) {
+	if r.formText("node") == "" {
+		return nil, errNoNode
 	}
-	resp, err := pb.NewMaintenanceServiceClient(r.conn).UncordonNode(r.addressNode(), &pb.UncordonNodeRequest{})
-	if err != nil {
-		return err
-	}
-	return s.confirmOnNodes(r, pageURL("nodes"), "node-uncordoned", &pb.Effect{Changed: resp.GetChanged()}, nil)
+	return pb.NewMaintenanceServiceClient(r.conn).UncordonNode(client.OnNode(r.Context(), r.formText("node")), &pb.UncordonNodeRequest{})
 }
 
 // IsLastOpen reports whether a drain of a node would leave the cluster without a node that accepts clients.

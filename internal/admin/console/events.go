@@ -9,6 +9,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin"
+	"github.com/mqadmin/mqadmin/internal/admin/fanout"
 )
 
 // eventPage has the recent events.
@@ -68,7 +69,7 @@ func (p eventPage) Tabs() []tab {
 // events shows the latest events, the newest first.
 func (s *Console) events(r *request) error {
 	q := r.URL.Query()
-	p := eventPage{Kind: q.Get("kind"), ClientID: q.Get("client"), Search: strings.TrimSpace(q.Get("q"))}
+	p := eventPage{Kind: q.Get("kind"), ClientID: q.Get("client"), Search: r.queryText("q")}
 	req := &pb.WatchEventsRequest{ClientId: p.ClientID}
 	for _, k := range eventKinds {
 		if k.key == p.Kind {
@@ -87,12 +88,12 @@ func (s *Console) events(r *request) error {
 func (r *request) latestEvents(req *pb.WatchEventsRequest, limit int, search string) (events []*pb.Event, missing []string, err error) {
 	terms, timeout := strings.Fields(strings.ToLower(search)), searchTimeout
 	if len(terms) == 0 {
-		req.Limit, timeout = new(uint32(limit)), memberTimeout
+		req.Limit, timeout = new(uint32(limit)), fanout.NodeTimeout
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), timeout)
 	defer cancel()
 	stream, err := pb.NewEventServiceClient(r.conn).WatchEvents(admin.WithPreview(ctx, eventTextSize), req)
-	err = receiveAll(stream, err, func(resp *pb.WatchEventsResponse) {
+	err = fanout.ReceiveAll(stream, err, func(resp *pb.WatchEventsResponse) {
 		if e := resp.GetEvent(); e != nil && hasTerms(e, terms) {
 			events = append(events, e)
 			events = events[max(len(events)-limit, 0):]
@@ -108,7 +109,8 @@ func (r *request) latestEvents(req *pb.WatchEventsRequest, limit int, search str
 // hasTerms reports whether the row of an event has each of the terms, which are in lower case.
 func hasTerms(e *pb.Event, terms []string) bool {
 	row := strings.ToLower(strings.Join([]string{
-		eventText(e.GetType()), e.GetClientId(), e.GetUser(), e.GetTopic(), e.GetReason(), e.GetAddress(), e.GetMember(), e.GetNode(),
+		eventText(e.GetType()), strings.TrimPrefix(e.GetType().String(), "EVENT_TYPE_"),
+		e.GetClientId(), e.GetUser(), e.GetTopic(), e.GetReason(), e.GetAddress(), e.GetMember(), e.GetNode(),
 	}, " "))
 	return !slices.ContainsFunc(terms, func(term string) bool { return !strings.Contains(row, term) })
 }

@@ -176,9 +176,10 @@ func (a *api) PurgeQueue(_ context.Context, r *pb.PurgeQueueRequest) (*pb.PurgeQ
 }
 
 func (a *api) ShowLosses(_ context.Context, r *pb.ShowLossesRequest) (*pb.ShowLossesResponse, error) {
+	reasons := []*pb.LossReason{{Reason: "queue_full", Messages: 5}}
 	return &pb.ShowLossesResponse{
 		Total:        7,
-		Losses:       []*pb.Loss{{Reason: "queue_full", ClientId: a.id, Topic: a.id, Node: "n1", Messages: 5, Last: timestamppb.Now()}},
+		Losses:       []*pb.Loss{{Reason: "queue_full", ClientId: a.id, Topic: a.id, Node: "n1", Messages: 5, Last: timestamppb.Now(), Reasons: reasons}},
 		Others:       &pb.Loss{Messages: 2},
 		MissingNodes: []string{"n2"},
 	}, nil
@@ -204,7 +205,9 @@ func (a *api) ShowBans(context.Context, *pb.ShowBansRequest) (*pb.ShowBansRespon
 }
 
 func (a *api) AddBan(_ context.Context, r *pb.AddBanRequest) (*pb.AddBanResponse, error) {
-	a.banned = append(a.banned, r)
+	if !r.GetDryRun() {
+		a.banned = append(a.banned, r)
+	}
 	return &pb.AddBanResponse{}, nil
 }
 

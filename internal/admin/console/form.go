@@ -3,25 +3,56 @@ package console
 import (
 	"encoding/base64"
 	"html/template"
+	"maps"
+	"net/url"
+	"strconv"
 	"strings"
+
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
 
-// encodedSuffix ends the name of a form's field whose value is in Base64.
-const encodedSuffix = "64"
+const (
+	// encodedSuffix ends the name of a form's field whose value is in Base64.
+	encodedSuffix = "64"
+	// seenPrefix begins the names of the hidden fields that change whenever a page is rendered. update.js knows it too.
+	seenPrefix = "seen_"
+	// ceilingField has the numbers that the question of a form has announced, for admin.WithCeilings.
+	ceilingField = seenPrefix + "counts"
+	// formerPrefix begins the name of the hidden field with the value that a setting had when the form was opened.
+	formerPrefix = "former_"
+)
 
 // hiddenField returns a hidden field with a name that a client has chosen. Browsers change line breaks and
-// NUL in the values of fields, so such names are sent in Base64.
+// NUL in the values of fields, and formText trims spaces, so such names are sent in Base64.
 func hiddenField(field, value string) template.HTML {
-	if strings.ContainsAny(value, "\r\n\x00") {
+	if strings.ContainsAny(value, "\r\n\x00") || strings.TrimSpace(value) != value {
 		field, value = field+encodedSuffix, base64.RawURLEncoding.EncodeToString([]byte(value))
 	}
 	return template.HTML(`<input type="hidden" name="` + field + `" value="` + template.HTMLEscapeString(value) + `">`)
 }
 
-// formText returns the value of a field that hiddenField or a user has filled in.
+// announceCount returns a hidden field that keeps an action from exceeding one count of effect.Report.
+func announceCount(key string, count int64) template.HTML {
+	return hiddenField(ceilingField, key+"="+strconv.FormatInt(count, 10))
+}
+
+// formText returns the exact value of a hiddenField, or what a user has typed without the spaces around it.
 func (r *request) formText(field string) string {
 	if b, err := base64.RawURLEncoding.DecodeString(r.PostForm.Get(field + encodedSuffix)); err == nil && len(b) > 0 {
 		return string(b)
 	}
-	return r.PostForm.Get(field)
+	return strings.TrimSpace(r.PostForm.Get(field))
 }
+
+// encodeIntention returns the fields that say what the user wants. A confirmation applies only while they stay the same.
+func (r *request) encodeIntention() string {
+	fields := maps.Clone(r.PostForm)
+	maps.DeleteFunc(fields, func(name string, _ []string) bool { return name == "confirmed" || strings.HasPrefix(name, seenPrefix) })
+	return url.Values.Encode(fields)
+}
+
+// refuseField returns an error that the page shows beside a field.
+func refuseField(field, rule string) error { return &groupinfo.FieldError{Field: field, Rule: rule} }
+
+// queryText returns a parameter of the address without the spaces around it.
+func (r *request) queryText(name string) string { return strings.TrimSpace(r.URL.Query().Get(name)) }

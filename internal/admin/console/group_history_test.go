@@ -26,7 +26,7 @@ func (a *api) describeHistory() *pb.InspectGroupResponse {
 func (*api) CopyHistory(req *pb.CopyHistoryRequest, stream grpc.ServerStreamingServer[pb.CopyHistoryResponse]) error {
 	age := time.Since(req.GetSince().AsTime()).Round(time.Hour)
 	warning := "to " + req.GetTo() + " " + req.GetMessageTopic() + " " + age.String()
-	effect := &pb.Effect{Counts: map[string]uint64{"messages_copied": 2}, Warnings: []string{warning}}
+	effect := &pb.Effect{Counts: map[string]uint64{"messages_copied": 2}, Warnings: []string{warning}, DryRun: req.GetDryRun()}
 	result := &pb.CopyHistoryResult{Effect: effect, Failures: []*pb.NodeFailure{{Node: "n2", Message: "down"}}}
 	return stream.Send(&pb.CopyHistoryResponse{Event: &pb.CopyHistoryResponse_Result{Result: result}})
 }
@@ -53,10 +53,13 @@ func TestPagesOfAHistory(t *testing.T) {
 		}
 	}
 
-	form := url.Values{"name": {"history"}, "to": {"billing"}, "since": {"3d"}, "message_topic": {"a/#"}}
+	form := url.Values{
+		"name": {"<h>"}, "topic": {"<h>"}, "mountpoint": {"<h>"}, "from": {Path + "group?name=history"},
+		"to": {"billing"}, "since": {"3d"}, "message_topic": {"a/#"},
+	}
 	_, page = v.post("group/copy", form)
-	expectOnPage(t, page, "has received 2 messages", "incomplete on n2", "To billing a/# 72h0m0s")
+	expectOnPage(t, page, "2 messages were copied", "incomplete on n2", "To billing a/# 72h0m0s")
 	form.Set("dry_run", "1")
 	_, page = v.post("group/copy", form)
-	expectOnPage(t, page, "would receive 2 messages")
+	expectOnPage(t, page, "2 messages would be copied", `value="3d"`)
 }

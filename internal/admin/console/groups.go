@@ -8,9 +8,9 @@ import (
 	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/display"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
-	"github.com/mqadmin/mqadmin/internal/admin/remedy"
 )
 
 // groupsPage is a page of the list of groups.
@@ -18,16 +18,15 @@ type groupsPage struct {
 	*pb.ShowGroupsResponse
 	Search      string
 	First, Next string
-	Done        string
 }
 
 func (s *Console) groups(r *request) error {
 	q := r.URL.Query()
-	resp, err := pb.NewGroupServiceClient(r.conn).ShowGroups(r.Context(), &pb.ShowGroupsRequest{Name: q.Get("q"), Limit: pageRows, PageToken: q.Get("page")})
+	resp, err := pb.NewGroupServiceClient(r.conn).ShowGroups(r.Context(), &pb.ShowGroupsRequest{Name: r.queryText("q"), Limit: pageRows, PageToken: q.Get("page")})
 	if err != nil {
 		return err
 	}
-	p := groupsPage{ShowGroupsResponse: resp, Search: q.Get("q"), Done: done[q.Get("done")]}
+	p := groupsPage{ShowGroupsResponse: resp, Search: r.queryText("q")}
 	p.First, p.Next = linkPages("groups", q.Get("page"), resp.GetNextPageToken(), "q", p.Search)
 	s.render(r, http.StatusOK, "groups", "Groups", p)
 	return nil
@@ -41,7 +40,8 @@ type groupPage struct {
 	Filter, Shown letterFilter
 	// First and Next are other pages of the dead letters.
 	First, Next string
-	Done        string
+	// Mistake says why the filter was refused.
+	Mistake string
 	// Range, Charts, Start and Step are as in overviewPage.
 	Range       timeRange
 	Charts      []chart
@@ -73,14 +73,15 @@ func groupURL(g groupspec.Named) string { return pageURL("group", listGroupParam
 func (s *Console) group(r *request) error {
 	q, service := r.URL.Query(), pb.NewGroupServiceClient(r.conn)
 	req := &pb.InspectGroupRequest{Name: q.Get("name"), Topic: q.Get("topic"), Mountpoint: q.Get("mountpoint"), History: true}
+	now := time.Now() // before the dead letters are counted, so that the count includes all earlier ones
 	resp, err := service.InspectGroup(r.Context(), req)
 	if err != nil {
 		return err
 	}
-	p := groupPage{InspectGroupResponse: resp, Done: done[q.Get("done")], Filter: readLetterFilter(q)}
-	p.drawCharts(time.Now())
+	p := groupPage{InspectGroupResponse: resp, Filter: readLetterFilter(r.queryText)}
+	p.drawCharts(now)
 	if resp.GetGroup().GetDeadLetters() > 0 {
-		if err := p.loadDeadLetters(r, req); err != nil {
+		if p.Mistake, err = separateMistake(p.loadDeadLetters(r, req, now)); err != nil {
 			return err
 		}
 	}
@@ -88,7 +89,7 @@ func (s *Console) group(r *request) error {
 	if p.IsHistory() {
 		page = "group_history"
 	}
-	s.render(r, http.StatusOK, page, name(req.GetName()), p)
+	s.render(r, http.StatusOK, page, display.Name(req.GetName()), p)
 	return nil
 }
 
@@ -125,91 +126,28 @@ func (r *request) readGroup() (name, topic, mountpoint string) {
 	return r.formText("name"), r.formText("topic"), r.formText("mountpoint")
 }
 
-func (s *Console) pauseGroup(r *request) error {
-	isPaused, doneKey := r.PostForm.Has("paused"), "group-resumed"
-	if isPaused {
-		doneKey = "group-paused"
-	}
-	req := &pb.SetGroupRequest{Settings: &pb.GroupSettings{Paused: &isPaused}}
+func pauseGroup(r *request) (any, error) {
+	req := &pb.SetGroupRequest{Settings: &pb.GroupSettings{Paused: new(r.PostForm.Has("paused"))}}
 	req.Name, req.Topic, req.Mountpoint = r.readGroup()
-	resp, err := pb.NewGroupServiceClient(r.conn).SetGroup(r.Context(), req)
-	if err != nil {
-		return err
-	}
-	return s.confirm(r, groupURL(req), doneKey, resp.GetEffect().GetWarnings())
+	return pb.NewGroupServiceClient(r.conn).SetGroup(r.Context(), req)
 }
 
-func (s *Console) purgeGroup(r *request) error {
+func purgeGroup(r *request) (any, error) {
 	req := &pb.PurgeGroupRequest{}
 	req.Name, req.Topic, req.Mountpoint = r.readGroup()
-	resp, err := pb.NewGroupServiceClient(r.conn).PurgeGroup(r.Context(), req)
-	if err != nil {
-		return err
-	}
-	return s.confirmOnNodes(r, groupURL(req), "group-purged", resp.GetEffect(), resp.GetFailures())
+	return pb.NewGroupServiceClient(r.conn).PurgeGroup(r.Context(), req)
 }
 
-func (s *Console) moveJobs(r *request) error {
+func moveJobs(r *request) (any, error) {
 	req := &pb.MoveJobsRequest{To: r.formText("to"), ToTopic: r.formText("to_topic")}
 	req.Name, req.Topic, req.Mountpoint = r.readGroup()
-	r.removeDeadlines()
-	resp, err := pb.NewGroupServiceClient(r.conn).MoveJobs(r.Context(), req)
-	if err != nil {
-		return err
-	}
-	return s.confirmOnNodes(r, groupURL(req), "jobs-moved", resp.GetEffect(), resp.GetFailures())
+	return pb.NewGroupServiceClient(r.conn).MoveJobs(r.Context(), req)
 }
 
-func (s *Console) releaseJobs(r *request) error {
+func releaseJobs(r *request) (any, error) {
 	req := &pb.ReleaseJobsRequest{ClientId: r.formText("client_id")}
 	req.Name, req.Topic, req.Mountpoint = r.readGroup()
-	resp, err := pb.NewGroupServiceClient(r.conn).ReleaseJobs(r.Context(), req)
-	if err != nil {
-		return err
-	}
-	return s.confirmOnNodes(r, groupURL(req), "jobs-released", resp.GetEffect(), resp.GetFailures())
-}
-
-// removeDeadlines lifts the time limits of the HTTP listener, for a call that may take minutes.
-func (r *request) removeDeadlines() {
-	control := http.NewResponseController(r.w)
-	_ = control.SetReadDeadline(time.Time{}) // a recorder has none
-	_ = control.SetWriteDeadline(time.Time{})
-}
-
-// confirmOnNodes is confirm for a change that may have failed on some nodes.
-func (s *Console) confirmOnNodes(r *request, backURL, doneKey string, effect *pb.Effect, failures []*pb.NodeFailure) error {
-	var warnings []string
-	for _, f := range failures {
-		warnings = append(warnings, "the change failed on "+f.GetNode()+": "+describeFailure(f))
-	}
-	switch {
-	case warnings != nil:
-		doneKey = "incomplete"
-	case !effect.GetChanged():
-		doneKey = "unchanged"
-	}
-	return s.confirm(r, backURL, doneKey, append(warnings, effect.GetWarnings()...))
-}
-
-func findGroupRemedy(f *pb.GroupFinding) string {
-	switch f.GetKind() {
-	case groupstats.KindFull:
-		return remedy.GroupFull
-	case groupstats.KindStalled, groupstats.KindDeadLettersFull, groupstats.KindDeadLetters:
-		return remedy.HungWorker
-	case groupstats.KindQoS0, groupstats.KindUnconfirmed:
-		return remedy.JobDone
-	case groupstats.KindSinkUnavailable, groupstats.KindFailing:
-		return remedy.SinkOutage
-	case groupstats.KindHistoryShort:
-		return remedy.ShortHistory
-	case groupstats.KindRetired:
-		return remedy.RetiredGroup
-	case groupstats.KindHeld, groupstats.KindWaitsForNode:
-		return remedy.Waits
-	}
-	return remedy.Backlog
+	return pb.NewGroupServiceClient(r.conn).ReleaseJobs(r.Context(), req)
 }
 
 // classifyGroup returns the CSS class of a group's state.

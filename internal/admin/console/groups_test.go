@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
 )
@@ -38,7 +40,7 @@ func (a *api) ShowDeadLetters(context.Context, *pb.ShowDeadLettersRequest) (*pb.
 		ContentType: &a.id, ResponseTopic: a.id, CorrelationData: []byte(a.id), UserProperties: []*pb.UserProperty{{Name: a.id, Value: a.id}},
 	}
 	return &pb.ShowDeadLettersResponse{DeadLetters: []*pb.GroupJob{
-		{Id: "1", Topic: a.id, Member: a.id, Payload: []byte(a.id), Reason: "rejected", Code: 0x80, Properties: properties},
+		{Id: "1", Topic: a.id, Member: a.id, Payload: []byte(a.id), Error: a.id, DeadAt: timestamppb.Now(), Reason: "rejected", Code: 0x80, Properties: properties},
 	}}, nil
 }
 
@@ -71,8 +73,8 @@ func TestReplayKeepsTheSelectionOfThePage(t *testing.T) {
 		t.Fatalf("got %v", a.replayed)
 	}
 	req := a.replayed[0]
-	isFixed := req.GetSince() != nil && !req.GetSince().AsTime().After(shown.Add(-time.Hour))
-	if req.GetReason() != "rejected" || req.GetOutcome() != "failed" || req.GetMessageTopic() != "a/#" || !isFixed || req.Id != nil || req.GetUntil() != nil {
+	isFixed := req.GetSince() != nil && !req.GetSince().AsTime().After(shown.Add(-time.Hour)) && !req.GetUntil().AsTime().After(shown)
+	if req.GetReason() != "rejected" || req.GetOutcome() != "failed" || req.GetMessageTopic() != "a/#" || !isFixed || req.Id != nil {
 		t.Errorf("got %v", req)
 	}
 }

@@ -127,14 +127,3 @@ func (s samples) rate(from, to float64) float64 {
 	}
 	return (s.at(to) - s.at(from)) / (to - from)
 }
-
-// countRecent returns by how much a counter has grown in the last period of a history.
-func countRecent(h *pb.MetricHistory, metric string, period time.Duration) int64 {
-	for _, series := range h.GetSeries() {
-		if series.GetName() == metric && len(h.GetTimes()) > 0 && len(series.GetValues()) == len(h.GetTimes()) {
-			s := samplesOf(series, h.GetTimes())
-			return int64(math.Round(s.at(0) - s.at(max(-period.Seconds(), s.times[0]))))
-		}
-	}
-	return 0
-}

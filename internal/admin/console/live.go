@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+
+	"github.com/mqadmin/mqadmin/internal/admin/fanout"
 )
 
 // This file passes a stream of the admin API on to a page. The page's script sends a form, so the request has the same checks as
@@ -21,7 +23,7 @@ const (
 	updateInterval = 200 * time.Millisecond
 	rowsPerUpdate  = 100
 	// heartbeatInterval is the longest silence, so that proxies keep the connection and the page notices a broken one.
-	heartbeatInterval = 10 * time.Second
+	heartbeatInterval = 4 * time.Second
 	// updateTimeout is how long a browser may take to accept an update.
 	updateTimeout = 30 * time.Second
 	// livePayload is how many bytes of a payload a live table shows.
@@ -93,7 +95,7 @@ func (t liveTable[Response, Row]) serve(s *Console, r *request) error {
 	var pending pendingRows[Row]
 	pending.add(t.convert(first))
 	ended := make(chan error, 1)
-	receiving.Go(func() { ended <- receiveAll(stream, nil, func(resp *Response) { pending.add(t.convert(resp)) }) })
+	receiving.Go(func() { ended <- fanout.ReceiveAll(stream, nil, func(resp *Response) { pending.add(t.convert(resp)) }) })
 	if err := t.sendUpdates(s, r, &pending, ended); err != nil {
 		s.Logger.Debug("a live page of the console has stopped", "page", t.page, "error", err)
 	}
@@ -124,7 +126,7 @@ func (t liveTable[Response, Row]) sendUpdates(s *Console, r *request, pending *p
 		select {
 		case <-tick.C:
 		case err := <-ended: // also when the browser has disconnected
-			update = liveUpdate{Error: name(sentence(messageOf(err))), IsLast: true}
+			update = liveUpdate{Error: describeError(err), IsLast: true}
 		}
 	}
 }

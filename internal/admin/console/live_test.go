@@ -20,6 +20,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/display"
 	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 )
 
@@ -74,7 +75,7 @@ func TestLiveRowsKeepStrangeNamesAsText(t *testing.T) {
 		for _, path := range streamPaths() {
 			rows, last := enter(t, newConsole(&api{id: id}, keyRing(), 1), "boss").stream(path, url.Values{"rate": {"100"}})
 			text := ownTags.ReplaceAllString(rows, "")
-			if strings.ContainsAny(text, "<>\u202e") || strings.Count(html.UnescapeString(text), name(id)) < 2 || !last.IsLast || last.Error != "" {
+			if strings.ContainsAny(text, "<>\u202e") || strings.Count(html.UnescapeString(text), display.Name(id)) < 2 || !last.IsLast || last.Error != "" {
 				t.Errorf("%q in %s: %+v after %s", id, path, last, rows)
 			}
 		}

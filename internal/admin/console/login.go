@@ -15,6 +15,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin"
+	"github.com/mqadmin/mqadmin/internal/admin/fanout"
 	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 )
 
@@ -172,7 +173,7 @@ func (s *Console) logout(r *request) error {
 	s.setCookie(r.w, r.Request, "", -1)
 	s.endLinkLogin(r.Request)
 	if login, ok := s.loginOf(r.Request); ok {
-		ctx, cancel := context.WithTimeout(r.Context(), memberTimeout)
+		ctx, cancel := context.WithTimeout(r.Context(), fanout.NodeTimeout)
 		defer cancel()
 		if err := s.Keys.LogOut(ctx, login); err != nil {
 			s.writeLogin(r.w, r.Request, http.StatusServiceUnavailable, loginPage{Path, "This browser is logged out, but the cluster could not record the logout: " +

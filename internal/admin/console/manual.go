@@ -4,8 +4,8 @@ import (
 	"html/template"
 	"net/http"
 	"net/url"
-	"strings"
 
+	"github.com/mqadmin/mqadmin/internal/admin/display"
 	"github.com/mqadmin/mqadmin/internal/admin/manual"
 )
 
@@ -59,7 +59,7 @@ func listManualChapters(currentPage string) (chapters []manualChapter) {
 
 // manualIndex shows the index, or the sections that match the parameter q.
 func (s *Console) manualIndex(r *request) error {
-	p := manualPage{Chapters: listManualChapters(""), Query: strings.TrimSpace(r.URL.Query().Get("q"))}
+	p := manualPage{Chapters: listManualChapters(""), Query: r.queryText("q")}
 	hits, total := manual.Search(p.Query, manualHits)
 	for _, hit := range hits {
 		p.Hits = append(p.Hits, manualHit{hit, manualURL(hit.Reference)})
@@ -73,7 +73,7 @@ func (s *Console) manual(r *request) error {
 	page := r.PathValue("page")
 	d, err := manual.Open(manual.Reference{Page: page})
 	if err != nil {
-		s.fail(r, http.StatusNotFound, name(sentence(err.Error())))
+		s.fail(r, http.StatusNotFound, display.Name(sentence(err.Error())))
 		return nil //nolint:nilerr // the page shows the error
 	}
 	title := d.Text(d.Blocks[0])

@@ -5,16 +5,16 @@ import (
 	"context"
 	"net/http"
 	"slices"
-	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/doctor"
+	"github.com/mqadmin/mqadmin/internal/admin/fanout"
 )
 
 // nodePage is the cluster, member by member.
 type nodePage struct {
 	Cluster *pb.ShowClusterResponse
 	Nodes   []node
-	Done    string
 }
 
 // node is a member with its own description.
@@ -35,7 +35,7 @@ type facts struct {
 	Spooled      int64
 	Links        []link
 	Listeners    []*pb.Listener
-	Certificates []certificate
+	Certificates []doctor.Certificate
 }
 
 // DiskUsed returns the used space of the disk, by the broker and other programs.
@@ -47,33 +47,6 @@ type link struct {
 	// Delay is in microseconds, 0 if none was measured; Waiting are bytes.
 	Delay, Waiting int64
 }
-
-// certificate is one of a node's certificates.
-type certificate struct {
-	*pb.Certificate
-	// listFault is set if the row stands for a revocation list with a problem.
-	listFault *problem
-	// Bad is the error of a certificate that cannot be used.
-	Bad string
-}
-
-// Ends is when it expires.
-func (c certificate) Ends() time.Time { return c.GetNotAfter().AsTime() }
-
-// DaysLeft is how many whole days it is valid for, less than 0 if it has expired.
-func (c certificate) DaysLeft() int64 {
-	left := time.Until(c.Ends())
-	if left < 0 {
-		return -1
-	}
-	return int64(left / (24 * time.Hour))
-}
-
-// soon is how many days before its end a certificate is a problem.
-const soon = 30
-
-// IsEnding reports whether it should be renewed.
-func (c certificate) IsEnding() bool { return c.DaysLeft() < soon }
 
 // factMetrics are the metrics that facts are made of.
 func factMetrics() []string {
@@ -125,13 +98,13 @@ func (s *Console) nodes(r *request) error {
 	if err != nil {
 		return err
 	}
-	p := nodePage{Cluster: view, Done: done[r.URL.Query().Get("done")]}
-	answers := askAll(r.Context(), running, func(ctx context.Context, name string) (facts, error) { return s.factsOf(ctx, r, name) })
+	p := nodePage{Cluster: view}
+	answers := fanout.AskEach(r.Context(), running, func(ctx context.Context, name string) (facts, error) { return s.factsOf(ctx, r, name) })
 	for _, m := range view.GetMembers() {
 		n := node{Member: m, Away: true}
 		for _, a := range answers {
 			if a.Node == m.GetNode() {
-				n.facts, n.Error, n.Away = a.Value, a.Error(), false
+				n.facts, n.Error, n.Away = a.Value, describeError(a.Err), false
 			}
 		}
 		p.Nodes = append(p.Nodes, n)
@@ -151,28 +124,38 @@ func (s *Console) factsOf(ctx context.Context, r *request, name string) (f facts
 		return f, err
 	}
 	f.Listeners = list.GetListeners()
-	f.Certificates, err = s.certificatesOf(ctx, r, name)
+	f.Certificates, err = s.survey.ListCertificates(ctx, r.conn, name)
 	return f, err
 }
 
-// certificateAge is how long a page may show certificates that have been replaced: asking
-// for them reads files.
-const certificateAge = time.Minute
+// HasCopies reports whether any member keeps a second copy.
+func (p nodePage) HasCopies() bool {
+	return slices.ContainsFunc(p.Nodes, func(n node) bool { return n.GetCopyHolder() != "" })
+}
 
-// certificatesOf returns a node's certificates, and the files that cannot be read.
-func (s *Console) certificatesOf(ctx context.Context, r *request, name string) ([]certificate, error) {
-	return s.certificates.get(name, certificateAge, func() ([]certificate, error) {
-		resp, err := pb.NewTLSServiceClient(r.conn).ShowCertificates(ctx, &pb.ShowCertificatesRequest{})
-		if err != nil {
-			return nil, err
-		}
-		var out []certificate
-		for _, c := range resp.GetCertificates() {
-			out = append(out, certificate{Certificate: c})
-		}
-		for _, f := range resp.GetFailures() {
-			out = append(out, certificate{Certificate: &pb.Certificate{File: f.GetFile()}, Bad: f.GetMessage()})
-		}
-		return append(out, findFaultyLists(resp)...), nil
-	})
+// IsCopyCurrent reports whether the node's holder has all its messages.
+func (n node) IsCopyCurrent() bool {
+	return n.GetCopyState() == pb.CopyState_COPY_STATE_CURRENT && !n.GetCopyStale()
+}
+
+// CopyLabel returns the state of the node's second copy.
+func (n node) CopyLabel() string {
+	switch {
+	case n.GetCopyStale():
+		return "not in use yet"
+	case n.IsCopyCurrent() && n.Away:
+		return "serves the queues"
+	case n.IsCopyCurrent():
+		return "current"
+	case n.GetCopyState() == pb.CopyState_COPY_STATE_HOLDER_DOWN:
+		return "holder down"
+	case n.Away:
+		return "behind"
+	}
+	return "catching up"
+}
+
+// HasZones reports whether any member has a cluster.zone.
+func (p nodePage) HasZones() bool {
+	return slices.ContainsFunc(p.Nodes, func(n node) bool { return n.GetZone() != "" })
 }

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"crypto/rand"
 	"io"
 	"net/http"
 	"net/url"
@@ -18,45 +19,49 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 )
 
-// post sends a form with a valid token, and returns the status and either the target of the redirect or the page.
+// post sends a form with a valid token, and returns the status and the page.
 func (v *visitor) post(path string, form url.Values) (int, string) {
 	v.t.Helper()
 	form.Set("token", v.token("bans"))
+	form.Set("seen_nonce", rand.Text())
 	resp := v.send(http.MethodPost, Path+path, form)
 	b, err := io.ReadAll(resp.Body)
 	if err != nil {
 		v.t.Fatal(err)
 	}
-	return resp.StatusCode, resp.Header.Get("Location") + string(b)
+	return resp.StatusCode, string(b)
 }
+
+// changedNothing is the result of a call for which the fake API counts nothing.
+const changedNothing = "Nothing was changed."
 
 func TestFormsCallTheAPI(t *testing.T) {
 	for _, tc := range []struct {
 		path, form, result string
 		want               proto.Message // nil if the API must not be called
 	}{
-		{"users/add", "name=ann&password=p", "user?name=ann&done=user-added", &pb.AddUserRequest{Name: "ann", Password: "p"}},
-		{"users/set", "name=ann&client=ann-*", "done=unchanged", &pb.SetUserRequest{Name: "ann", ClientId: "ann-*"}},
-		{"users/password", "name=ann&password=p", "done=unchanged", &pb.SetPasswordRequest{Name: "ann", Password: "p"}},
+		{"users/add", "name=ann&password=p", `data-url="/console/user?name=ann"`, &pb.AddUserRequest{Name: "ann", Password: "p"}},
+		{"users/set", "name=ann&client_id=ann-*", changedNothing, &pb.SetUserRequest{Name: "ann", ClientId: "ann-*"}},
+		{"users/password", "name=ann&password=p", changedNothing, &pb.SetPasswordRequest{Name: "ann", Password: "p"}},
 		{"users/delete", "name64=YQpi", "The plugin is turned off.", &pb.DeleteUserRequest{Name: "a\nb"}},
 		{
-			"permissions/add", "user=ann&topic=a/%23&access=read&from=user", "user?name=ann&done=rule-added",
+			"permissions/add", "user=ann&topic=a/%23&access=read", changedNothing,
 			&pb.AddRuleRequest{User: "ann", Topic: "a/#", Access: "read"},
 		},
-		{"permissions/add", "topic=a&access=read", "permissions?done=", &pb.AddRuleRequest{Topic: "a", Access: "read"}},
-		{"permissions/add", "all=1&topic=a&access=read", "permissions?done=", &pb.AddRuleRequest{AllClients: true, Topic: "a", Access: "read"}},
-		{"permissions/delete", "topic=a", "done=rule-deleted", &pb.DeleteRuleRequest{AllClients: true, Topic: "a"}},
+		{"permissions/add", "topic=a&access=read", changedNothing, &pb.AddRuleRequest{Topic: "a", Access: "read"}},
+		{"permissions/add", "all=1&topic=a&access=read", changedNothing, &pb.AddRuleRequest{AllClients: true, Topic: "a", Access: "read"}},
+		{"permissions/delete", "topic=a", changedNothing, &pb.DeleteRuleRequest{AllClients: true, Topic: "a"}},
 		{"keys/create", "name=ci&role=viewer&life=never", "the-secret", &pb.CreateApiKeyRequest{Name: "ci", KeyRole: "viewer"}},
-		{"keys/create", "life=never", "Choose a role", nil},
-		{"keys/revoke", "id=ab&scope=metrics", "done=key-revoked", &pb.DeleteApiKeyRequest{Key: "ab", Scope: "metrics"}},
-		{"bridges/stop", "name=b&node=n1", "done=bridge-stopped", &pb.StopBridgeRequest{Name: "b"}},
-		{"bridges/start", "name=b&node=n1", "done=bridge-started", &pb.StartBridgeRequest{Name: "b"}},
+		{"keys/create", "life=never", "must be chosen", nil},
+		{"keys/revoke", "id=ab&scope=metrics", changedNothing, &pb.DeleteApiKeyRequest{Key: "ab", Scope: "metrics"}},
+		{"bridges/stop", "name=b&node=n1", changedNothing, &pb.StopBridgeRequest{Name: "b"}},
+		{"bridges/start", "name=b&node=n1", changedNothing, &pb.StartBridgeRequest{Name: "b"}},
 		{"settings/set", "key=k&value=5", "n2 is unreachable", &pb.SetSettingsRequest{Changes: []*pb.SettingChange{{Key: "k", Value: "5"}}, All: true}},
-		{"settings/set", "key=k&value=5&node=n1", "done=setting-set", &pb.SetSettingsRequest{Changes: []*pb.SettingChange{{Key: "k", Value: "5"}}, Node: "n1"}},
-		{"settings/reset", "key=k", "done=setting-reset", &pb.ResetSettingsRequest{Key: "k", All: true}},
-		{"settings/reset", "", "name of the setting is missing", nil},
+		{"settings/set", "key=k&value=5&node=n1", changedNothing, &pb.SetSettingsRequest{Changes: []*pb.SettingChange{{Key: "k", Value: "5"}}, Node: "n1"}},
+		{"settings/reset", "key=k", changedNothing, &pb.ResetSettingsRequest{Key: "k", All: true}},
+		{"settings/reset", "", "of the setting is missing", nil},
 		{"messages/publish", "topic=t&payload=p&qos=2&retain=1", "was published", &pb.PublishMessageRequest{Topic: "t", Payload: []byte("p"), Qos: 2, Retain: true}},
-		{"messages/publish", "topic=t&qos=x", "The QoS must be", nil},
+		{"messages/publish", "topic=t&qos=x", "must be 0, 1 or 2", nil},
 		{"messages/subscribe", "filter=t", "isLast", &pb.WatchMessagesRequest{Topic: "t"}},
 		{"trace/client", "id=c&mountpoint=m&rate=100", "isLast", &pb.TraceClientRequest{
 			ClientId: "c", Mountpoint: "m", RateMax: 100, RateInterval: durationpb.New(time.Second), TruncPayload: new(uint32(livePayload)),
@@ -90,19 +95,16 @@ func TestViewersSeeNoFormsThatChangeAnything(t *testing.T) {
 func TestSelectedClients(t *testing.T) {
 	a := &api{id: "c1"}
 	v := enter(t, newConsole(a, keyRing(), 1), "boss")
-	form := url.Values{"client": {clientQuery("m", "a\nb"), clientQuery("", "c1")}, "back": {Path + "clients?node=n1"}}
-	_, target := v.post("clients/disconnect", form)
-	if _, text := v.page(strings.TrimPrefix(target, Path)); !strings.Contains(target, "node=n1") || !strings.Contains(text, "Disconnected 2 clients.") {
-		t.Errorf("%s: %s", target, text)
-	}
+	form := url.Values{"client": {clientQuery("m", "a\nb"), clientQuery("", "c1")}, "from": {Path + "clients?node=n1"}}
+	_, page := v.post("clients/disconnect", form)
+	expectOnPage(t, page, `data-url="/console/clients?node=n1"`, "2 connections were closed.")
 	if len(a.ended) != 2 || a.ended[0].GetClientId() != "a\nb" || a.ended[0].GetMountpoint() != "m" || a.ended[0].GetCleanup() {
 		t.Errorf("%v", a.ended)
 	}
 	form.Set("cleanup", "1")
-	form.Set("back", "https://example.org/console/")
-	if _, target := v.post("clients/disconnect", form); target != Path+"?deleted=2" || !a.ended[2].GetCleanup() {
-		t.Errorf("%s, %v", target, a.ended)
-	}
+	form.Set("from", "https://example.org/console/")
+	_, page = v.post("clients/disconnect", form)
+	expectOnPage(t, page, `data-url="/console/"`, "2 sessions were deleted.")
 	if code, _ := v.post("clients/disconnect", url.Values{}); code != http.StatusBadRequest {
 		t.Errorf("%d without a selection", code)
 	}
@@ -119,38 +121,6 @@ func TestTotalOfClients(t *testing.T) {
 	a.isCountSlow = true
 	if _, text := v.page("clients?state=online"); !strings.Contains(text, "More than 1 matching client") || !strings.Contains(text, "count=all") {
 		t.Error(text)
-	}
-}
-
-func TestProblemsAreSortedBySeverityAndAmount(t *testing.T) {
-	node := func(name, metric string, n int64) answer[state] {
-		h := history(pb.MetricType_METRIC_TYPE_COUNTER, 0, n)
-		h.Series[0].Name = metric
-		return answer[state]{Node: name, Value: state{history: h}}
-	}
-	view := &pb.ShowClusterResponse{Members: []*pb.Member{{Node: "cordoned", Running: true, Cordoned: true}, {Node: "down"}, {Node: "few", Running: true}}}
-	list := problemsOf(view, []answer[state]{node("refusing", refusedMetric, 1000), node("few", droppedMetric, 2), node("many", droppedMetric, 402)}, nil)
-	var got []string
-	for _, p := range list {
-		got = append(got, strings.Fields(p.Text)[0])
-	}
-	if want := []string{"The", "down", "many", "few", "refusing", "cordoned"}; !slices.Equal(got, want) || list.Summary() != "2 critical problems and 4 warnings" {
-		t.Errorf("%v: %s", got, list.Summary())
-	}
-}
-
-func TestBridgeThatForwardsNothingIsAProblem(t *testing.T) {
-	for bridgeState, want := range map[string]string{
-		"connecting": "The bridge hq on n1 is not connected to hq:1883", "waiting": "The bridge hq on n1 is not connected to hq:1883",
-		"stalled": "The bridge hq on n1 cannot exchange messages with hq:1883", "connected": "", "standby": "", "stopped": "",
-	} {
-		var got string
-		for _, p := range (state{bridges: []*pb.Bridge{{Name: "hq", Endpoint: "hq:1883", State: bridgeState}}}).problems("n1") {
-			got += p.Text
-		}
-		if got != want {
-			t.Errorf("%s: got %q, want %q", bridgeState, got, want)
-		}
 	}
 }
 

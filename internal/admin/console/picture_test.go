@@ -3,6 +3,7 @@ package console
 import (
 	"net/http/httptest"
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/mqadmin/mqadmin/internal/test/browser"
@@ -35,6 +36,33 @@ func TestSystemPicturesOfDocs(t *testing.T) {
 		}
 		if info, err := os.Stat(browser.FigureFile(p.name)); err != nil || info.Size() > 100<<10 {
 			t.Errorf("the picture %s is missing or larger than 100 KiB: %v", p.name, err)
+		}
+	}
+}
+
+func TestSystemEveryPageWorksOnAPhoneAndWithTheKeyboard(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts a browser")
+	}
+	c := newConsole(&api{id: strings.Repeat("a-long-name", 8)}, keyRing(), 1)
+	c.IsOpen = true
+	srv := httptest.NewServer(c)
+	t.Cleanup(srv.Close)
+	b := browser.Start(t, srv.URL+Path)
+	const listUnreachable = `{
+		for (const question of document.querySelectorAll('details')) question.open = true;
+		const controls = [...document.querySelectorAll('a, button, input, select, textarea, summary')].filter((c) => c.checkVisibility() && !c.disabled);
+		const hasName = (c) => c.innerText || c.ariaLabel || c.labels?.length;
+		controls.filter((c) => (c.focus(), c.tabIndex !== 0 || document.activeElement !== c || !hasName(c))).map((c) => c.outerHTML);
+	}`
+	for _, screen := range []browser.Screen{{Name: "phone", Width: 360, Scheme: "light"}, {Name: "dark", Width: 1280, Scheme: "dark"}} {
+		b.Use(screen)
+		for _, path := range append(everyPage(), "manual", "manual/console") {
+			b.Open(path, "main")
+			if controls := browser.Value[[]string](b, listUnreachable); len(controls) > 0 {
+				t.Errorf("%s has controls without a name, or which the keyboard does not reach: %.200q", path, controls)
+			}
+			b.CheckLayout(path, screen)
 		}
 	}
 }

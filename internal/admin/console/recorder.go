@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/fanout"
 )
 
 // saveInterval is how much of its own history the console's node can lose in a crash. The other nodes report theirs again.
@@ -87,7 +88,7 @@ func (c *Recorder) poll(ctx context.Context, conn grpc.ClientConnInterface) {
 	}
 	now := time.Now()
 	histories := map[string]*pb.MetricHistory{}
-	for _, a := range askAll(ctx, running, func(ctx context.Context, _ string) (*pb.ShowMetricsResponse, error) {
+	for _, a := range fanout.AskEach(ctx, running, func(ctx context.Context, _ string) (*pb.ShowMetricsResponse, error) {
 		return pb.NewMetricsServiceClient(conn).ShowMetrics(ctx, &pb.ShowMetricsRequest{Names: []string{clientsMetric}, History: true})
 	}) {
 		histories[a.Node] = a.Value.GetHistory()

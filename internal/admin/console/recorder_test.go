@@ -79,9 +79,6 @@ func TestRatesOfCounters(t *testing.T) {
 	c, h := newRecorder(&memoryFile{}), history(pb.MetricType_METRIC_TYPE_COUNTER, 100, 200, 400, 50, 50) // it was reset
 	c.record(endOfStep(4), histories{"n1": h})
 	expectTotals(t, c.read(twoNodes(), chooseRange("1h", 0), endOfStep(4)), -1, 10, 20, 5, 0)
-	if recent, all := countRecent(h, "m", 2*chartStep), countRecent(h, "m", time.Hour); recent != 50 || all != 350 {
-		t.Errorf("%d in the last two steps, %d in all", recent, all)
-	}
 }
 
 func TestChartsKeepThePastOfANodeThatDiesAndRestarts(t *testing.T) {

@@ -2,21 +2,26 @@ package console
 
 import (
 	"bytes"
+	"crypto/rand"
 	"crypto/sha256"
 	"embed"
 	"encoding/hex"
+	"errors"
 	"html/template"
 	"mime"
 	"net/http"
-	"net/url"
 	"path"
 	"strings"
 	"sync"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin"
+	"github.com/mqadmin/mqadmin/internal/admin/display"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
 
 //go:embed assets
@@ -49,7 +54,7 @@ func serveAsset(w http.ResponseWriter, r *http.Request) {
 
 // pages are the templates by name, each in the layout. Each is parsed at its first use, because parsing all would delay every start.
 var pages = parsePages(
-	"login", "error", "result", "overview", "clients", "client", "topics", "messages", "nodes", "bridges", "losses", "events",
+	"login", "error", "payload", "overview", "clients", "client", "topics", "messages", "nodes", "bridges", "losses", "events",
 	"trace-client", "trace-topic", "unmatched", "sink",
 	"users", "user", "permissions", "keys", "bans", "settings", "setting", "audit", "groups", "group", "group_history", "declaration", "manual",
 )
@@ -75,6 +80,11 @@ type layout struct {
 	IsOpen           bool
 	CanAct, CanAdmin bool
 	Token            string
+	// URL is the address of the page. Nonce tells its forms from those of an earlier visit.
+	URL, Nonce string
+	Time       time.Time
+	// Result is nil unless the page answers a form.
+	Result *result
 	// Body is the data of the page's own template.
 	Body any
 }
@@ -83,13 +93,18 @@ type layout struct {
 func (s *Console) render(r *request, code int, name, title string, body any) {
 	l := layout{
 		Title: title, Page: name, User: r.id.Name, IsOpen: s.IsOpen, Token: r.token, Body: body,
+		URL: r.URL.RequestURI(), Nonce: rand.Text(), Time: time.Now(),
 		CanAct: r.id.Role >= pb.Role_ROLE_OPERATOR, CanAdmin: r.id.Role >= pb.Role_ROLE_ADMIN,
 	}
 	if r.id.Role != pb.Role_ROLE_UNSPECIFIED {
 		l.Role = strings.ToLower(strings.TrimPrefix(r.id.Role.String(), "ROLE_"))
 	}
+	l.Result, _ = r.Context().Value(resultKey{}).(*result)
 	b := pageBuffer{err: r.Context().Err}
 	err := pages[name]().Execute(&b, l)
+	if err == nil && l.Result != nil {
+		code, err = statusOfError(l.Result.err), l.Result.restoreForm(&b.page, r.PostForm)
+	}
 	if b.err() != nil {
 		panic(http.ErrAbortHandler) // a browser that still reads must not take an incomplete page for the whole
 	}
@@ -117,16 +132,9 @@ func (b *pageBuffer) Write(p []byte) (int, error) {
 	return b.page.Write(p)
 }
 
-// errorPage says why a request failed. Back is the page with the form that was sent, if there was one.
-type errorPage struct{ Text, Back string }
-
 // fail shows that a request cannot be served.
 func (s *Console) fail(r *request, code int, text string) {
-	p := errorPage{Text: text}
-	if from, err := url.Parse(r.Referer()); err == nil && r.Method == http.MethodPost {
-		p.Back = ownPage(from.RequestURI())
-	}
-	s.render(r, code, "error", http.StatusText(code), p)
+	s.render(r, code, "error", http.StatusText(code), text)
 }
 
 // statusOf maps errors of the admin API to the HTTP status. All others are 500.
@@ -135,11 +143,14 @@ var statusOf = map[codes.Code]int{
 	codes.NotFound: http.StatusNotFound, codes.FailedPrecondition: http.StatusConflict, codes.Aborted: http.StatusConflict,
 	codes.AlreadyExists: http.StatusConflict, codes.Unimplemented: http.StatusNotImplemented,
 	codes.ResourceExhausted: http.StatusTooManyRequests, codes.Unavailable: http.StatusServiceUnavailable,
-	codes.DeadlineExceeded: http.StatusGatewayTimeout,
+	codes.DeadlineExceeded: http.StatusGatewayTimeout, admin.AboveCeiling: http.StatusConflict, codes.OK: http.StatusOK,
 }
 
-// statusOfError is the HTTP status of an error of the admin API.
+// statusOfError is the HTTP status of an error of the admin API or of a form.
 func statusOfError(err error) int {
+	if _, isMistake := errors.AsType[*groupinfo.FieldError](err); isMistake {
+		return http.StatusBadRequest
+	}
 	if code, ok := statusOf[status.Code(err)]; ok {
 		return code
 	}
@@ -149,18 +160,21 @@ func statusOfError(err error) int {
 // messageOf is the text of an error of the admin API; empty for none.
 func messageOf(err error) string { return status.Convert(err).Message() }
 
+// describeError returns the text of an error for a page; empty for none.
+func describeError(err error) string { return display.Name(sentence(messageOf(err))) }
+
 // separateMistake returns the text of an error that the user's input has caused, so that the page can show it next to
 // the form. It returns any other error unchanged.
 func separateMistake(err error) (string, error) {
-	if status.Code(err) == codes.InvalidArgument {
-		return name(sentence(messageOf(err))), nil
+	if statusOfError(err) == http.StatusBadRequest {
+		return describeError(err), nil
 	}
 	return "", err
 }
 
 // explain shows an error of the admin API.
 func (s *Console) explain(r *request, err error) {
-	s.fail(r, statusOfError(err), name(sentence(messageOf(err))))
+	s.fail(r, statusOfError(err), describeError(err))
 }
 
 // sentence writes an error's text as one. A name at its beginning stays as it is.

@@ -96,7 +96,7 @@ func makeHistory(node string, ended float64) *pb.MetricHistory {
 
 func (s *sample) ShowMetrics(ctx context.Context, _ *pb.ShowMetricsRequest) (*pb.ShowMetricsResponse, error) {
 	const gib = 1 << 30
-	return &pb.ShowMetricsResponse{History: makeHistory(metadata.ValueFromIncomingContext(ctx, nodeKey)[0], 0), Metrics: []*pb.Metric{
+	return &pb.ShowMetricsResponse{History: makeHistory(metadata.ValueFromIncomingContext(ctx, "mqadmin-node")[0], 0), Metrics: []*pb.Metric{
 		{Name: "disk_size_bytes", Value: 200 * gib}, {Name: "disk_free_bytes", Value: 131 * gib}, {Name: "vm_memory_total", Value: 212 << 20},
 	}}, nil
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/display"
 )
 
 // setting is one setting on all nodes that responded.
@@ -98,7 +99,7 @@ func (s *Console) settings(r *request) error {
 	if err != nil {
 		return err
 	}
-	p := settingList{Search: strings.TrimSpace(r.URL.Query().Get("q")), Show: r.URL.Query().Get("show")}
+	p := settingList{Search: r.queryText("q"), Show: r.URL.Query().Get("show")}
 	p.Settings, p.Failures = groupSettings(resp.GetNodes())
 	p.Settings = slices.DeleteFunc(p.Settings, func(s setting) bool {
 		return !strings.Contains(strings.ToLower(s.Key), strings.ToLower(p.Search)) || p.Show == "" && s.isDefault() || p.Show == "different" && !s.Differs
@@ -110,9 +111,9 @@ func (s *Console) settings(r *request) error {
 // settingPage describes one setting.
 type settingPage struct {
 	setting
-	Nodes             []*pb.NodeSettings
-	Failures          []*pb.NodeFailure
-	Description, Done string
+	Nodes       []*pb.NodeSettings
+	Failures    []*pb.NodeFailure
+	Description string
 }
 
 // setting shows one setting on each node, with its documentation.
@@ -126,7 +127,7 @@ func (s *Console) setting(r *request) error {
 	if err != nil {
 		return err
 	}
-	p := settingPage{setting: setting{Key: key}, Nodes: resp.GetNodes(), Done: done[r.URL.Query().Get("done")]}
+	p := settingPage{setting: setting{Key: key}, Nodes: resp.GetNodes()}
 	var found []setting
 	if found, p.Failures = groupSettings(resp.GetNodes()); len(found) > 0 {
 		p.setting = found[0]
@@ -134,52 +135,20 @@ func (s *Console) setting(r *request) error {
 	for _, d := range described.GetSettings() {
 		p.Description = d.GetText()
 	}
-	s.render(r, http.StatusOK, "setting", name(key), p)
+	s.render(r, http.StatusOK, "setting", display.Name(key), p)
 	return nil
 }
 
 // changeSetting sets a value on one node, or on all nodes if the form names none.
-func (s *Console) changeSetting(r *request) error {
-	key, node := r.formText("key"), r.PostForm.Get("node")
-	resp, err := pb.NewSettingServiceClient(r.conn).SetSettings(r.Context(), &pb.SetSettingsRequest{
-		Changes: []*pb.SettingChange{{Key: key, Value: r.PostForm.Get("value")}}, Node: node, All: node == "",
-	})
-	if err != nil {
-		return err
-	}
-	return s.confirm(r, pageURL("setting", "key", key), "setting-set", listSettingWarnings(resp.GetNodes()))
+func changeSetting(r *request) (any, error) {
+	change, node := &pb.SettingChange{Key: r.formText("key"), Value: r.formText("value")}, r.formText("node")
+	return pb.NewSettingServiceClient(r.conn).SetSettings(r.Context(), &pb.SetSettingsRequest{Changes: []*pb.SettingChange{change}, Node: node, All: node == ""})
 }
 
 // resetSetting removes the run-time values of one setting from all nodes.
-func (s *Console) resetSetting(r *request) error {
-	key := r.formText("key")
-	if key == "" { // the API would reset every setting
-		s.fail(r, http.StatusBadRequest, "The name of the setting is missing.")
-		return nil
+func resetSetting(r *request) (any, error) {
+	if r.formText("key") == "" { // the API would reset every setting
+		return nil, refuseField("key", "of the setting is missing")
 	}
-	resp, err := pb.NewSettingServiceClient(r.conn).ResetSettings(r.Context(), &pb.ResetSettingsRequest{Key: key, All: true})
-	if err != nil {
-		return err
-	}
-	return s.confirm(r, pageURL("setting", "key", key), "setting-reset", listSettingWarnings(resp.GetNodes()))
-}
-
-// listSettingWarnings returns the reasons why a change is not in effect everywhere.
-func listSettingWarnings(nodes []*pb.NodeSettingsChanged) (warnings []string) {
-	for _, n := range nodes {
-		switch {
-		case n.GetUnreachable():
-			warnings = append(warnings, n.GetNode()+" is unreachable and will apply the change when it returns")
-		case n.GetError() != "":
-			warnings = append(warnings, n.GetNode()+" did not apply the change: "+n.GetError())
-		}
-		for _, c := range n.GetChanges() {
-			for _, text := range []string{c.GetWarning(), c.GetCaution()} {
-				if text != "" && !slices.Contains(warnings, text) {
-					warnings = append(warnings, text)
-				}
-			}
-		}
-	}
-	return warnings
+	return pb.NewSettingServiceClient(r.conn).ResetSettings(r.Context(), &pb.ResetSettingsRequest{Key: r.formText("key"), All: true})
 }

@@ -5,11 +5,10 @@ import (
 	"slices"
 	"strings"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/display"
 	"github.com/mqadmin/mqadmin/internal/admin/sinkspec"
 )
 
@@ -19,13 +18,8 @@ const removePrefix = "remove_"
 // sinkForm has the settings of a sink as its form shows them. It never holds a secret, so no page can show one again.
 type sinkForm struct {
 	Type string
-	// entered has the values in the form. former has those with which it was opened, whose secrets the API has masked.
-	entered, former sinkspec.Text
-}
-
-func newSinkForm(s *pb.SinkSettings) sinkForm {
-	text := *sinkspec.Format(s)
-	return sinkForm{Type: s.GetType(), entered: text, former: text}
+	// saved is empty for a new sink. The API has masked its secrets.
+	saved sinkspec.Text
 }
 
 // sinkInput is one setting in the form.
@@ -41,7 +35,7 @@ var sinkLabels = map[string]string{"url": "URL", "sql": "SQL", "ca_file": "CA fi
 func listSinkTypes() []string { return new(sinkspec.Text).Fields()[0].Words }
 
 func labelSinkType(kind string) string {
-	return cmp.Or(map[string]string{sinkspec.Postgres: "PostgreSQL", sinkspec.HTTP: "HTTP", sinkspec.Kafka: "Kafka"}[kind], name(kind))
+	return cmp.Or(map[string]string{sinkspec.Postgres: "PostgreSQL", sinkspec.HTTP: "HTTP", sinkspec.Kafka: "Kafka"}[kind], display.Name(kind))
 }
 
 // splitUsage separates a description such as "http: format of the requests" from the types that have the setting.
@@ -60,14 +54,13 @@ func (f sinkForm) Inputs() (inputs []sinkInput) {
 		sinkspec.Postgres: "postgres://user:password@host/database", sinkspec.HTTP: "https://host/path",
 		sinkspec.Kafka: "kafkas://user:password@host:9093?sasl=scram-sha-512",
 	}
-	former := f.former.Fields()
-	for i, field := range f.entered.Fields() {
+	for _, field := range f.saved.Fields() {
 		types, usage := splitUsage(field.Usage)
 		if field.Key == "type" || !slices.Contains(types, f.Type) {
 			continue
 		}
 		input := sinkInput{
-			settingInput: settingInput{Key: field.Key, Usage: capitalize(sentence(usage)), Former: *former[i].Value},
+			settingInput: settingInput{Key: field.Key, Usage: capitalize(sentence(usage)), Former: *field.Value},
 			Label:        cmp.Or(sinkLabels[field.Key], capitalize(words(field.Key))),
 			IsSecret:     field.IsSecret, IsMultiline: field.Key == "sql" || field.Key == "headers",
 		}
@@ -85,39 +78,37 @@ func (f sinkForm) Inputs() (inputs []sinkInput) {
 	return inputs
 }
 
-// readChanges returns only the settings that the user has edited, so that the form does not undo a change that was made
-// after it was opened.
-func (f *sinkForm) readChanges(r *request) (*pb.SinkSettings, error) {
-	normalize := func(s string) string { return strings.TrimSpace(strings.ReplaceAll(s, "\r\n", "\n")) }
+// readSinkChanges returns only the settings that the user has edited, so that the form does not undo a change that was made
+// after it was opened. An emptied field gets its default.
+func (r *request) readSinkChanges() (*pb.SinkSettings, error) {
+	read := func(key string) string { return strings.TrimSpace(strings.ReplaceAll(r.formText(key), "\r\n", "\n")) }
 	var changes sinkspec.Text
 	var emptied []string
-	entered := f.entered.Fields()
+	defaults := sinkspec.FormatDefaults(read("type"), r.formText("name"))
+	if read("sql") != "" {
+		defaults.Table = "" // a statement replaces the table
+	}
 	for i, field := range changes.Fields() {
-		if field.Key == "type" || !r.PostForm.Has(field.Key) {
+		value, isRemoved := read(field.Key), r.PostForm.Has(removePrefix+field.Key)
+		if field.Key == "type" || value == read(formerPrefix+field.Key) && !isRemoved {
 			continue
 		}
-		value, former := normalize(r.PostForm.Get(field.Key)), normalize(r.formText(formerPrefix+field.Key))
-		if !field.IsSecret {
-			*entered[i].Value = value
-		}
-		switch {
-		case value != "" && value != former:
-			*field.Value = value
-		case value == "" && (former != "" || r.PostForm.Has(removePrefix+field.Key)):
+		if *field.Value = cmp.Or(value, *defaults.Fields()[i].Value); *field.Value == "" {
 			emptied = append(emptied, field.Key)
 		}
 	}
+	if slices.Contains(emptied, "sql") {
+		changes.Table = cmp.Or(read("table"), defaults.Table)
+	}
 	settings, err := changes.Parse()
 	if err != nil {
-		return nil, status.Error(codes.InvalidArgument, err.Error())
+		return nil, err
 	}
 	message := settings.ProtoReflect()
 	for _, key := range emptied { // Parse takes an empty text for an absent one
-		field := message.Descriptor().Fields().ByName(protoreflect.Name(key))
-		if field == nil || field.Kind() != protoreflect.StringKind {
-			return nil, status.Error(codes.InvalidArgument, key+" must not be empty")
+		if field := message.Descriptor().Fields().ByName(protoreflect.Name(key)); field.Kind() == protoreflect.StringKind {
+			message.Set(field, protoreflect.ValueOfString(""))
 		}
-		message.Set(field, protoreflect.ValueOfString(""))
 	}
 	return settings, nil
 }

@@ -4,15 +4,14 @@ import (
 	"cmp"
 	"context"
 	"net/http"
-	"strings"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/display"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
+	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
 	"github.com/mqadmin/mqadmin/internal/admin/sinkspec"
 )
 
@@ -21,17 +20,9 @@ const sinkTestTimeout = time.Minute
 
 // sinkPage adds a sink, or tests, changes and deletes one.
 type sinkPage struct {
-	Name, Topic, Mountpoint string
 	// Sink is nil for a new one.
 	Sink *pb.Sink
 	Form sinkForm
-	// Mistake says why the form was refused. Warnings are the consequences that the user has to confirm.
-	Mistake  string
-	Warnings []string
-	Done     string
-	// Test has the results for Sample, which is optional.
-	Test   *pb.TestSinkResponse
-	Sample *pb.SinkSample
 }
 
 func sinkURL(g groupspec.Named) string { return pageURL("sink", listGroupParameters(g)...) }
@@ -47,131 +38,63 @@ func (p *sinkPage) Types() (tabs []tab) {
 // TakesSample reports whether a test can try a message without storing it.
 func (p *sinkPage) TakesSample() bool { return p.Form.Type == sinkspec.Postgres }
 
-// Request names the sink to which a confirmation applies.
-func (p *sinkPage) Request() string {
-	return pageURL("", "name", p.Name, "topic", p.Topic, "mountpoint", p.Mountpoint)
-}
+// Backlog returns the number of jobs that would be deleted with the sink.
+func (p *sinkPage) Backlog() int64 { return groupstats.CountBacklog(p.Sink.GetGroup()) }
 
 // sink shows the sink of the address, or the form for a new one.
 func (s *Console) sink(r *request) error {
 	q := r.URL.Query()
-	p := &sinkPage{Form: sinkForm{Type: cmp.Or(q.Get("type"), sinkspec.Postgres)}}
-	if q.Has("name") {
-		var err error
-		if p, err = r.loadSink(q.Get("name"), q.Get("topic"), q.Get("mountpoint")); err != nil {
-			return err
-		}
+	if !q.Has("name") {
+		s.render(r, http.StatusOK, "sink", "Add a sink", &sinkPage{Form: sinkForm{Type: cmp.Or(q.Get("type"), sinkspec.Postgres)}})
+		return nil
 	}
-	p.Done = done[q.Get("done")]
-	s.renderSink(r, http.StatusOK, p)
+	req := &pb.InspectSinkRequest{Name: q.Get("name"), Topic: q.Get("topic"), Mountpoint: q.Get("mountpoint")}
+	resp, err := pb.NewSinkServiceClient(r.conn).InspectSink(r.Context(), req)
+	if err != nil {
+		return err
+	}
+	settings := resp.GetSink().GetSettings()
+	s.render(r, http.StatusOK, "sink", "Sink "+display.Name(req.GetName()), &sinkPage{resp.GetSink(), sinkForm{settings.GetType(), *sinkspec.Format(settings)}})
 	return nil
 }
 
-func (r *request) loadSink(name, topic, mountpoint string) (*sinkPage, error) {
-	resp, err := pb.NewSinkServiceClient(r.conn).InspectSink(r.Context(), &pb.InspectSinkRequest{Name: name, Topic: topic, Mountpoint: mountpoint})
+func addSink(r *request) (any, error) {
+	settings, err := r.readSinkChanges()
 	if err != nil {
 		return nil, err
 	}
-	found := resp.GetSink()
-	return &sinkPage{Name: found.GetName(), Topic: found.GetTopic(), Mountpoint: found.GetMountpoint(), Sink: found, Form: newSinkForm(found.GetSettings())}, nil
+	settings.Type = new(r.formText("type"))
+	req := &pb.AddSinkRequest{Settings: settings}
+	req.Name, req.Topic, req.Mountpoint = r.readGroup()
+	r.next = sinkURL(req)
+	return pb.NewSinkServiceClient(r.conn).AddSink(r.Context(), req)
 }
 
-func (s *Console) renderSink(r *request, code int, p *sinkPage) {
-	title := "Add a sink"
-	if p.Sink != nil {
-		title = "Sink " + name(p.Name)
+func setSink(r *request) (any, error) {
+	settings, err := r.readSinkChanges()
+	if err != nil || proto.Size(settings) == 0 {
+		return unchanged(), err
 	}
-	s.render(r, code, "sink", title, p)
+	req := &pb.SetSinkRequest{Settings: settings}
+	req.Name, req.Topic, req.Mountpoint = r.readGroup()
+	return pb.NewSinkServiceClient(r.conn).SetSink(r.Context(), req)
 }
 
-// refuseSink shows an error next to the form.
-func (s *Console) refuseSink(r *request, p *sinkPage, err error) error {
-	if status.Code(err) == codes.PermissionDenied {
-		return err
+func testSink(r *request) (any, error) {
+	req := &pb.TestSinkRequest{}
+	req.Name, req.Topic, req.Mountpoint = r.readGroup()
+	if topic, payload := r.formText("sample_topic"), r.PostForm.Get("sample_payload"); topic != "" || payload != "" {
+		req.Sample = &pb.SinkSample{Topic: topic, Payload: []byte(payload)}
 	}
-	text := messageOf(err)
-	if key, rule, _ := strings.Cut(text, " "); sinkLabels[key] != "" {
-		text = sinkLabels[key] + " " + rule
-	}
-	p.Mistake = name(sentence(text))
-	s.renderSink(r, statusOfError(err), p)
-	return nil
-}
-
-// addSink asks for a confirmation if a dry run warns, as it does when the sink would take over a declared group.
-func (s *Console) addSink(r *request) error {
-	p := &sinkPage{Form: sinkForm{Type: r.PostForm.Get("type")}}
-	p.Name, p.Topic, p.Mountpoint = r.readGroup()
-	settings, err := p.Form.readChanges(r)
-	if err != nil {
-		return s.refuseSink(r, p, err)
-	}
-	settings.Type = &p.Form.Type
-	service := pb.NewSinkServiceClient(r.conn)
-	req := &pb.AddSinkRequest{Name: p.Name, Topic: p.Topic, Mountpoint: p.Mountpoint, Settings: settings}
-	if req.DryRun = r.PostForm.Get("confirmed") != p.Request(); req.GetDryRun() {
-		preview, err := service.AddSink(r.Context(), req)
-		if err != nil {
-			return s.refuseSink(r, p, err)
-		}
-		if p.Warnings = preview.GetEffect().GetWarnings(); len(p.Warnings) > 0 {
-			s.renderSink(r, http.StatusOK, p)
-			return nil
-		}
-	}
-	req.DryRun = false
-	resp, err := service.AddSink(r.Context(), req)
-	if err != nil {
-		return s.refuseSink(r, p, err)
-	}
-	return s.confirmOnNodes(r, sinkURL(req), "sink-added", resp.GetEffect(), nil)
-}
-
-func (s *Console) setSink(r *request) error {
-	p, err := r.loadSink(r.readGroup())
-	if err != nil {
-		return err
-	}
-	req := &pb.SetSinkRequest{Name: p.Name, Topic: p.Topic, Mountpoint: p.Mountpoint}
-	if req.Settings, err = p.Form.readChanges(r); err != nil {
-		return s.refuseSink(r, p, err)
-	}
-	if proto.Size(req.GetSettings()) == 0 {
-		return s.confirm(r, sinkURL(req), "unchanged", nil)
-	}
-	resp, err := pb.NewSinkServiceClient(r.conn).SetSink(r.Context(), req)
-	if err != nil {
-		return s.refuseSink(r, p, err)
-	}
-	return s.confirmOnNodes(r, sinkURL(req), "sink-set", resp.GetEffect(), nil)
-}
-
-func (s *Console) testSink(r *request) error {
-	p, err := r.loadSink(r.readGroup())
-	if err != nil {
-		return err
-	}
-	if topic, payload := r.PostForm.Get("sample_topic"), r.PostForm.Get("sample_payload"); topic != "" || payload != "" {
-		p.Sample = &pb.SinkSample{Topic: topic, Payload: []byte(payload)}
-	}
-	r.removeDeadlines()
 	ctx, cancel := context.WithTimeout(r.Context(), sinkTestTimeout)
 	defer cancel()
-	req := &pb.TestSinkRequest{Name: p.Name, Topic: p.Topic, Mountpoint: p.Mountpoint, Sample: p.Sample}
-	if p.Test, err = pb.NewSinkServiceClient(r.conn).TestSink(ctx, req); err != nil {
-		return err
-	}
-	s.renderSink(r, http.StatusOK, p)
-	return nil
+	return pb.NewSinkServiceClient(r.conn).TestSink(ctx, req)
 }
 
-func (s *Console) deleteSink(r *request) error {
+func deleteSink(r *request) (any, error) {
 	jobs := r.PostForm.Get("jobs")
 	req := &pb.DeleteSinkRequest{KeepJobs: jobs == "keep", DiscardJobs: jobs == "discard"}
 	req.Name, req.Topic, req.Mountpoint = r.readGroup()
-	resp, err := pb.NewSinkServiceClient(r.conn).DeleteSink(r.Context(), req)
-	if err != nil {
-		return err
-	}
-	return s.confirmOnNodes(r, pageURL("groups"), "sink-deleted", resp.GetEffect(), nil)
+	r.next = pageURL("groups")
+	return pb.NewSinkServiceClient(r.conn).DeleteSink(r.Context(), req)
 }

@@ -57,35 +57,32 @@ func (a *api) DeleteSink(_ context.Context, r *pb.DeleteSinkRequest) (*pb.Delete
 func TestSinkFormsCallTheAPI(t *testing.T) {
 	const id = "<b>"
 	set := func(s *pb.SinkSettings) proto.Message {
-		return &pb.SetSinkRequest{Name: "http", Topic: id, Settings: s}
+		return &pb.SetSinkRequest{Name: "http", Settings: s}
 	}
 	for _, tc := range []struct {
 		path, form, result string
 		want               proto.Message
 	}{
 		{
-			"sink/add", "type=http&name=s&topic=t&url=u&headers=A:+1%0D%0AB:+2&parallel=&ca_file=", "sink?name=s&topic=t&done=sink-added",
+			"sink/add", "type=http&name=s&topic=t&url=u&headers=A:+1%0D%0AB:+2&parallel=&ca_file=", `data-url="/console/sink?name=s&amp;topic=t"`,
 			&pb.AddSinkRequest{Name: "s", Topic: "t", Settings: &pb.SinkSettings{Type: new("http"), Url: new("u"), Headers: new("A: 1\nB: 2")}},
 		},
 		{"sink/add", "type=http&name=s&parallel=many", "Parallel", nil},
 		{"sink/add", "type=http&name=declared", "takes over the declared group", nil},
-		{"sink/add", "type=http&name=declared&confirmed=/console/%3Fname%3Dother", "takes over the declared group", nil},
-		{
-			"sink/add", "type=http&name=declared&confirmed=/console/%3Fname%3Ddeclared", "done=sink-added",
-			&pb.AddSinkRequest{Name: "declared", Settings: &pb.SinkSettings{Type: new("http")}},
-		},
-		{"sink/set", "name=http&url=&headers=&skip=a&former_skip=a", "done=unchanged", nil},
-		{"sink/set", "name=http&url=u&parallel=2&former_parallel=16", "done=sink-set", set(&pb.SinkSettings{Url: new("u"), Parallel: new(int64(2))})},
-		{"sink/set", "name=http&headers=&remove_headers=1&skip=&former_skip=a", "done=sink-set", set(&pb.SinkSettings{Headers: new(""), Skip: new("")})},
-		{"sink/set", "name=http&parallel=&former_parallel=16", "Parallel must not be empty.", nil},
-		{"sink/test", "name=http", "<bdi>&lt;b&gt;</bdi>", &pb.TestSinkRequest{Name: "http", Topic: id}},
+		{"sink/set", "name=http&url=&headers=&skip=a&former_skip=a", changedNothing, nil},
+		{"sink/set", "name=http&url=u&parallel=2&former_parallel=16", changedNothing, set(&pb.SinkSettings{Url: new("u"), Parallel: new(int64(2))})},
+		{"sink/set", "name=http&headers=&remove_headers=1&skip=&former_skip=a", changedNothing, set(&pb.SinkSettings{Headers: new(""), Skip: new("")})},
+		{"sink/set", "name=http&type=http&parallel=&former_parallel=2", changedNothing, set(&pb.SinkSettings{Parallel: new(int64(16))})},
+		{"sink/set", "name=http&type=postgres&sql=&former_sql=x", changedNothing, set(&pb.SinkSettings{Sql: new(""), Table: new("http")})},
+		{"sink/set", "name=http&type=postgres&sql=x&table=&former_table=t", changedNothing, set(&pb.SinkSettings{Sql: new("x"), Table: new("")})},
+		{"sink/test", "name=http", "<bdi>&lt;b&gt;</bdi>", &pb.TestSinkRequest{Name: "http"}},
 		{
 			"sink/test", "name=postgres&sample_topic=t&sample_payload=1", "not tested",
-			&pb.TestSinkRequest{Name: "postgres", Topic: id, Sample: &pb.SinkSample{Topic: "t", Payload: []byte("1")}},
+			&pb.TestSinkRequest{Name: "postgres", Sample: &pb.SinkSample{Topic: "t", Payload: []byte("1")}},
 		},
-		{"sink/delete", "name=s&jobs=", "done=sink-deleted", &pb.DeleteSinkRequest{Name: "s"}},
-		{"sink/delete", "name=s&jobs=keep", "done=sink-deleted", &pb.DeleteSinkRequest{Name: "s", KeepJobs: true}},
-		{"sink/delete", "name=s&jobs=discard", "done=sink-deleted", &pb.DeleteSinkRequest{Name: "s", DiscardJobs: true}},
+		{"sink/delete", "name=s&jobs=", changedNothing, &pb.DeleteSinkRequest{Name: "s"}},
+		{"sink/delete", "name=s&jobs=keep", changedNothing, &pb.DeleteSinkRequest{Name: "s", KeepJobs: true}},
+		{"sink/delete", "name=s&jobs=discard", changedNothing, &pb.DeleteSinkRequest{Name: "s", DiscardJobs: true}},
 	} {
 		a := &api{id: id}
 		form, err := url.ParseQuery(tc.form)
@@ -102,7 +99,10 @@ func TestSinkFormsCallTheAPI(t *testing.T) {
 func TestSinkFormsNeverRepeatASecret(t *testing.T) {
 	for _, kind := range listSinkTypes() {
 		for _, tc := range [][2]string{{"sink/add", "bad"}, {"sink/add", "declared"}, {"sink/add", "good"}, {"sink/set", kind}} {
-			form := url.Values{"type": {kind}, "name": {tc[1]}, "skip": {"my/filter"}}
+			form := url.Values{"type": {kind}, "name": {tc[1]}, "skip": {"my/filter"}, "from": {Path + "sink?type=" + kind}}
+			if tc[0] == "sink/set" {
+				form.Set("from", Path+"sink?name="+kind)
+			}
 			for _, f := range new(sinkspec.Text).Fields() {
 				if f.IsSecret {
 					form.Set(f.Key, "hunter2")
@@ -110,7 +110,7 @@ func TestSinkFormsNeverRepeatASecret(t *testing.T) {
 			}
 			a := &api{err: status.Error(codes.InvalidArgument, "refused")}
 			code, result := enter(t, newConsole(a, keyRing(), 1), "boss").post(tc[0], form)
-			if strings.Contains(result, "hunter2") || code != http.StatusSeeOther && !strings.Contains(result, `value="my/filter"`) {
+			if strings.Contains(result, "hunter2") || code != http.StatusOK && !strings.Contains(result, `value="my/filter"`) {
 				t.Errorf("%s %v: %s", kind, tc, result)
 			}
 		}

@@ -4,11 +4,16 @@ import (
 	"context"
 	"math"
 	"net/http"
+	"regexp"
+	"slices"
+	"strings"
 
 	"golang.org/x/sync/errgroup"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin"
+	"github.com/mqadmin/mqadmin/internal/admin/fanout"
+	"github.com/mqadmin/mqadmin/internal/admin/readiness"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
 
@@ -54,14 +59,17 @@ func (p *topicPage) addRoute(row *pb.RouteRow) {
 func (s *Console) topics(r *request) error {
 	q := r.URL.Query()
 	p := topicPage{Topic: q.Get("topic")}
+	if q.Has("q") { // a link has the exact topic, but people paste spaces with it
+		p.Topic = r.queryText("q")
+	}
 	var err error
 	switch {
 	case p.Topic != "":
-		p.Receivers, err = r.showSessions(&pb.ShowSessionsRequest{
-			Fields:   []string{"client_id", "mountpoint", "node", "is_online", "topic", "qos"},
-			Receives: p.Topic, Limit: pageRows, PageOnly: true, PageToken: q.Get("receivers"),
-		})
-		if err == nil {
+		req := &pb.ShowSessionsRequest{
+			Fields: []string{"client_id", "mountpoint", "node", "is_online", "topic", "qos"}, Limit: pageRows, PageOnly: true, PageToken: q.Get("receivers"),
+		}
+		selectSubscribers(req, p.Topic)
+		if p.Receivers, err = r.showSessions(req); err == nil {
 			err = p.findIdleGroups(r)
 		}
 		if err == nil {
@@ -94,6 +102,27 @@ func (s *Console) topics(r *request) error {
 	return nil
 }
 
+// selectSubscribers restricts a request to the subscriptions that match a topic, or at least one topic of a filter.
+func selectSubscribers(req *pb.ShowSessionsRequest, filter string) {
+	if !topic.HasWildcard(filter) || topic.ValidateFilter(filter, math.MaxInt) != nil { // the API explains an invalid one
+		req.Receives = filter
+		return
+	}
+	rest := "(/#)?"
+	for _, level := range slices.Backward(strings.Split(innerFilter(filter), "/")) {
+		switch level {
+		case "#":
+			rest = "(/.*)?"
+		case "+":
+			rest = "/(#|[^/#]*" + rest + ")"
+		default:
+			rest = `/(#|(\+|` + regexp.QuoteMeta(level) + ")" + rest + ")"
+		}
+	}
+	expression := `^(\$share/[^/]+/)?` + strings.Replace(rest, "/", "", 1) + "$"
+	req.Filters = append(req.Filters, &pb.Filter{Field: "topic", Operator: pb.Filter_OPERATOR_MATCH, Value: expression})
+}
+
 // parallelCounts is how many filters a page counts at the same time.
 const parallelCounts = 4
 
@@ -114,8 +143,7 @@ func (p *topicPage) countSubscribers(r *request) error {
 		}
 		group.Go(func() error {
 			if n, ok := r.countSessions(ctx, route.GetTopic(), []*pb.Filter{
-				{Field: "topic", Operator: pb.Filter_OPERATOR_EQUAL, Value: filter},
-				{Field: "mountpoint", Operator: pb.Filter_OPERATOR_EQUAL, Value: route.GetMountpoint()},
+				requireEqual("topic", filter), requireEqual("mountpoint", route.GetMountpoint()),
 			}, countDownDataNodes(view)); ok {
 				p.Routes[i].Subscribers = n
 			}
@@ -131,7 +159,7 @@ func (p *topicPage) showRoutes(r *request, token string) error {
 	stream, err := pb.NewRouteServiceClient(r.conn).ShowRoutes(ctx, &pb.ShowRoutesRequest{
 		Fields: []string{"topic", "group", "node", "mountpoint"}, Limit: pageRows, PageToken: token,
 	})
-	return receiveAll(stream, err, func(resp *pb.ShowRoutesResponse) {
+	return fanout.ReceiveAll(stream, err, func(resp *pb.ShowRoutesResponse) {
 		for _, row := range resp.GetRows() {
 			p.addRoute(row)
 		}
@@ -148,7 +176,7 @@ func (p *topicPage) findIdleGroups(r *request) error {
 		Fields: []string{"topic", "group", "mountpoint"}, Limit: math.MaxUint32, IncludeIdleGroups: true,
 		Filters: []*pb.Filter{{Field: "node", Operator: pb.Filter_OPERATOR_NOT_MATCH, Value: "."}},
 	})
-	return receiveAll(stream, err, func(resp *pb.ShowRoutesResponse) {
+	return fanout.ReceiveAll(stream, err, func(resp *pb.ShowRoutesResponse) {
 		for _, row := range resp.GetRows() {
 			if len(p.IdleGroups) < pageRows && (row.GetTopic() == p.Topic || topic.Match(row.GetTopic(), p.Topic)) {
 				p.IdleGroups = append(p.IdleGroups, row)
@@ -157,17 +185,25 @@ func (p *topicPage) findIdleGroups(r *request) error {
 	})
 }
 
+func retainedFields() []string {
+	return []string{"topic", "mountpoint", "payload", "qos", "payload_size", "publisher", "stored_at", "expires_at"}
+}
+
 func (p *topicPage) showRetained(r *request, token string) error {
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	stream, err := pb.NewRetainServiceClient(r.conn).ShowRetained(admin.WithPreview(ctx, shownPayload), &pb.ShowRetainedRequest{
-		Fields: []string{"topic", "mountpoint", "payload", "qos", "payload_size", "publisher", "stored_at", "expires_at"},
-		Limit:  pageRows, PageToken: token, TopicFilter: p.Topic,
+		Fields: retainedFields(), Limit: pageRows, PageToken: token, TopicFilter: p.Topic,
 	})
-	return receiveAll(stream, err, func(resp *pb.ShowRetainedResponse) {
+	return fanout.ReceiveAll(stream, err, func(resp *pb.ShowRetainedResponse) {
 		p.Retained = append(p.Retained, resp.GetRows()...)
 		if resp.GetSummary() != nil {
 			p.RetainedSum = resp.GetSummary()
 		}
 	})
+}
+
+// countDownDataNodes returns the number of nodes whose sessions a list lacks.
+func countDownDataNodes(view *pb.ShowClusterResponse) int {
+	return len(slices.DeleteFunc(readiness.ListDataNodes(view), (*pb.Member).GetRunning))
 }

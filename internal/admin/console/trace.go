@@ -15,10 +15,7 @@ import (
 )
 
 // tracePage is the form that starts a trace. It opens with the client or the topic of the address.
-type tracePage struct {
-	ClientID, Topic, Mountpoint string
-	Done                        string
-}
+type tracePage struct{ ClientID, Topic, Mountpoint string }
 
 // packetLine is a packet of a client, or a notice about the trace.
 type packetLine struct{ *pb.TraceClientResponse }
@@ -98,7 +95,7 @@ func (s *Console) traceClient(r *request) error {
 		page: "trace-client",
 		open: func(ctx context.Context) (grpc.ServerStreamingClient[pb.TraceClientResponse], error) {
 			return pb.NewTraceServiceClient(r.conn).TraceClient(ctx, &pb.TraceClientRequest{
-				ClientId: r.PostForm.Get("id"), Mountpoint: r.PostForm.Get("mountpoint"),
+				ClientId: r.formText("id"), Mountpoint: r.formText("mountpoint"),
 				RateMax: rate, RateInterval: durationpb.New(time.Second), TruncPayload: new(uint32(livePayload)),
 			})
 		},
@@ -114,12 +111,12 @@ func (s *Console) traceTopic(r *request) error {
 	if err != nil {
 		return err
 	}
-	mountpoint := r.PostForm.Get("mountpoint")
+	mountpoint := r.formText("mountpoint")
 	return liveTable[pb.TraceTopicResponse, messageLine]{
 		page: "trace-topic",
 		open: func(ctx context.Context) (grpc.ServerStreamingClient[pb.TraceTopicResponse], error) {
 			return pb.NewTraceServiceClient(r.conn).TraceTopic(ctx, &pb.TraceTopicRequest{
-				Topic: r.PostForm.Get("topic"), Mountpoint: mountpoint,
+				Topic: r.formText("topic"), Mountpoint: mountpoint,
 				RateMax: rate, RateInterval: durationpb.New(time.Second), TruncPayload: new(uint32(livePayload)),
 			})
 		},
@@ -130,15 +127,6 @@ func (s *Console) traceTopic(r *request) error {
 }
 
 // stopTraces ends the running trace, even if another user has started it.
-func (s *Console) stopTraces(r *request) error {
-	resp, err := pb.NewTraceServiceClient(r.conn).StopTraces(r.Context(), &pb.StopTracesRequest{})
-	if err != nil {
-		return err
-	}
-	p := tracePage{Done: "The trace was stopped."}
-	if resp.GetStopped() == 0 {
-		p.Done = "No trace was running."
-	}
-	s.render(r, http.StatusOK, "trace-client", "Trace a client", p)
-	return nil
+func stopTraces(r *request) (any, error) {
+	return pb.NewTraceServiceClient(r.conn).StopTraces(r.Context(), &pb.StopTracesRequest{})
 }

@@ -6,13 +6,14 @@ import (
 	"strings"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/display"
 )
 
 // userList is a page of the users that the cluster stores.
 type userList struct {
 	Users []*pb.MqttUser
 	// First and Next are addresses of other pages; empty for none.
-	First, Next, Done string
+	First, Next string
 }
 
 // users lists the users.
@@ -22,7 +23,7 @@ func (s *Console) users(r *request) error {
 	if err != nil {
 		return err
 	}
-	p := userList{Users: resp.GetUsers(), Done: done[q.Get("done")]}
+	p := userList{Users: resp.GetUsers()}
 	p.First, p.Next = linkPages("users", q.Get("page"), resp.GetNextPageToken())
 	s.render(r, http.StatusOK, "users", "Users", p)
 	return nil
@@ -32,16 +33,16 @@ func (s *Console) users(r *request) error {
 type ruleList struct {
 	User string
 	// IsStored: the cluster has a password for the user.
-	IsStored          bool
-	ClientID          string // the pattern of the user
-	Rules             []*pb.AclRule
-	First, Next, Done string
+	IsStored    bool
+	ClientID    string // the pattern of the user
+	Rules       []*pb.AclRule
+	First, Next string
 }
 
 func (r *request) listRules(page, user string) (ruleList, error) {
 	q := r.URL.Query()
 	resp, err := pb.NewUserServiceClient(r.conn).ShowRules(r.Context(), &pb.ShowRulesRequest{User: user, Limit: pageRows, PageToken: q.Get("page")})
-	p := ruleList{User: user, Rules: resp.GetRules(), Done: done[q.Get("done")]}
+	p := ruleList{User: user, Rules: resp.GetRules()}
 	p.First, p.Next = linkPages(page, q.Get("page"), resp.GetNextPageToken(), "name", user)
 	return p, err
 }
@@ -63,7 +64,7 @@ func (s *Console) user(r *request) error {
 	if p.IsStored = len(resp.GetUsers()) > 0; p.IsStored {
 		p.ClientID = resp.GetUsers()[0].GetClientId()
 	}
-	s.render(r, http.StatusOK, "user", name(user), p)
+	s.render(r, http.StatusOK, "user", display.Name(user), p)
 	return nil
 }
 
@@ -82,7 +83,7 @@ func (s *Console) permissions(r *request) error {
 	if err != nil {
 		return err
 	}
-	check := &pb.CheckAccessRequest{User: q.Get("user"), ClientId: q.Get("client"), Topic: q.Get("topic"), Access: q.Get("access")}
+	check := &pb.CheckAccessRequest{User: r.queryText("user"), ClientId: r.queryText("client"), Topic: r.queryText("topic"), Access: q.Get("access")}
 	p := permissionPage{ruleList: rules, Check: check}
 	if p.Check.GetTopic() != "" {
 		p.Decision, err = pb.NewUserServiceClient(r.conn).CheckAccess(r.Context(), p.Check)
@@ -94,65 +95,34 @@ func (s *Console) permissions(r *request) error {
 	return nil
 }
 
-// changeResponse is the response of a call that changes users or rules.
-type changeResponse interface{ GetReport() *pb.ChangeReport }
-
-// finishChange answers a form that changes users or rules. It returns the error of the API call, or else calls confirm.
-// If the call changed nothing, the confirmation says so instead of showing done[doneKey].
-func (s *Console) finishChange(r *request, resp changeResponse, err error, backURL, doneKey string) error {
-	if err != nil {
-		return err
-	}
-	if !resp.GetReport().GetChanged() {
-		doneKey = "unchanged"
-	}
-	return s.confirm(r, backURL, doneKey, resp.GetReport().GetWarnings())
+func addUser(r *request) (any, error) {
+	r.next = userURL(r.formText("name"))
+	return pb.NewUserServiceClient(r.conn).AddUser(r.Context(), &pb.AddUserRequest{Name: r.formText("name"), Password: r.PostForm.Get("password")})
 }
 
-func (s *Console) addUser(r *request) error {
-	user := r.formText("name")
-	resp, err := pb.NewUserServiceClient(r.conn).AddUser(r.Context(), &pb.AddUserRequest{Name: user, Password: r.PostForm.Get("password")})
-	return s.finishChange(r, resp, err, userURL(user), "user-added")
+func setPassword(r *request) (any, error) {
+	return pb.NewUserServiceClient(r.conn).SetPassword(r.Context(), &pb.SetPasswordRequest{Name: r.formText("name"), Password: r.PostForm.Get("password")})
 }
 
-func (s *Console) setPassword(r *request) error {
-	user := r.formText("name")
-	resp, err := pb.NewUserServiceClient(r.conn).SetPassword(r.Context(), &pb.SetPasswordRequest{Name: user, Password: r.PostForm.Get("password")})
-	return s.finishChange(r, resp, err, userURL(user), "password-set")
+func setUser(r *request) (any, error) {
+	return pb.NewUserServiceClient(r.conn).SetUser(r.Context(), &pb.SetUserRequest{Name: r.formText("name"), ClientId: r.formText("client_id")})
 }
 
-func (s *Console) setUser(r *request) error {
-	user := r.formText("name")
-	resp, err := pb.NewUserServiceClient(r.conn).SetUser(r.Context(), &pb.SetUserRequest{Name: user, ClientId: r.PostForm.Get("client")})
-	return s.finishChange(r, resp, err, userURL(user), "user-set")
-}
-
-func (s *Console) deleteUser(r *request) error {
-	resp, err := pb.NewUserServiceClient(r.conn).DeleteUser(r.Context(), &pb.DeleteUserRequest{Name: r.formText("name")})
-	return s.finishChange(r, resp, err, pageURL("users"), "user-deleted")
+func deleteUser(r *request) (any, error) {
+	r.next = pageURL("users")
+	return pb.NewUserServiceClient(r.conn).DeleteUser(r.Context(), &pb.DeleteUserRequest{Name: r.formText("name")})
 }
 
 // addRule adds a rule. A rule for all clients needs its own field, so that a forgotten user name cannot open a topic to everyone.
-func (s *Console) addRule(r *request) error {
-	f := r.PostForm
-	resp, err := pb.NewUserServiceClient(r.conn).AddRule(r.Context(), &pb.AddRuleRequest{
-		User: r.formText("user"), AllClients: f.Has("all"), Topic: f.Get("topic"), Access: f.Get("access"),
+func addRule(r *request) (any, error) {
+	return pb.NewUserServiceClient(r.conn).AddRule(r.Context(), &pb.AddRuleRequest{
+		User: r.formText("user"), AllClients: r.PostForm.Has("all"), Topic: r.formText("topic"), Access: r.formText("access"),
 	})
-	return s.finishChange(r, resp, err, r.findRulePage(), "rule-added")
 }
 
-func (s *Console) deleteRule(r *request) error {
+func deleteRule(r *request) (any, error) {
 	user := r.formText("user")
-	resp, err := pb.NewUserServiceClient(r.conn).DeleteRule(r.Context(), &pb.DeleteRuleRequest{User: user, AllClients: user == "", Topic: r.formText("topic")})
-	return s.finishChange(r, resp, err, r.findRulePage(), "rule-deleted")
-}
-
-// findRulePage returns the address of the page that has sent the form of a rule.
-func (r *request) findRulePage() string {
-	if r.PostForm.Get("from") == "user" {
-		return userURL(r.formText("user"))
-	}
-	return pageURL("permissions")
+	return pb.NewUserServiceClient(r.conn).DeleteRule(r.Context(), &pb.DeleteRuleRequest{User: user, AllClients: user == "", Topic: r.formText("topic")})
 }
 
 func userURL(user string) string { return pageURL("user", "name", user) }

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/display"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
 
@@ -41,20 +42,15 @@ func listNodeOptions(view *pb.ShowClusterResponse, chosen string) []option {
 		choices = append(choices, option{m.GetNode(), m.GetNode(), m.GetNode() == chosen})
 	}
 	if !slices.ContainsFunc(choices, func(o option) bool { return o.IsChosen }) {
-		choices = append(choices, option{chosen, name(chosen), true})
+		choices = append(choices, option{chosen, display.Name(chosen), true})
 	}
 	return choices
 }
 
 // describeFailure returns why a node did not respond, without repeating the node's name.
 func describeFailure(f *pb.NodeFailure) string {
-	return name(strings.TrimPrefix(f.GetMessage(), f.GetNode()+" cannot be reached: "))
+	return display.Name(strings.TrimPrefix(f.GetMessage(), f.GetNode()+" cannot be reached: "))
 }
-
-// target is the client that a form acts on.
-type target struct{ Token, Mountpoint, ID string }
-
-func targetOf(token, mountpoint, id string) target { return target{token, mountpoint, id} }
 
 // innerFilter is a filter without $share and the group.
 func innerFilter(filter string) string {

@@ -8,7 +8,7 @@ import (
 	"sync"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/admin/console"
+	"github.com/mqadmin/mqadmin/internal/admin/display"
 	"github.com/mqadmin/mqadmin/internal/admin/finding"
 	"github.com/mqadmin/mqadmin/internal/admin/remedy"
 	"github.com/mqadmin/mqadmin/internal/base/shellword"
@@ -36,7 +36,7 @@ func describeBacklog(node string, l *pb.FullLimit) *pb.Problem {
 	}
 	return &pb.Problem{
 		Kind: string(finding.BacklogLarge), Manual: remedy.BacklogRoom, Command: command,
-		Text: fmt.Sprintf("%s %s; the largest is that of the %s, with %s", node, room, owner, console.FormatSize(l.GetConsumed())),
+		Text: fmt.Sprintf("%s %s; the largest is that of the %s, with %s", node, room, owner, display.Size(l.GetConsumed())),
 		Help: "Without room, the largest backlogs refuse their publishers, which stops their topics for all subscribers. " + advice +
 			". You can also enlarge the disks of this node and of its second copy. To list the backlogs, run:",
 	}

@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/admin/console"
+	"github.com/mqadmin/mqadmin/internal/admin/display"
 	"github.com/mqadmin/mqadmin/internal/admin/finding"
 	"github.com/mqadmin/mqadmin/internal/admin/remedy"
 	"github.com/mqadmin/mqadmin/internal/base/shellword"
@@ -97,7 +97,7 @@ func describeQuota(l *pb.FullLimit) *pb.Problem {
 
 func describeBytes(l *pb.FullLimit, consumer string) string {
 	return fmt.Sprintf("take %s of the %s that %s allows; %s take %s",
-		console.FormatSize(l.GetUsed()), console.FormatSize(l.GetLimit()), l.GetName(), consumer, console.FormatSize(l.GetConsumed()))
+		display.Size(l.GetUsed()), display.Size(l.GetLimit()), l.GetName(), consumer, display.Size(l.GetConsumed()))
 }
 
 func nameClients(user string) string {

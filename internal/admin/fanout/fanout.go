@@ -2,10 +2,16 @@
 package fanout
 
 import (
+	"context"
+	"errors"
+	"io"
 	"sync"
+	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/status"
 
+	"github.com/mqadmin/mqadmin/api/client"
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 )
 
@@ -51,4 +57,38 @@ func Split[T any](answers []Answer[T]) (values []T, failures []*pb.NodeFailure) 
 		}
 	}
 	return values, ListFailures(answers)
+}
+
+// NodeTimeout is how long AskEach waits for a node.
+const NodeTimeout = 3 * time.Second
+
+// AskEach is Ask for a client of the admin API. The calls that use the context of ask go to its node.
+func AskEach[T any](ctx context.Context, nodes []string, ask func(ctx context.Context, node string) (T, error)) []Answer[T] {
+	ctx, cancel := context.WithTimeout(ctx, NodeTimeout)
+	defer cancel()
+	return Ask(nodes, func(node string) (T, error) { return ask(client.OnNode(ctx, node), node) })
+}
+
+// ListRunning returns the names of the members that can be asked.
+func ListRunning(view *pb.ShowClusterResponse) (names []string) {
+	for _, m := range view.GetMembers() {
+		if m.GetRunning() {
+			names = append(names, m.GetNode())
+		}
+	}
+	return names
+}
+
+// ReceiveAll calls take with each message of a stream. err is that of the call that has opened the stream.
+func ReceiveAll[T any](stream grpc.ServerStreamingClient[T], err error, take func(*T)) error {
+	for err == nil {
+		var resp *T
+		if resp, err = stream.Recv(); err == nil {
+			take(resp)
+		}
+	}
+	if errors.Is(err, io.EOF) {
+		return nil
+	}
+	return err
 }

@@ -5,6 +5,7 @@ package groupspec
 import (
 	"cmp"
 	"errors"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -94,7 +95,7 @@ func (t *Text) Parse() (s *pb.GroupSettings, err error) {
 		}
 		return &n
 	}
-	count := func(key, text string) *int64 { return number(key, text, "a whole number, or 0", parseCount) }
+	count := func(key, text string) *int64 { return number(key, text, "a whole number, or 0", ParseCount) }
 	timeOf := func(key, text string, parse func(string) (time.Duration, error)) *durationpb.Duration {
 		if text == "" {
 			return nil
@@ -142,7 +143,14 @@ func (t *Text) Parse() (s *pb.GroupSettings, err error) {
 	return s, err
 }
 
-func parseCount(text string) (int64, bool) {
+// groupedDigits matches a number as the console prints it.
+var groupedDigits = regexp.MustCompile(`^\d{1,3}(,\d{3})+$`)
+
+// ParseCount reads a number that is not negative, such as 50000 or 50,000.
+func ParseCount(text string) (int64, bool) {
+	if groupedDigits.MatchString(text) {
+		text = strings.ReplaceAll(text, ",", "")
+	}
 	n, err := strconv.ParseInt(text, 10, 64)
 	return n, err == nil && n >= 0
 }

@@ -4,12 +4,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"unicode"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
+	"github.com/mqadmin/mqadmin/internal/admin/remedy"
 	"github.com/mqadmin/mqadmin/internal/base/plural"
-	"github.com/mqadmin/mqadmin/internal/base/shellword"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
 
@@ -18,32 +17,39 @@ import (
 const (
 	// recentSeconds is the time for which an unconfirmed job or a new dead letter is a problem.
 	recentSeconds = 15 * 60
-	// maxCommandBytes limits a command line in a finding, because clients choose the names in it.
-	maxCommandBytes = 1000
 	// subscribeAdvice has an example, because most libraries use QoS 0 unless the call names another.
 	subscribeAdvice = "Subscribe with QoS 1 or 2, as in subscribe(topic, qos=1)."
-	// outcomeAdvice goes with formatReplay.
+	// outcomeAdvice goes with recommendReplay.
 	outcomeAdvice = "Replay those with outcome=failed. Those with outcome=completed were done, unless their worker was restarted during the job. " +
 		"Check these and those with outcome=unknown, and then delete or replay them."
 )
 
-// formatCommand returns a command line for a group, or "" if a name cannot be copied from a screen. start ends with the key
-// for the group's name, and more has quoted arguments.
-func formatCommand(start string, g *pb.Group, more ...string) string {
-	line := "mqadmin " + start + "=" + shellword.Quote(g.GetName()) + " topic=" + shellword.Quote(g.GetTopic())
-	if g.GetMountpoint() != "" {
-		line += " mountpoint=" + shellword.Quote(g.GetMountpoint())
+// newStep returns a step for a group. more has the names and values of further arguments.
+func newStep(kind remedy.Kind, g *pb.Group, more ...string) *pb.Step {
+	key := "name"
+	if strings.HasPrefix(string(kind), "dead-letter") {
+		key = "group"
 	}
-	line = strings.Join(append([]string{line}, more...), " ")
-	if len(line) > maxCommandBytes || strings.ContainsFunc(line, func(r rune) bool { return !unicode.IsPrint(r) }) {
-		return ""
-	}
-	return line
+	return kind.With(append([]string{key, g.GetName(), "topic", g.GetTopic(), "mountpoint", g.GetMountpoint()}, more...)...)
 }
 
-// formatReplay returns the command that replays the dead letters of a group, except those whose work has probably been done.
-func formatReplay(g *pb.Group) string {
-	return formatCommand("dead-letter replay group", g, "outcome="+groupinfo.OutcomeFailed)
+// recommend adds steps to a finding, of which a script can run the first as it is.
+func recommend(f *pb.GroupFinding, steps ...*pb.Step) *pb.GroupFinding {
+	f.Command, f.Steps = remedy.FormatCommand(steps[0]), steps
+	return f
+}
+
+// recommendReplay recommends the replay of a group's dead letters, except those whose work has probably been done, and one more step.
+func recommendReplay(f *pb.GroupFinding, g *pb.Group, other remedy.Kind) *pb.GroupFinding {
+	return recommend(f, newStep(remedy.ReplayDeadLetters, g, "outcome", groupinfo.OutcomeFailed), newStep(other, g))
+}
+
+// chooseChange returns the kind of step that changes the settings of a group.
+func chooseChange(g *pb.Group) remedy.Kind {
+	if g.GetDeclared() {
+		return remedy.SetGroup
+	}
+	return remedy.AddGroup
 }
 
 func listNodes(g *pb.Group, isAffected func(*pb.GroupPartition) bool) (nodes []string) {
@@ -74,13 +80,11 @@ func judgeDeadLetterLimit(g *pb.Group) *pb.GroupFinding {
 	if nodes == nil {
 		return nil
 	}
-	return &pb.GroupFinding{
+	return recommendReplay(&pb.GroupFinding{
 		Kind: KindDeadLettersFull, IsProblem: true,
 		Text: "The group has stopped on " + strings.Join(nodes, ", ") + ": its dead letters have reached their limit, so the members there get no jobs.",
-		Help: `Raise max_dead_letters or max_dead_letter_bytes, ` +
-			`or fix the cause that "mqadmin dead-letter show" lists and replay the dead letters. ` + outcomeAdvice,
-		Command: formatReplay(g),
-	}
+		Help: "Raise max_dead_letters or max_dead_letter_bytes, or fix the cause that the dead letters show, and replay them. " + outcomeAdvice,
+	}, g, remedy.ShowDeadLetters)
 }
 
 func judgeDeadLetters(g *pb.Group) *pb.GroupFinding {
@@ -88,14 +92,14 @@ func judgeDeadLetters(g *pb.Group) *pb.GroupFinding {
 		return nil
 	}
 	f := &pb.GroupFinding{
-		Kind: KindDeadLetters, Text: "The group has " + plural.Count(g.GetDeadLetters(), "dead letter") + ".", Command: formatReplay(g),
-		Help: `List them with "mqadmin dead-letter show". ` + outcomeAdvice,
+		Kind: KindDeadLetters, Text: "The group has " + plural.Count(g.GetDeadLetters(), "dead letter") + ".",
+		Help: "Look at their reasons. " + outcomeAdvice,
 	}
 	if g.LastDeadSeconds != nil && g.GetLastDeadSeconds() < recentSeconds {
 		f.IsProblem = true
 		f.Text += " A job was last given up " + FormatSeconds(g.GetLastDeadSeconds()) + " ago."
 	}
-	return f
+	return recommendReplay(f, g, remedy.ShowDeadLetters)
 }
 
 // isTargetAtFault reports whether a sink or a worker has slowed down as a whole.
@@ -128,18 +132,18 @@ func judgeLookAhead(g *pb.Group) *pb.GroupFinding {
 // judgeStalled does not advise a restart, because a restarted worker completes its QoS 2 jobs without doing them.
 func judgeStalled(g *pb.Group, m *pb.GroupMember) *pb.GroupFinding {
 	f := &pb.GroupFinding{
-		Kind: KindStalled, IsProblem: true, Command: formatCommand("group release name", g, "client-id="+shellword.Quote(m.GetClientId())),
+		Kind: KindStalled, IsProblem: true,
 		Text: fmt.Sprintf("The member %.200q holds %s and has acknowledged nothing for %s.",
 			m.GetClientId(), plural.Count(m.GetInFlight(), "job"), FormatSeconds(m.GetSilentSeconds())),
-		Help: `An ack-timeout frees such jobs automatically. Before you restart the worker, take its jobs back with "group release".`,
+		Help: "An ack-timeout frees such jobs automatically. Before you restart the worker, take its jobs back.",
 	}
 	if !m.GetIsOnline() {
-		f.Help = `The worker is offline. Unless it has kept its jobs and will return, take them back with "group release".`
+		f.Help = "The worker is offline. Unless it has kept its jobs and will return, take them back."
 	}
 	if m.GetQos() == 2 {
 		f.Help += " Its QoS 2 jobs then become dead letters, which you can replay."
 	}
-	return f
+	return recommend(f, newStep(remedy.ReleaseJobs, g, "client-id", m.GetClientId()))
 }
 
 // judgeQoS0 finds a problem only in a declared group. Other groups often carry messages that may be lost.
@@ -172,7 +176,7 @@ func judgePublishing(g *pb.Group) *pb.GroupFinding {
 	}
 	return &pb.GroupFinding{
 		Kind: "publishing", Text: "No jobs go to " + plural.Count(g.GetPublishingMembers(), "member") + " whose own messages wait for room in a full group or queue.",
-		Help: `Look for the full group with "mqadmin group show", and add workers to it or raise its limit.`,
+		Help: "Look for the full group, and add workers to it or raise its limit.", Steps: []*pb.Step{remedy.ShowGroups.With()},
 	}
 }
 
@@ -200,12 +204,11 @@ func judgeUnconfirmed(g *pb.Group) *pb.GroupFinding {
 			"A library that works before it confirms the receipt, such as paho.golang, may also have done those with outcome=failed."
 		return f
 	}
-	verb, completed := "set", "Such jobs"
+	completed := "Such jobs"
 	if !g.GetDeclared() {
-		verb, completed = "add", "Interrupted jobs become dead letters, but jobs that were sent at QoS 0"
+		completed = "Interrupted jobs become dead letters, but jobs that were sent at QoS 0"
 	}
 	f.IsProblem = g.LastUnconfirmedSeconds != nil && g.GetLastUnconfirmedSeconds() < recentSeconds
 	f.Help = subscribeAdvice + " " + completed + " count as completed. With unconfirmed=dead, they become dead letters."
-	f.Command = formatCommand("group "+verb+" name", g, "unconfirmed=dead")
-	return f
+	return recommend(f, newStep(chooseChange(g), g, "unconfirmed", "dead"))
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/remedy"
 	"github.com/mqadmin/mqadmin/internal/base/plural"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
@@ -48,10 +49,10 @@ func findLatestGap(a, b *pb.HistoryGap) *pb.HistoryGap {
 }
 
 // explainGap returns the cause of a gap, and the way to prevent further ones.
-func explainGap(gap *pb.HistoryGap) (cause, remedy string) {
+func explainGap(gap *pb.HistoryGap) (cause, advice string) {
 	switch groupinfo.GapCause(gap.GetCause()) {
 	case groupinfo.GapLimit:
-		return "it has reached its limit on " + gap.GetNode(), `Raise max-messages or max-bytes with "mqadmin group set".`
+		return "it has reached its limit on " + gap.GetNode(), "Raise max-messages or max-bytes."
 	case groupinfo.GapDisk:
 		return gap.GetNode() + " or its second copy has had too little disk space", "Add disk space, or reduce the other backlogs."
 	default:
@@ -65,11 +66,12 @@ func judgeHistory(g *pb.Group) *pb.GroupFinding {
 	case g.GetRetired():
 		return &pb.GroupFinding{Kind: KindRetired, Text: "The history collects nothing any more. It has " + messages + ", and ends when all have expired."}
 	case gap != nil:
-		cause, remedy := explainGap(gap)
+		cause, advice := explainGap(gap)
 		return &pb.GroupFinding{
 			Kind: KindHistoryShort, IsProblem: true,
-			Text: fmt.Sprintf("The history reaches back only %s instead of %s, because %s.", FormatSeconds(MeasureReach(g)), formatWantedReach(g), cause),
-			Help: remedy + ` The history then grows back with new messages. If a shorter time is enough, set it with "mqadmin group set" and history=.`,
+			Text:  fmt.Sprintf("The history reaches back only %s instead of %s, because %s.", FormatSeconds(MeasureReach(g)), formatWantedReach(g), cause),
+			Help:  advice + " The history then grows back with new messages. If a shorter time is enough, set that.",
+			Steps: []*pb.Step{newStep(remedy.SetGroup, g, "history", "")},
 		}
 	case g.GetWaiting() == 0:
 		return &pb.GroupFinding{Kind: KindHistory, Text: "The history is empty, and keeps new messages for " + formatWantedReach(g) + "."}

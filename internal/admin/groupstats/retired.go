@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/remedy"
 	"github.com/mqadmin/mqadmin/internal/base/plural"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
@@ -25,11 +26,12 @@ func judgeRetirement(g *pb.Group) *pb.GroupFinding {
 	switch {
 	case CountBacklog(g) > 0:
 		f.Text = cause + ", and has left a backlog of " + plural.Count(CountBacklog(g), "job") + "."
-		f.Help = `Give the jobs to another group with "mqadmin group move", or delete them with "mqadmin group purge".`
+		f.Help = "Give the jobs to another group, or delete them."
+		f.Steps = []*pb.Step{newStep(remedy.MoveJobs, g, "to", ""), newStep(remedy.PurgeGroup, g)}
 	case g.GetDeadLetters() > 0:
 		f.Text = cause + ", and has left " + plural.Count(g.GetDeadLetters(), "dead letter") + "."
-		f.Help = `Delete them with "mqadmin dead-letter delete", or replay them, so that they can move to another group. ` + outcomeAdvice
-		f.Command = formatReplay(g)
+		f.Help = "Delete them, or replay them, so that they can move to another group. " + outcomeAdvice
+		return recommendReplay(f, g, remedy.DeleteDeadLetters)
 	case g.GetMembers() > 0 && g.GetNewTopic() != "":
 		successor := groupinfo.Key{Name: g.GetName(), Filter: g.GetNewTopic()}
 		f.Text = cause + ", but the former topic still has " + plural.Count(g.GetMembers(), "member") + "."

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/remedy"
 	"github.com/mqadmin/mqadmin/internal/base/plural"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
@@ -84,11 +85,11 @@ func judgeSinkAttempts(g *pb.Group) *pb.GroupFinding {
 	if state != sinkFailing {
 		return nil
 	}
-	return &pb.GroupFinding{
-		Kind: KindFailing, Command: formatCommand("sink test name", g),
+	return recommend(&pb.GroupFinding{
+		Kind: KindFailing,
 		Text: fmt.Sprintf("All attempts of the sink have failed for %s: %s.", FormatSeconds(measureFailing(g)), lastError),
 		Help: "The jobs use up their attempts, and then become dead letters. Check the target and the messages.",
-	}
+	}, newStep(remedy.TestSink, g))
 }
 
 // findLastFailed returns the runner with the latest error, or nil.
@@ -120,12 +121,12 @@ func judgeSink(g *pb.Group) *pb.GroupFinding {
 	for _, r := range down {
 		nodes, seconds = append(nodes, r.GetNode()), max(seconds, r.GetStateSeconds())
 	}
-	return &pb.GroupFinding{
-		Kind: KindSinkUnavailable, IsProblem: true, Command: formatCommand("sink test name", g),
+	return recommend(&pb.GroupFinding{
+		Kind: KindSinkUnavailable, IsProblem: true,
 		Text: fmt.Sprintf("The target of the sink has been unavailable on %s for %s: %s.",
 			strings.Join(nodes, ", "), FormatSeconds(seconds), strings.TrimSuffix(findLastFailed(down).GetError(), ".")),
-		Help: `The jobs wait and use up no attempts. Repair the target, or correct the sink with "mqadmin sink set". It then continues by itself.`,
-	}
+		Help: "The jobs wait and use up no attempts. Repair the target, or correct the sink. It then continues by itself.",
+	}, newStep(remedy.TestSink, g), newStep(remedy.SetSink, g, "url", ""))
 }
 
 // judgeSinkMembers is judgeMembers for a sink. During an outage the members leave the group on purpose.
@@ -135,7 +136,8 @@ func judgeSinkMembers(g *pb.Group) *pb.GroupFinding {
 		return nil
 	}
 	f := &pb.GroupFinding{
-		Kind: "no_members", IsProblem: CountBacklog(g) > 0, Help: `A sink runs on each node that accepts clients. "mqadmin doctor" says why a node does not.`,
+		Kind: "no_members", IsProblem: CountBacklog(g) > 0, Steps: []*pb.Step{remedy.RunDoctor.With()},
+		Help: "A sink runs on each node that accepts clients. Find out why no node does.",
 		Text: "The sink does not run on any node yet, with " + plural.Count(CountBacklog(g), "job") + " waiting.",
 	}
 	if lastError != "" {
@@ -145,4 +147,4 @@ func judgeSinkMembers(g *pb.Group) *pb.GroupFinding {
 }
 
 // sinkAdvice replaces the advice to add workers.
-const sinkAdvice = `If the target can take more, raise parallel or batch with "mqadmin sink set".`
+const sinkAdvice = "If the target can take more, raise parallel or batch."

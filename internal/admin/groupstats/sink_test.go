@@ -38,7 +38,7 @@ func TestStateOfASink(t *testing.T) {
 
 func TestJobsWithoutADeclarationPointToALostSink(t *testing.T) {
 	f := Sum([]*pb.Group{{Name: "s", Topic: "t", Waiting: 3}}, false)[0].GetVerdict()[0]
-	if !f.GetIsProblem() || !strings.Contains(f.GetText(), "does not keep new messages") || !strings.Contains(f.GetHelp(), "sink add") {
+	if !f.GetIsProblem() || !strings.Contains(f.GetText(), "does not keep new messages") || f.GetSteps()[1].GetKind() != "sink add" {
 		t.Errorf("the finding is %v", f)
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
+	"github.com/mqadmin/mqadmin/internal/admin/remedy"
 	"github.com/mqadmin/mqadmin/internal/admin/waitreport"
 	"github.com/mqadmin/mqadmin/internal/base/plural"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
@@ -123,10 +124,8 @@ func judgePause(g *pb.Group) *pb.GroupFinding {
 	if !g.GetSettings().GetPaused() {
 		return nil
 	}
-	return &pb.GroupFinding{
-		Kind: "paused", Text: "The group is paused.", Help: `It accepts jobs, but sends none until "mqadmin group resume".`,
-		Command: formatCommand("group resume name", g),
-	}
+	f := &pb.GroupFinding{Kind: "paused", Text: "The group is paused.", Help: "It accepts jobs, but sends none until you resume it."}
+	return recommend(f, newStep(remedy.ResumeGroup, g))
 }
 
 func judgeMembers(g *pb.Group, isPartial bool) *pb.GroupFinding {
@@ -147,8 +146,8 @@ func judgeMembers(g *pb.Group, isPartial bool) *pb.GroupFinding {
 	}
 	if !g.GetDeclared() && g.GetMembers() == 0 && !isPartial { // as after the loss of the metadata
 		f.Text += " The group is not declared, so it does not keep new messages."
-		f.Help = `If it was a sink or a declared group, add it again with "mqadmin sink add" or "mqadmin group add". ` +
-			strings.Replace(f.GetHelp(), "Start", "Otherwise start", 1)
+		f.Help = "If it was a sink or a declared group, add it again. " + strings.Replace(f.GetHelp(), "Start", "Otherwise start", 1)
+		f.Steps = []*pb.Step{newStep(remedy.AddGroup, g), newStep(remedy.AddSink, g, "type", "", "url", "")}
 	}
 	return f
 }
@@ -168,8 +167,7 @@ func judgeLimit(g *pb.Group) *pb.GroupFinding {
 	if isSink(g) {
 		f.Help = "Raise the limit. " + sinkAdvice
 	}
-	f.Help = addWindowAdvice(f.GetHelp(), g)
-	return f
+	return addCapacityAdvice(f, g)
 }
 
 // judgeTrend returns nil if another finding explains why the jobs wait.
@@ -180,10 +178,10 @@ func judgeTrend(g *pb.Group) *pb.GroupFinding {
 		if g.GetFullInSeconds() > 0 {
 			text += ", and reaches its limit in " + FormatSeconds(g.GetFullInSeconds())
 		}
-		return &pb.GroupFinding{
+		return addCapacityAdvice(&pb.GroupFinding{
 			Kind: "growing", IsProblem: isServed(g) && g.GetOldestSeconds() >= burstSeconds,
-			Text: text + ".", Help: addWindowAdvice(adviseWorkers(g), g),
-		}
+			Text: text + ".", Help: adviseWorkers(g),
+		}, g)
 	case g.EmptyInSeconds != nil:
 		return &pb.GroupFinding{Kind: "shrinking", Text: fmt.Sprintf("The backlog shrinks by %s, and will be empty in %s.",
 			formatRate(g.GetOutRate()-g.GetInRate()), FormatSeconds(g.GetEmptyInSeconds()))}
@@ -218,7 +216,8 @@ func adviseWorkers(g *pb.Group) string {
 
 // DescribeLastMember returns the warning for a command that ends the last subscription of a group.
 func DescribeLastMember(jobs uint64) string {
-	return "an undeclared group ends with its last member, which turns " + plural.Count(jobs, "job") + ` into dead letters; a group from "group add" keeps its jobs`
+	return "an undeclared group ends with its last member, which turns " + plural.Count(jobs, "job") +
+		` into dead letters; a group from "group add" keeps its jobs`
 }
 
 func formatRate(v float64) string {

@@ -31,6 +31,7 @@ func judgeWaits(g *pb.Group) (problems, remarks []*pb.GroupFinding) {
 	for _, p := range g.GetPartitions() {
 		for _, w := range slices.Concat(deriveHeldWait(g, p), p.GetWaits()) {
 			f := &pb.GroupFinding{Kind: KindWaitsForNode, IsProblem: w.GetIsProblem(), Text: w.GetText(), Help: w.GetHelp(), Command: w.GetCommand()}
+			f.Steps = waitreport.ListSteps(p.GetNode(), w)
 			if isHeldWork(w) {
 				f.Kind = KindHeld
 			}

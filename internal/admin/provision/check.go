@@ -21,15 +21,15 @@ const maxString = 65535
 func checkName(name string) error {
 	switch {
 	case name == "":
-		return errors.New("the user name is missing")
+		return blame("name", "the user name is missing")
 	case len(name) > maxString:
-		return fmt.Errorf("the user name exceeds the limit of %d bytes", maxString)
+		return blame("name", "the user name exceeds the limit of %d bytes", maxString)
 	case !utf8.ValidString(name):
-		return errors.New("the user name is not valid UTF-8; save the file as UTF-8")
+		return blame("name", "the user name is not valid UTF-8; save the file as UTF-8")
 	case strings.ContainsFunc(name, func(r rune) bool { return unicode.IsControl(r) || r == '\uFEFF' }):
-		return fmt.Errorf("the user name %q contains a control character", name)
+		return blame("name", "the user name %q contains a control character", name)
 	case strings.TrimSpace(name) != name:
-		return fmt.Errorf("the user name %q begins or ends with a space", name)
+		return blame("name", "the user name %q begins or ends with a space", name)
 	}
 	return nil
 }
@@ -50,16 +50,16 @@ func checkIDPattern(text string) error {
 func checkRuleKey(user string, allClients bool, topic string) error {
 	switch {
 	case allClients && user != "":
-		return errors.New("a rule applies either to one user or to all clients, not to both")
+		return blame("user", "a rule applies either to one user or to all clients, not to both")
 	case !allClients && user == "":
-		return errors.New("a rule must either name a user or set all_clients to true")
+		return blame("user", "a rule must either name a user or set all_clients to true")
 	case topic == "":
-		return errors.New("the topic is missing")
+		return blame("topic", "the topic is missing")
 	case !utf8.ValidString(topic):
-		return errors.New("the topic is not valid UTF-8; save the file as UTF-8")
+		return blame("topic", "the topic is not valid UTF-8; save the file as UTF-8")
 	}
 	if err := authfile.CheckFilter(topic); err != nil {
-		return fmt.Errorf("invalid topic filter %.100q: %w", topic, err)
+		return blame("topic", "invalid topic filter %.100q: %v", topic, err)
 	}
 	if allClients {
 		return nil
@@ -85,7 +85,19 @@ func parseRule(user string, allClients bool, topic, access string) (account.Rule
 	return account.Rule{User: user, Topic: topic, Access: a}, nil
 }
 
+// argumentError is a mistake in one field of a request, beside which a form shows it.
+type argumentError struct{ argument, text string }
+
+func (e argumentError) Error() string { return e.text }
+
+func blame(argument, format string, args ...any) error {
+	return argumentError{argument, fmt.Sprintf(format, args...)}
+}
+
 func invalidArgument(err error) error {
+	if e, ok := errors.AsType[argumentError](err); ok {
+		return apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, err.Error(), "argument", e.argument)
+	}
 	return &apierror.Error{Reason: pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, Err: err}
 }
 

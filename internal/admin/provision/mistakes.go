@@ -96,6 +96,9 @@ func findReplacementMistakes(r account.Rule, former account.Access) []string {
 	case former.Allowed()&a.Denied() != 0:
 		return []string{fmt.Sprintf("the deny rule replaces the rule on %s, and deleting it will not restore that rule; "+
 			"to give the access back, add the rule again with the access %s", nameRule(r), former)}
+	case former.Allowed()&^a.Allowed() != 0 && a.Allowed()&^former.Allowed() != 0:
+		return []string{fmt.Sprintf("the new rule replaces the one on %s, and so no longer allows %s; to keep that, use the access %s",
+			nameRule(r), former.Allowed(), both)}
 	}
 	return nil
 }

@@ -62,7 +62,7 @@ func (s *Service) putPassword(ctx context.Context, r *pb.AddUserRequest, isNew b
 		return nil, invalidArgument(err)
 	}
 	if password == "" || len(password) > maxString {
-		return nil, invalidArgument(fmt.Errorf("the password must have 1 to %d bytes", maxString))
+		return nil, invalidArgument(blame("password", "the password must have 1 to %d bytes", maxString))
 	}
 	return s.change(ctx, r.GetDryRun(), func(p *plan) error {
 		p.report.Users, p.report.Warnings = &pb.ChangeCount{}, append(s.Node.UserWarnings(""), findIDPatternMistakes(clientID)...)

@@ -6,6 +6,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/finding"
+	"github.com/mqadmin/mqadmin/internal/admin/remedy"
 )
 
 // netsplitSettings let a node serve clients without a majority. A pair needs them, and a larger cluster is safer without them.
@@ -13,10 +14,11 @@ func netsplitSettings() []string {
 	return []string{"allow_register_during_netsplit", "allow_publish_during_netsplit", "allow_subscribe_during_netsplit", "allow_unsubscribe_during_netsplit"}
 }
 
-// NetsplitAdvice says that the netsplit settings do not suit the size of the cluster. Help leads up to Command.
+// NetsplitAdvice says that the netsplit settings do not suit the size of the cluster. Help leads up to Step.
 type NetsplitAdvice struct {
-	Kind                finding.Kind
-	Text, Help, Command string
+	Kind       finding.Kind
+	Text, Help string
+	Step       *pb.Step
 }
 
 // AdviseNetsplit returns nil if the settings suit the cluster, or if there is no quorum, which the command needs. In a larger
@@ -27,15 +29,15 @@ func AdviseNetsplit(view *pb.ShowClusterResponse) *NetsplitAdvice {
 	case !view.GetHasQuorum() || HasWitness(view):
 	case size == 2 && notAllOn != nil:
 		return &NetsplitAdvice{
-			Kind: finding.PairWithoutFailover, Command: formatNetsplitCommand("on"),
+			Kind: finding.PairWithoutFailover, Step: newNetsplitStep("on"),
 			Text: "This cluster of two cannot survive the failure of a node, because netsplit settings are off on " + strings.Join(notAllOn, " and "),
-			Help: "Add a third node or a witness, or let each node serve clients alone. A network cut can then repeat messages. To turn the settings on, run:",
+			Help: "Add a third node or a witness, or let each node serve clients alone. A network cut can then repeat messages. To turn the settings on:",
 		}
 	case size > 2 && allOn != nil:
 		return &NetsplitAdvice{
-			Kind: finding.NetsplitSettingsOn, Command: formatNetsplitCommand("off"),
+			Kind: finding.NetsplitSettingsOn, Step: newNetsplitStep("off"),
 			Text: "The cluster has more than two nodes, but the netsplit settings are still on for " + strings.Join(allOn, ", "),
-			Help: "A node that is cut off keeps serving clients, which can repeat messages. The cluster survives a failure without them. To turn them off, run:",
+			Help: "A node that is cut off keeps serving clients, which can repeat messages. The cluster survives a failure without them. To turn them off:",
 		}
 	}
 	return nil
@@ -56,6 +58,10 @@ func SortByNetsplitSettings(view *pb.ShowClusterResponse) (allOn, notAllOn []str
 	return allOn, notAllOn
 }
 
-func formatNetsplitCommand(value string) string {
-	return "mqadmin set " + strings.Join(netsplitSettings(), "="+value+" ") + "=" + value + " --persist"
+func newNetsplitStep(value string) *pb.Step {
+	var arguments []string
+	for _, key := range netsplitSettings() {
+		arguments = append(arguments, key, value)
+	}
+	return remedy.ChangeSettings.With(append(arguments, "--persist", "")...)
 }

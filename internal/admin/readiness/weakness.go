@@ -7,7 +7,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/finding"
-	"github.com/mqadmin/mqadmin/internal/base/shellword"
+	"github.com/mqadmin/mqadmin/internal/admin/remedy"
 )
 
 // This file has the one judgement of whether a cluster would survive the next failure. doctor, the console, safe-to-stop,
@@ -34,8 +34,9 @@ type Weakness struct {
 	Weight Weight
 	// Node is the member that has the weakness. It is empty if no single member has it.
 	Node string
-	// Help leads up to Command, which may be empty.
-	Text, Help, Command string
+	// Help leads up to Step, which may be nil.
+	Text, Help string
+	Step       *pb.Step
 }
 
 func listWeaknessKinds() []finding.Kind {
@@ -76,10 +77,6 @@ func listVoters(view *pb.ShowClusterResponse) []*pb.Member {
 	return slices.DeleteFunc(slices.Clone(view.GetMembers()), func(m *pb.Member) bool { return !isVoter(m) })
 }
 
-func formatRemoval(m *pb.Member) string {
-	return "mqadmin cluster remove node=" + shellword.Quote(m.GetNode())
-}
-
 // judgeVoterCount leaves a pair to AdviseNetsplit. With non-voters, an even number lasts only until the next promotion.
 func judgeVoterCount(view *pb.ShowClusterResponse) []Weakness {
 	voters := listVoters(view)
@@ -98,7 +95,7 @@ func judgeVoterCount(view *pb.ShowClusterResponse) []Weakness {
 		}
 	}
 	if spare != nil {
-		w.Weight, w.Command = Risk, formatRemoval(spare)
+		w.Weight, w.Step = Risk, remedy.RemoveNode.With("node", spare.GetNode())
 		w.Help = "A network cut between two halves leaves neither with a majority. Add a node, or remove a witness:"
 	}
 	return []Weakness{w}
@@ -145,7 +142,8 @@ func judgeWitnessPlace(view *pb.ShowClusterResponse, witness *pb.Member) []Weakn
 	case len(dataNodes) == 1 && view.GetHasQuorum():
 		return []Weakness{{
 			Kind: finding.WitnessWithoutPair, Weight: Risk, Node: name, Text: name + " is the witness of only one data node",
-			Help: "The failure of either node stops the service. Join a second data node, or remove the witness:", Command: formatRemoval(witness),
+			Help: "The failure of either node stops the service. Join a second data node, or remove the witness:",
+			Step: remedy.RemoveNode.With("node", witness.GetNode()),
 		}}
 	case len(dataNodes) == 2 && len(neighbours) == 1:
 		return []Weakness{{
@@ -172,8 +170,8 @@ func judgeWitnessMemory(view *pb.ShowClusterResponse, witness *pb.Member) []Weak
 		Kind: finding.WitnessMemorySmall, Weight: Risk, Node: witness.GetNode(),
 		Text: fmt.Sprintf("%s has a memory_budget of %d MiB, but needs %d MiB for the sessions and retained messages that the data nodes would accept",
 			witness.GetNode(), budget, needed),
-		Help: "A witness stores all of them. Raise its memory_budget and restart it. Or, if the cluster needs less than these limits, run:",
+		Help: "A witness stores all of them. Raise its memory_budget and restart it. Or, if the cluster needs less than these limits, lower them:",
 		// These are the shares that the witness would allow itself.
-		Command: fmt.Sprintf("mqadmin set max_session_memory=%dMB max_retained_memory=%dMB --persist", budget/4, budget/8),
+		Step: remedy.ChangeSettings.With("max_session_memory", fmt.Sprint(budget/4, "MB"), "max_retained_memory", fmt.Sprint(budget/8, "MB"), "--persist", ""),
 	}}
 }

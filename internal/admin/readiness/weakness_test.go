@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/remedy"
 )
 
 func TestLagPreventsOnlyAStopThatNeedsTheVote(t *testing.T) {
@@ -40,7 +41,7 @@ func TestFourVotersAreARiskOnlyWithAWitness(t *testing.T) {
 	}
 	view.Members[2].Witness, view.Members[3].Witness = true, true
 	view.Members[2].Running = false
-	if found := FindWeaknesses(view); len(found) != 1 || found[0].Weight != Risk || !strings.HasSuffix(found[0].Command, "node=c") {
+	if found := FindWeaknesses(view); len(found) != 1 || found[0].Weight != Risk || !strings.HasSuffix(remedy.FormatCommand(found[0].Step), "node=c") {
 		t.Errorf("two witnesses, of which c is down: %v", found)
 	}
 }

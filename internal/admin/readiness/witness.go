@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/remedy"
 )
 
 // HasWitness reports whether a member is a witness. The netsplit settings have no effect then.
@@ -67,7 +68,8 @@ func offerPlainPair(view *pb.ShowClusterResponse, obstacles []string) string {
 	if witness == nil || !slices.Contains(obstacles, witness.GetNode()) {
 		return ""
 	}
-	return "; before you stop a node, repair the witness, or return to a plain pair and join the witness again later: " + formatRemoval(witness)
+	return "; before you stop a node, repair the witness, or return to a plain pair and join the witness again later: " +
+		remedy.FormatCommand(remedy.RemoveNode.With("node", witness.GetNode()))
 }
 
 // WarnOfStop returns a warning if the stop of the node that sent view ends the service of a cluster with a witness. Its operator

@@ -1,4 +1,5 @@
-// Package remedy names the sections of the manual that explain how to fix the problems that doctor and the console report.
+// Package remedy has the parts of the advice that doctor and the console give: the steps that an operator can take, and the sections
+// of the manual that explain them.
 package remedy
 
 // The sections, as paths in the repository. The tests of the manual check that they exist.

@@ -93,8 +93,8 @@ func (t *Text) Parse() (s *pb.SinkSettings, err error) {
 		if text == "" {
 			return nil
 		}
-		n, parseErr := strconv.ParseInt(text, 10, 64)
-		if parseErr != nil {
+		n, ok := groupspec.ParseCount(text)
+		if !ok {
 			err = &groupinfo.FieldError{Field: key, Rule: "must be a whole number"}
 		}
 		return &n
@@ -192,6 +192,11 @@ func Apply(d groupinfo.Declaration, changes *pb.SinkSettings, groupChanges *pb.G
 	case changes.GetTable() != "" && changes.GetSql() != "":
 		return d, &groupinfo.FieldError{Field: "sql", Rule: "replaces table, so give only one of them"}
 	}
+	for _, f := range Format(changes).Fields() {
+		if f.IsSecret && redact.IsMasked(*f.Value) {
+			return d, &groupinfo.FieldError{Field: f.Key, Rule: redact.MaskedRule}
+		}
+	}
 	if changes != nil {
 		d.Sink = mergeChanges(d.Sink, changes)
 	}
@@ -200,6 +205,9 @@ func Apply(d groupinfo.Declaration, changes *pb.SinkSettings, groupChanges *pb.G
 	}
 	return groupspec.Apply(d, groupChanges)
 }
+
+// FormatDefaults returns the settings of a new sink.
+func FormatDefaults(kind, name string) *Text { return Format(Reveal(newSink(kind, name))) }
 
 func newSink(kind, name string) groupinfo.Sink {
 	s := groupinfo.Sink{Type: kind, Timeout: 30 * time.Second}

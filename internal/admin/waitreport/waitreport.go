@@ -9,8 +9,8 @@ import (
 	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/remedy"
 	"github.com/mqadmin/mqadmin/internal/base/plural"
-	"github.com/mqadmin/mqadmin/internal/base/shellword"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/waits"
 )
@@ -61,9 +61,17 @@ func (r report) describe() *pb.Wait {
 	out.Text = fmt.Sprintf("%s holds back %s, %s. %s", r.node, subject, cause, r.describeLimit(left))
 	out.Obstacle, out.Help = r.advise()
 	if r.CanBeReleased() {
-		out.Command = "mqadmin node release-held --node " + shellword.Quote(r.node)
+		out.Command = remedy.FormatCommand(remedy.ReleaseHeld.With("--node", r.node))
 	}
 	return out
+}
+
+// ListSteps returns the steps for a wait of a node.
+func ListSteps(node string, w *pb.Wait) []*pb.Step {
+	if w.GetCommand() == "" {
+		return nil
+	}
+	return []*pb.Step{remedy.ReleaseHeld.With("--node", node)}
 }
 
 // describeLimit returns a sentence on the end of the wait. left is the number of seconds until its time limit.
@@ -121,14 +129,14 @@ func (r report) advise() (obstacle, help string) {
 	switch r.Obstacle {
 	case waits.NoObstacle:
 		if r.Name == "" { // the node has lost its metadata
-			return "", "Join " + r.node + ` to its former cluster. Its first client or "mqadmin node release-held" also ends the wait, ` +
+			return "", "Join " + r.node + ` to its former cluster. Its first client or releasing the held work also ends the wait, ` +
 				"but jobs may then be done twice."
 		}
 		if r.NeedsProof {
-			return "", start + ` If you know that it is off, "mqadmin node release-held" continues without it. ` +
+			return "", start + " If you know that it is off, releasing the held work continues without it. " +
 				"Work that it has done without this node is then done twice. Add a witness, so that a majority can make this decision within seconds."
 		}
-		return "", start + ` If that takes too long, "mqadmin node release-held" treats that node as down. ` +
+		return "", start + " If that takes too long, releasing the held work treats that node as down. " +
 			"Work may then be done twice or out of order, and its clean sessions end."
 	case waits.NodeRuns:
 		help = "Check the disk and the log of " + r.awaited + ", and the network between the nodes."
@@ -141,7 +149,7 @@ func (r report) advise() (obstacle, help string) {
 	case waits.NoMajority:
 		return r.node + " has no majority, and may not decide alone", start + " Also start any other node that is down."
 	case waits.NotServing:
-		return r.node + " is not ready itself", `Run "mqadmin doctor" to see why ` + r.node + " is not ready."
+		return r.node + " is not ready itself", "Fix the problem that keeps " + r.node + " from being ready."
 	case waits.Ending:
 	}
 	return r.node + " is already about to continue without " + r.awaited, "If the wait lasts, check the disk and the log of " + r.node + "."

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -27,10 +28,10 @@ func New(f *command.Factory) *cobra.Command {
 const maxLimit = 100_000
 
 type showOptions struct {
-	limit          uint32
-	since          kv.Since
-	caller, method string
-	failed         bool
+	limit                     uint32
+	since, until              kv.Since
+	caller, method, arguments string
+	failed                    bool
 }
 
 func newShow(f *command.Factory) *cobra.Command {
@@ -40,14 +41,15 @@ func newShow(f *command.Factory) *cobra.Command {
 		Short: "Print the newest entries of the audit log",
 		Long: "Prints the audit log of the connected node, with one row per API call, oldest first. The command\n" +
 			"also reads the rotated log files. Use --all-nodes to merge the logs of all nodes. Secrets in arguments\n" +
-			"appear as ***. The settings log.audit and log.audit.reads control which calls are recorded.",
+			"appear as ***. The settings log.audit and log.audit.reads control which calls are recorded.\n" +
+			"Texts match in any letter case.",
 		Example: "  mqadmin audit show\n" +
 			"  mqadmin audit show --since=24h --caller=root --failed\n" +
-			"  mqadmin audit show --method=LeaveCluster --limit=10",
+			"  mqadmin audit show --method=LeaveCluster --limit=10\n" +
+			"  mqadmin audit show --arguments=billing --until=2h",
 		Args: kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			switch {
-			case o.limit == 0:
+			if o.limit == 0 {
 				return command.Usage("--limit must be a positive number of rows")
 			}
 			return show(cmd.Context(), f, o)
@@ -56,14 +58,16 @@ func newShow(f *command.Factory) *cobra.Command {
 	fs := cmd.Flags()
 	fs.Uint32Var(&o.limit, "limit", 100, "maximum number of rows; the newest are shown")
 	fs.Var(&o.since, "since", "show only calls from this time on, such as 24h or 2026-05-17T08:00:00Z")
+	fs.Var(&o.until, "until", "show only calls before this time, such as 2h or 2026-05-17")
 	fs.StringVar(&o.caller, "caller", "", "show only callers whose name contains this text")
 	fs.StringVar(&o.method, "method", "", "show only API methods whose name contains this text")
+	fs.StringVar(&o.arguments, "arguments", "", "show only calls whose arguments contain this text")
 	fs.BoolVar(&o.failed, "failed", false, "show only calls that failed")
 	command.MarkPerNode(cmd)
 	command.MarkReading(cmd)
 	command.MarkMinor(cmd, "Node", "Arguments")
 	command.MarkWide(cmd, "For", "Remote", "Target", "Error", "Took")
-	command.MarkHTTP(cmd, "caller", "failed", "method", "since")
+	command.MarkHTTP(cmd, "arguments", "caller", "failed", "method", "since", "until")
 	return cmd
 }
 
@@ -74,8 +78,8 @@ func show(ctx context.Context, f *command.Factory, o showOptions) error {
 	if err != nil {
 		return err
 	}
-	req := &pb.ShowAuditRequest{Limit: o.limit, Caller: o.caller, Method: o.method, Failed: o.failed}
-	req.Since = o.since.Timestamp()
+	req := &pb.ShowAuditRequest{Limit: o.limit, Caller: o.caller, Method: o.method, Arguments: o.arguments, Failed: o.failed}
+	req.Since, req.Until = o.since.Timestamp(), o.until.Timestamp()
 	if f.IsAPIFormat() && o.limit < maxLimit {
 		req.Limit++ // one more entry shows that the list is cut short
 	}
@@ -98,6 +102,10 @@ func show(ctx context.Context, f *command.Factory, o showOptions) error {
 			f.SetNewest("entries", entries, o.limit)
 			if len(entries) == maxLimit && o.limit == maxLimit { // the broker cannot send one more
 				f.SetField("truncated", true)
+			}
+			if len(entries) >= int(o.limit) && f.IO.ErrTTY {
+				oldest := entries[0].Message.(*pb.AuditEntry).GetTime().AsTime()
+				defer f.Note("note: there may be earlier entries; to see them, add --until=%s", oldest.Format(time.RFC3339Nano))
 			}
 			return f.CloseTable(t, "no audit log entries match")
 		}

@@ -1,18 +1,10 @@
 package command
 
 import (
-	"context"
-	"maps"
-	"slices"
-	"strings"
-
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/reflect/protoreflect"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/admin/effect"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 )
 
@@ -20,25 +12,10 @@ import (
 // participle, such as listeners_stopped.
 type Counts map[string]uint64
 
-// describe returns a sentence such as "1 listener was stopped; 2 connections were closed", or "" if all counts are 0.
-func (c Counts) describe(dryRun bool) string {
-	var clauses []string
-	for _, key := range slices.Sorted(maps.Keys(c)) {
-		if c[key] == 0 {
-			continue
-		}
-		words := strings.Split(key, "_")
-		things, done := strings.Join(words[:len(words)-1], " "), words[len(words)-1]
-		one, many := strings.TrimSuffix(things, "s")+Tense(dryRun, " was ", " would be "), things+Tense(dryRun, " were ", " would be ")
-		clauses = append(clauses, plural.CountAs(c[key], one, many)+done)
-	}
-	return strings.Join(clauses, "; ")
-}
-
 // Changed prints the result of a change. The message done goes to stdout, because scripts written for vmq-admin expect it there,
 // and the numbers go to a terminal. In a dry run, the numbers are the result.
 func (f *Factory) Changed(done string, c Counts) error {
-	text := c.describe(f.DryRun)
+	text := effect.Describe(c, f.DryRun)
 	switch {
 	case text == "":
 		return f.Unchanged(done, "")
@@ -76,7 +53,7 @@ func newUnchangedError(suffix string) error {
 // NoteChanges writes the numbers of a change to stderr if that is a terminal, because cron mails whatever a job prints.
 // A dry run always writes them. It is for commands that print their own result.
 func (f *Factory) NoteChanges(c Counts) {
-	text := c.describe(f.DryRun)
+	text := effect.Describe(c, f.DryRun)
 	if f.SetChanged(text != ""); text == "" {
 		text = "note: " + Tense(f.DryRun, "nothing changed", "nothing would change")
 	}
@@ -95,7 +72,7 @@ func (f *Factory) noteOfNode(text string) {
 
 // PrintEffect prints the result of a call that reports its changes as an Effect. It returns err, unless that only says that
 // the goal is already reached.
-func (f *Factory) PrintEffect(done string, effect *pb.Effect, err error) error {
+func (f *Factory) PrintEffect(done string, e *pb.Effect, err error) error {
 	switch {
 	case IsGoalReached(err) && !f.HTTP: // over HTTP, the error is the only place for the reason, and VerneMQ's API reports it too
 		f.DropResponse()
@@ -103,18 +80,18 @@ func (f *Factory) PrintEffect(done string, effect *pb.Effect, err error) error {
 	case err != nil:
 		return err
 	}
-	f.NoteWarnings(effect.GetWarnings())
-	return f.Changed(done, effect.GetCounts())
+	f.NoteWarnings(e.GetWarnings())
+	return f.Changed(done, e.GetCounts())
 }
 
 // PrintPartialEffect reports a call that has failed on some nodes. It writes the numbers even without a terminal, because the
 // command has no other result.
-func (f *Factory) PrintPartialEffect(effect *pb.Effect, failures []*pb.NodeFailure) error {
-	f.NoteChanges(effect.GetCounts())
-	if !f.IO.ErrTTY && !f.DryRun && effect.GetChanged() {
-		f.noteOfNode(Counts(effect.GetCounts()).describe(false))
+func (f *Factory) PrintPartialEffect(e *pb.Effect, failures []*pb.NodeFailure) error {
+	f.NoteChanges(e.GetCounts())
+	if !f.IO.ErrTTY && !f.DryRun && e.GetChanged() {
+		f.noteOfNode(effect.Describe(e.GetCounts(), false))
 	}
-	f.NoteWarnings(effect.GetWarnings())
+	f.NoteWarnings(e.GetWarnings())
 	return PartialFailures(failures)
 }
 
@@ -136,7 +113,7 @@ func (f *Factory) NoteWait(text, help, line string) {
 // ConfirmEffect is Confirm with the numbers and warnings of a dry run.
 func (f *Factory) ConfirmEffect(question string, preview *pb.Effect) error {
 	f.NoteWarnings(preview.GetWarnings())
-	if text := Counts(preview.GetCounts()).describe(true); text != "" {
+	if text := effect.Describe(preview.GetCounts(), true); text != "" {
 		question = text + ". " + question
 	}
 	return f.Confirm(question)
@@ -146,43 +123,4 @@ func (f *Factory) ConfirmEffect(question string, preview *pb.Effect) error {
 func IsGoalReached(err error) bool {
 	e := apierror.FromStatus(status.Convert(err))
 	return e != nil && e.Metadata[apierror.GoalReached] != ""
-}
-
-// dryRunConn turns every request that can be a dry run into one, so that a command cannot forget to pass --dry-run on.
-type dryRunConn struct{ grpc.ClientConnInterface }
-
-// Invoke implements grpc.ClientConnInterface.
-func (c dryRunConn) Invoke(ctx context.Context, method string, req, resp any, opts ...grpc.CallOption) error {
-	return c.ClientConnInterface.Invoke(ctx, method, setDryRun(req), resp, opts...)
-}
-
-// NewStream implements grpc.ClientConnInterface.
-func (c dryRunConn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
-	stream, err := c.ClientConnInterface.NewStream(ctx, desc, method, opts...)
-	if err != nil {
-		return nil, err
-	}
-	return dryRunStream{stream}, nil
-}
-
-type dryRunStream struct{ grpc.ClientStream }
-
-// SendMsg implements grpc.ClientStream.
-func (s dryRunStream) SendMsg(req any) error { return s.ClientStream.SendMsg(setDryRun(req)) }
-
-// DryRunField returns the field that makes a request a dry run, or nil if it has none.
-func DryRunField(request protoreflect.MessageDescriptor) protoreflect.FieldDescriptor {
-	if field := request.Fields().ByName("dry_run"); field != nil {
-		return field
-	}
-	return request.Fields().ByName("validate_only")
-}
-
-func setDryRun(req any) any {
-	if m, ok := req.(proto.Message); ok {
-		if field := DryRunField(m.ProtoReflect().Descriptor()); field != nil {
-			m.ProtoReflect().Set(field, protoreflect.ValueOfBool(true))
-		}
-	}
-	return req
 }

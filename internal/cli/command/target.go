@@ -16,6 +16,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/api/client"
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/effect"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
@@ -30,7 +31,7 @@ func (f *Factory) Conn(ctx context.Context) (grpc.ClientConnInterface, error) {
 		conn = target{conn, f.Node}
 	}
 	if f.DryRun {
-		conn = dryRunConn{conn}
+		conn = effect.WithDryRun(conn)
 	}
 	if f.result != nil {
 		conn = recordingConn{conn, f.result}

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/remedy"
 	"github.com/mqadmin/mqadmin/internal/base/plural"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
@@ -76,7 +77,7 @@ func printProblems(f *command.Factory, r *pb.CheckClusterResponse) error {
 func printTable(f *command.Factory, problems []*pb.Problem) error {
 	t := f.Table("severity", "check", "problem", "help", "manual")
 	for _, p := range problems {
-		if err := t.Row(severityOf(p), p.GetCheck(), p.GetText(), p.GetHelp(), p.GetManual()); err != nil {
+		if err := t.Row(severityOf(p), p.GetCheck(), p.GetText(), remedy.JoinAdvice(p), p.GetManual()); err != nil {
 			return err
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/manual"
+	"github.com/mqadmin/mqadmin/internal/admin/remedy"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
@@ -39,24 +40,19 @@ func writeParagraph(w io.Writer, f *command.Factory, severity string, p *pb.Prob
 	room, label := f.Room(), severity+":"
 	title := output.WrapMessage(label+" "+output.Escape(p.GetText()), room)
 	fmt.Fprintln(w, f.Highlight(label, p.GetCritical())+strings.TrimPrefix(title, label))
-	advice, commandLine := splitAdvice(p)
-	if advice != "" {
+	if advice := remedy.ReadExplanation(p); advice != "" {
 		fmt.Fprintln(w, output.Fill(indent, output.Escape(advice), indent, room))
 	}
-	if commandLine != "" {
-		fmt.Fprintf(w, "\n%s\n\n", output.WrapCommand(indent+indent, output.Escape(commandLine), room))
+	if lines := remedy.ListCommands(p); lines != nil {
+		fmt.Fprintln(w)
+		for _, line := range lines {
+			fmt.Fprintln(w, output.WrapCommand(indent+indent, output.Escape(line), room))
+		}
+		fmt.Fprintln(w)
 	}
 	if p.GetManual() != "" {
 		opener := manual.ParseReference(p.GetManual()).Command(f.Name)
 		fmt.Fprintln(w, output.Wrap(indent+"Read more: "+output.Escape(opener), room))
 	}
 	fmt.Fprintln(w)
-}
-
-// splitAdvice separates the command with which the help of a problem ends.
-func splitAdvice(p *pb.Problem) (advice, commandLine string) {
-	if before, found := strings.CutSuffix(p.GetHelp(), p.GetCommand()); found && p.GetCommand() != "" {
-		return strings.TrimSpace(before), p.GetCommand()
-	}
-	return output.SplitCommand(p.GetHelp()) // the help of a node that is not ready has its command in the text
 }

@@ -17,7 +17,7 @@ func TestATerminalGetsParagraphs(t *testing.T) {
 			Critical: true, Text: "broker@mqtt-2.frankfurt.plant.example.com has been down for 8 s, and has \x1b[31m jobs", Manual: remedy.NodeDown,
 			Help: "Start the broker on that node. If all unreachable nodes are permanently lost, force a recovery. " + leave, Command: leave,
 		},
-		{Text: "The field for the command is empty", Help: "To end the cordon: mqadmin node uncordon", Manual: remedy.Cordoned},
+		{Text: "A problem with a step", Help: "End the cordon.", Steps: []*pb.Step{remedy.UncordonNode.With()}, Manual: remedy.Cordoned},
 		{Text: "A problem without advice"},
 	}}
 	var terminal, pipe strings.Builder
@@ -27,7 +27,7 @@ func TestATerminalGetsParagraphs(t *testing.T) {
 		}
 	}
 	clitest.Golden(t, "terminal.txt", terminal.String())
-	if !strings.Contains(pipe.String(), "recovery. "+leave+" | "+remedy.NodeDown) {
+	if !strings.Contains(pipe.String(), "recovery. "+leave+" | "+remedy.NodeDown) || !strings.Contains(pipe.String(), "cordon. mqadmin node uncordon") {
 		t.Errorf("a pipe gets no table:\n%s", &pipe)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/effect"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
@@ -109,7 +110,7 @@ func copyHistory(ctx context.Context, f *command.Factory, req *pb.CopyHistoryReq
 
 func noteTakenOver(f *command.Factory, nodes []string) {
 	for _, node := range nodes {
-		f.Note("note: %s is down, so its part of the history was read from its second copy", node)
+		f.Note("note: %s", effect.DescribeTakenOver(node))
 	}
 }
 

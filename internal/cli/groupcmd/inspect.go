@@ -12,6 +12,7 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
+	"github.com/mqadmin/mqadmin/internal/admin/remedy"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
@@ -51,7 +52,7 @@ func printDetails(f *command.Factory, resp *pb.InspectGroupResponse) error {
 	if f.OutputFormat() != output.Human {
 		var verdict []string
 		for _, finding := range g.GetVerdict() {
-			verdict = append(verdict, strings.TrimSpace(describeFinding(finding)+" "+finding.GetCommand()))
+			verdict = append(verdict, strings.TrimSpace(finding.GetText()+" "+remedy.JoinAdvice(finding)))
 		}
 		t := f.Table(append(listGroupColumns(), "verdict")...)
 		return cmp.Or(t.Row(append(listGroupCells(g), strings.Join(verdict, " "))...), t.Close())
@@ -60,8 +61,8 @@ func printDetails(f *command.Factory, resp *pb.InspectGroupResponse) error {
 		writeFigures(w, g)
 		for _, finding := range g.GetVerdict() {
 			fmt.Fprintln(w, output.Escape(describeFinding(finding)))
-			if finding.GetCommand() != "" {
-				fmt.Fprintln(w, "  "+output.Escape(finding.GetCommand()))
+			for _, line := range remedy.ListCommands(finding) {
+				fmt.Fprintln(w, "  "+output.Escape(line))
 			}
 		}
 		fmt.Fprintln(w)

@@ -13,6 +13,7 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
+	"github.com/mqadmin/mqadmin/internal/admin/remedy"
 	"github.com/mqadmin/mqadmin/internal/admin/sinkspec"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
@@ -103,8 +104,8 @@ func printDetails(f *command.Factory, s *pb.Sink) error {
 			g.GetAccepted(), g.GetCompleted(), g.GetDead(), g.GetDropped(), g.GetRefused())
 		for _, finding := range g.GetVerdict() {
 			fmt.Fprintln(w, output.Escape(strings.TrimSpace(finding.GetText()+" "+finding.GetHelp())))
-			if finding.GetCommand() != "" {
-				fmt.Fprintln(w, "  "+output.Escape(finding.GetCommand()))
+			for _, line := range remedy.ListCommands(finding) {
+				fmt.Fprintln(w, "  "+output.Escape(line))
 			}
 		}
 		fmt.Fprintln(w)

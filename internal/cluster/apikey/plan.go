@@ -3,7 +3,6 @@ package apikey
 import (
 	"cmp"
 	"crypto/sha256"
-	"slices"
 )
 
 // Plan is the change that Create would make.
@@ -35,15 +34,17 @@ func (r *Keyring) PlanCreate(req Request) (Plan, error) {
 	}
 }
 
-// CheckDelete returns the error that Delete would return. It changes nothing.
-func (r *Keyring) CheckDelete(reference, scope string) error {
+// PlanDelete returns the key that Delete would delete, or its error. It changes nothing.
+func (r *Keyring) PlanDelete(reference, scope string) (Key, error) {
 	scope = cmp.Or(scope, Management)
 	hash, err := r.resolveReference(reference, scope)
 	if err != nil {
-		return err
+		return Key{}, err
 	}
-	if !slices.ContainsFunc(r.keys(), func(k Key) bool { return k.Scope == scope && k.Hash == hash }) {
-		return ErrUnknown
+	for _, k := range r.keys() {
+		if k.Scope == scope && k.Hash == hash {
+			return k, nil
+		}
 	}
-	return nil
+	return Key{}, ErrUnknown
 }

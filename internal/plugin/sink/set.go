@@ -172,6 +172,8 @@ func (s *Set) Check(d *groupinfo.Declaration) error {
 // TestResult is the result of Set.Test.
 type TestResult struct {
 	HasPassed bool
+	// DeliveriesFail: the test has passed, but the last try of the sink itself has failed.
+	DeliveriesFail bool
 	// Text says what the test has verified, or why it has failed.
 	Text   string
 	Values []Value
@@ -195,6 +197,7 @@ func (s *Set) Test(ctx context.Context, d *groupinfo.Declaration, sample *Job) (
 	if err != nil {
 		r.Text = describeError(err)
 	} else if report := s.Report(d.Key); report.State == groupinfo.SinkUnavailable {
+		r.DeliveriesFail = true
 		r.Text += " However, the sink's last try has failed: " + report.Error
 	}
 	return r

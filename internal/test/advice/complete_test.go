@@ -109,9 +109,9 @@ func TestEveryKindHasARow(t *testing.T) {
 
 func TestEveryProblemHasAKind(t *testing.T) {
 	count := 0
-	for _, l := range readSource(t, "admin/console", "admin/doctor").listLiterals() {
+	for _, l := range readSource(t, "admin/doctor").listLiterals() {
 		isElement := l.typeName == "" && (l.fields["severity"] != "" || l.fields["Manual"] != "")
-		if !isElement && l.typeName != "problem" && l.typeName != "pb.Problem" || len(l.fields) == 0 {
+		if !isElement && l.typeName != "Problem" && l.typeName != "pb.Problem" || len(l.fields) == 0 {
 			continue
 		}
 		count++

@@ -14,6 +14,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/finding"
+	"github.com/mqadmin/mqadmin/internal/admin/remedy"
 	"github.com/mqadmin/mqadmin/internal/cli"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 )
@@ -149,7 +150,7 @@ func (o *operator) askDoctor() (found []advice, err error) {
 		return nil, fmt.Errorf("doctor: %+v", r)
 	}
 	for _, p := range resp.GetProblems() {
-		found = append(found, advice{o, finding.Kind(p.GetKind()), p.GetText(), p.GetHelp(), p.GetCommand()})
+		found = append(found, advice{o, finding.Kind(p.GetKind()), p.GetText(), remedy.JoinAdvice(p), p.GetCommand()})
 	}
 	return found, nil
 }
@@ -175,7 +176,7 @@ func (o *operator) listFindings() (found []advice, err error) {
 	}
 	g, err := o.inspectGroup()
 	for _, f := range g.GetVerdict() {
-		found = append(found, advice{o, finding.OfGroup(f.GetKind()), f.GetText(), f.GetHelp(), f.GetCommand()})
+		found = append(found, advice{o, finding.OfGroup(f.GetKind()), f.GetText(), remedy.JoinAdvice(f), f.GetCommand()})
 	}
 	return found, err
 }

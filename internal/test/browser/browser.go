@@ -3,6 +3,7 @@
 package browser
 
 import (
+	_ "embed"
 	"io"
 	"net/rpc"
 	"net/rpc/jsonrpc"
@@ -149,7 +150,10 @@ func (b *Browser) Use(s Screen) {
 	b.call("emulating a "+s.Name+" screen", "Emulate", s, new(struct{}))
 }
 
-// PNG returns a picture of a whole page. A page that is wider than the screen fails the test.
+//go:embed contrast.js
+var findFaintTexts string
+
+// PNG returns a picture of a whole page. It calls CheckLayout.
 func (b *Browser) PNG(path string, s Screen) []byte {
 	b.t.Helper()
 	b.Use(s)
@@ -157,11 +161,20 @@ func (b *Browser) PNG(path string, s Screen) []byte {
 	return b.capture(path, s)
 }
 
-func (b *Browser) capture(path string, s Screen) []byte {
+// CheckLayout fails the test if the open page is wider than the screen, or has a faint text.
+func (b *Browser) CheckLayout(path string, s Screen) {
 	b.t.Helper()
 	if over := Value[int](b, `document.documentElement.scrollWidth - document.documentElement.clientWidth`); over > 0 {
 		b.t.Errorf("%s is %d pixels wider than a %s screen", path, over, s.Name)
 	}
+	if faint := Value[[]string](b, findFaintTexts); len(faint) > 0 {
+		b.t.Errorf("%s has too little contrast on a %s screen: %q", path, s.Name, faint)
+	}
+}
+
+func (b *Browser) capture(path string, s Screen) []byte {
+	b.t.Helper()
+	b.CheckLayout(path, s)
 	var png []byte
 	b.call("taking a picture of "+path, "Screenshot", struct{}{}, &png)
 	return png

@@ -99,7 +99,7 @@ func TestSystemConsole(t *testing.T) {
 		browser.Focus(`//a[.='robot-7']`), browser.Press(browser.Enter), browser.WaitVisible("#client"))
 	expectPart(t, b, "client?id=robot-7", `//dt[.='Keep-alive'] and //dt[.='Expires']`)
 	b.Picture("client", "client?id=robot-7")
-	b.Do("disconnecting it", browser.Focus(`//button[.='Disconnect']`), browser.Press(browser.Enter), browser.WaitVisible(".note[role=status]"))
+	b.Do("disconnecting it", browser.Focus(`//button[.='Disconnect']`), browser.Press(browser.Enter), browser.WaitVisible("#result [role=status]"))
 	if reason := target.awaitEnd(t); reason != 0x98 {
 		t.Errorf("the client was told 0x%02X", reason)
 	}
@@ -167,8 +167,8 @@ func submitForm(t *testing.T, b *browser.Browser, path string, steps ...browser.
 	t.Helper()
 	await(t, func() error {
 		b.Open(path, "main")
-		b.Do("sending the form of "+path, append(steps, browser.WaitVisible("[role=status], .page-error"))...)
-		if text := browser.Value[string](b, `document.querySelector('.page-error main')?.innerText ?? ''`); text != "" {
+		b.Do("sending the form of "+path, append(steps, browser.WaitVisible("#result [role=status], #refusal, .page-error"))...)
+		if text := browser.Value[string](b, `document.querySelector('#refusal, .page-error main')?.innerText ?? ''`); text != "" {
 			return errors.New(text)
 		}
 		return nil

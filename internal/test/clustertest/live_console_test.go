@@ -61,7 +61,7 @@ func TestSystemLiveConsole(t *testing.T) {
 	b.PictureCurrent("sink-new")
 	b.Do("adding a Kafka sink", browser.Type("[name=name]", "records"), browser.Type("[name=topic]", "records/#"),
 		browser.Type("[name=url]", kafkatest.New(t, kfake.SeedTopics(1, "records")).URL()+browser.Enter), browser.WaitVisible("#test"),
-		browser.Click(`//button[.='Test the sink']`), browser.WaitVisible("#tested table"))
+		browser.Click(`//button[.='Test the sink']`), browser.WaitVisible("#tested"))
 	expectTexts(t, b, "#tested .state", "passed", "passed")
 }
 
@@ -84,7 +84,7 @@ func useTestClient(t *testing.T, b *browser.Browser, publishMarkup func()) {
 	b.Do("subscribing", browser.Click(subscribe), browser.WaitVisible(`//tr[contains(.,'retained')]`))
 	publishMarkup()
 	b.Do("publishing while subscribed", browser.WaitVisible("#received tr + tr"), browser.Type("[name=topic]", "plant/console"),
-		browser.Type("[name=payload]", "hello"+browser.Enter), browser.WaitVisible("#published .ok"), browser.WaitVisible(`//td[.='hello']`))
+		browser.Type("[name=payload]", "hello"+browser.Enter), browser.WaitVisible("#result .ok"), browser.WaitVisible(`//td[.='hello']`))
 	expectTexts(t, b, "#received th bdi", "plant/console", "plant/"+markup, "plant/state")
 	expectTexts(t, b, "#received .payload", "hello", markup, `{"temperature":21.5}`)
 	b.PictureCurrent("test-client")
@@ -132,16 +132,16 @@ func manageSink(t *testing.T, b *browser.Browser, n *clustertest.Node) {
 	b.Open("sink?type=http", "#sink")
 	b.Do("adding a sink with a mistake", browser.Type("[name=name]", markup), browser.Type("[name=topic]", "orders/#"),
 		browser.Type("[name=url]", target.URL+"/in?token="+secret), browser.Type("[name=headers]", "X-Key: "+secret),
-		browser.Type("[name=parallel]", "0"+browser.Enter), browser.WaitVisible("#refused [role=alert]"))
+		browser.Type("[name=parallel]", "0"+browser.Enter), browser.WaitVisible("[name=parallel] + #refusal"))
 	expectNoSecret()
 	browser.Value[string](b, `document.querySelector('[name=parallel]').value = '2'`)
 	b.Do("adding it", browser.Click(`//button[.='Add the sink']`), browser.WaitVisible("#test"),
-		browser.Click(`//button[.='Test the sink']`), browser.WaitVisible("#tested table"))
+		browser.Click(`//button[.='Test the sink']`), browser.WaitVisible("#tested"))
 	expectTexts(t, b, "#tested .state", "passed", "passed")
 	expectTexts(t, b, "h1", "Sink "+markup)
 	expectNoSecret()
 	b.PictureCurrent("sink")
-	b.Do("changing it", browser.Type("[name=skip]", "orders/test"+browser.Enter), browser.WaitVisible(`//p[.='The target was changed.']`))
+	b.Do("changing it", browser.Type("[name=skip]", "orders/test"+browser.Enter), browser.WaitVisible(`//span[.='1 sink was changed.']`))
 	runAdminLine(t, n, "pub topic=orders/1 message=pizza --qos=2")
 	if got, want := <-posted, "token="+secret+" "+secret+" pizza"; got != want {
 		t.Errorf("the target got %q, want %q", got, want)
@@ -151,5 +151,5 @@ func manageSink(t *testing.T, b *browser.Browser, n *clustertest.Node) {
 	expectNoSecret()
 	b.Open(page, "#sink")
 	b.Do("deleting it", browser.Click(".actions summary"), browser.Click("[value=discard]"), browser.Click(".actions .danger"),
-		browser.WaitVisible(`//p[.='The sink was deleted.']`))
+		browser.WaitVisible(`//span[contains(.,'1 sink was deleted')]`))
 }

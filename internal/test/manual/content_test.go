@@ -53,7 +53,7 @@ func TestEveryAlertLinksToItsRemedy(t *testing.T) {
 // The test reads the source, so that it also covers a new finding that no test provokes.
 func TestEveryFindingLinksToItsRemedy(t *testing.T) {
 	positions, count := token.NewFileSet(), 0
-	for _, name := range findFiles(t, "internal/admin/console/*.go", "internal/admin/doctor/*.go") {
+	for _, name := range findFiles(t, "internal/admin/doctor/*.go") {
 		if strings.HasSuffix(name, "_test.go") {
 			continue
 		}
@@ -78,7 +78,7 @@ func isFinding(literal *ast.CompositeLit) bool {
 	if literal.Type == nil { // an element of a slice
 		return hasField(literal, "severity")
 	}
-	return slices.Contains([]string{"problem", "pb.Problem"}, types.ExprString(literal.Type))
+	return slices.Contains([]string{"Problem", "pb.Problem"}, types.ExprString(literal.Type))
 }
 
 func hasField(literal *ast.CompositeLit, name string) bool {

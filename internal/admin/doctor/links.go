@@ -1,4 +1,4 @@
-package console
+package doctor
 
 import (
 	"slices"
@@ -11,16 +11,16 @@ import (
 // This file describes members whose link is down for a known reason.
 
 // findLinkProblem returns the problem of a member whose broker is running, but cannot be linked. Starting it would not help.
-func findLinkProblem(m *pb.Member) (problem, bool) {
+func findLinkProblem(m *pb.Member) (Problem, bool) {
 	switch link := m.GetLinkProblem(); link.GetKind() {
 	case pb.LinkProblemKind_LINK_PROBLEM_KIND_COOKIE:
-		return problem{
+		return Problem{
 			kind: finding.CookieMismatch, Manual: remedy.Cookie, severity: unavailable, Text: m.GetNode() + " is running with another cookie",
-			Help:    "Put the same distributed_cookie into the files of all nodes. Then run this on a node whose file you have changed since its start:",
-			Command: "mqadmin cookie rotate",
+			Help:  "Put the same distributed_cookie into the files of all nodes. Then rotate the cookie on a node whose file you have changed since its start:",
+			Steps: steps(remedy.RotateCookie.With()),
 		}, true
 	case pb.LinkProblemKind_LINK_PROBLEM_KIND_CERTIFICATE:
-		return problem{
+		return Problem{
 			kind: finding.LinkCertificate, Manual: remedy.LinkCertificates, severity: unavailable,
 			Text: m.GetNode() + " is running, but a certificate of the cluster port is refused",
 			Help: "Give all nodes valid certificates of one CA, or none. Restart a node whose settings you change. The error was: " + link.GetText(),
@@ -30,29 +30,29 @@ func findLinkProblem(m *pb.Member) (problem, bool) {
 		p.Help = describeQueues(m) + p.Help
 		return p, true
 	case pb.LinkProblemKind_LINK_PROBLEM_KIND_TOO_OLD:
-		return problem{
+		return Problem{
 			kind: finding.VersionTooOld, Manual: remedy.OldRelease, severity: unavailable,
 			Text: m.GetNode() + " is running a release that is too old for a rolling upgrade",
 			Help: "It cannot connect to this node, and may serve clients on its own. The error was: " + link.GetText(),
 		}, true
 	case pb.LinkProblemKind_LINK_PROBLEM_KIND_CUT_OFF:
-		return problem{
+		return Problem{
 			kind: finding.NotReadyCutOff, Manual: remedy.FailedLink, severity: unavailable,
 			Text: m.GetNode() + " is running, but cannot connect to another member",
 			Help: "Check the network between all nodes, in both directions. The log of that node names the member. The node returns by itself.",
 		}, true
 	default:
-		var none problem
+		var none Problem
 		return none, false
 	}
 }
 
 // newDiskProblem describes a node with a new disk, as its cluster or the node itself sees it.
-func newDiskProblem(m *pb.Member, kind finding.Kind) problem {
-	return problem{
+func newDiskProblem(m *pb.Member, kind finding.Kind) Problem {
+	return Problem{
 		kind: kind, Manual: remedy.NewDisk, severity: unavailable, Text: m.GetNode() + " has started without its data",
-		Help:    "If its disk is only not mounted, stop its broker and mount the disk. If the disk is lost, bring the node back with:",
-		Command: "mqadmin cluster replace node=" + shellWord(m.GetNode()),
+		Help:  "If its disk is only not mounted, stop its broker and mount the disk. If the disk is lost, bring the node back:",
+		Steps: steps(remedy.ReplaceNode.With("node", m.GetNode())),
 	}
 }
 

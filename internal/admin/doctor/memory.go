@@ -1,7 +1,9 @@
-package console
+package doctor
 
 import (
 	"fmt"
+
+	"github.com/mqadmin/mqadmin/internal/admin/display"
 
 	"github.com/mqadmin/mqadmin/internal/admin/finding"
 	"github.com/mqadmin/mqadmin/internal/admin/remedy"
@@ -16,26 +18,23 @@ const (
 )
 
 // findMemoryProblems reports a node that is close to its memory budget.
-func (s state) findMemoryProblems(node string, isWitness bool) []problem {
-	p := problem{kind: finding.MemoryShort, Manual: remedy.Memory}
+func (s state) findMemoryProblems(node string, isWitness bool) []Problem {
+	p := Problem{kind: finding.MemoryShort, Manual: remedy.Memory}
 	switch budget.Pressure(s.gauges[memoryPressureMetric]) {
 	case budget.High:
-		p.severity, p.Help = upcoming, "If the use grows further, the largest queues drop messages."
+		p.severity, p.Help = upcoming, "If the use grows further, the largest queues refuse their publishers, and drop QoS 0 messages."
 	case budget.Shedding:
-		p.severity, p.Help = losing, "The largest queues drop waiting messages that are not on disk."
+		p.severity, p.Help = losing, "The largest queues refuse their publishers, and drop QoS 0 messages."
 	case budget.Exhausted:
 		p.severity, p.Help = faulty, "It refuses new sessions, and large or retained messages."
 	default:
 		return nil
 	}
-	p.Text = fmt.Sprintf("%s is short of memory: it uses %s of %s", node, size(s.gauges[memoryUsedMetric]), size(s.gauges[memoryBudgetMetric]))
+	p.Text = fmt.Sprintf("%s is short of memory: it uses %s of %s", node, display.Size(s.gauges[memoryUsedMetric]), display.Size(s.gauges[memoryBudgetMetric]))
 	p.Help += " Disconnect stalled clients, or raise memory_budget and restart that node. To see what uses the memory:"
 	if isWitness {
 		p.Help = "A witness stores all sessions and retained messages. Raise its memory_budget and restart it. To see what uses the memory:"
 	}
-	p.Command = "mqadmin node status --node " + shellWord(node)
-	return []problem{p}
+	p.Steps = steps(remedy.ShowNode.With("--node", node))
+	return []Problem{p}
 }
-
-// FormatSize writes a number of bytes as the problems of ListProblems do.
-func FormatSize(bytes int64) string { return size(bytes) }

@@ -1,8 +1,11 @@
-package console
+package doctor
 
 import (
 	"cmp"
 	"slices"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/admin/display"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/finding"
@@ -12,24 +15,24 @@ import (
 
 // This file describes the problems of the members. Each command that it advises must work in the state that it is advised for.
 
-func clusterProblems(view *pb.ShowClusterResponse) []problem {
-	var out []problem
+func clusterProblems(view *pb.ShowClusterResponse) []Problem {
+	var out []Problem
 	for _, p := range view.GetParted() {
-		parted := problem{
+		parted := Problem{
 			kind: finding.NodeRemoved, Manual: remedy.NodeReturned,
 			severity: upcoming,
 			Text:     p.GetNode() + " was removed in a forced recovery",
-			Help:     "It must join the cluster again. Run this on that node:",
-			Command:  "mqadmin cluster join discovery-node=" + shellWord(cmp.Or(p.GetDiscoveryNode(), view.GetNode())),
+			Help:     "It must join the cluster again. On that node:",
+			Steps:    steps(remedy.JoinCluster.With("discovery-node", cmp.Or(p.GetDiscoveryNode(), view.GetNode()))),
 		}
 		if p.GetKind() == pb.PartingKind_PARTING_KIND_DIVERGED {
 			parted.kind, parted.severity, parted.Manual = finding.NodeDiverged, unavailable, remedy.Diverged
 			parted.Text = p.GetNode() + " and this cluster have been running separately since a forced recovery"
-			parted.Help = "Choose the cluster to keep. To keep this one, run this on that node:"
+			parted.Help = "Choose the cluster to keep. To keep this one, join the other node to it. On that node:"
 		}
 		if p.GetNode() == view.GetNode() { // its list of members is that of a cluster that no longer exists
 			parted.severity = unavailable
-			return []problem{parted}
+			return []Problem{parted}
 		}
 		out = append(out, parted)
 	}
@@ -40,7 +43,7 @@ func clusterProblems(view *pb.ShowClusterResponse) []problem {
 		out = append(out, quorumProblem(view))
 	}
 	if a := readiness.AdviseNetsplit(view); a != nil {
-		out = append(out, problem{kind: a.Kind, Manual: remedy.TwoNodes, severity: upcoming, Text: a.Text, Help: a.Help, Command: a.Command})
+		out = append(out, Problem{kind: a.Kind, Manual: remedy.TwoNodes, severity: upcoming, Text: a.Text, Help: a.Help, Steps: steps(a.Step)})
 	}
 	out = append(out, weaknessProblems(view)...)
 	for _, m := range view.GetMembers() {
@@ -50,7 +53,7 @@ func clusterProblems(view *pb.ShowClusterResponse) []problem {
 		case readiness.HasReason(m, readiness.NewDisk):
 			out = append(out, newDiskProblem(m, finding.NotReadyNewDisk))
 		case m.GetDiverged():
-			out = append(out, problem{
+			out = append(out, Problem{
 				kind: finding.NodeDiverged, Manual: remedy.Diverged,
 				severity: unavailable, Text: m.GetNode() + " continued without the other nodes, and its data has diverged",
 				Help: "Choose the cluster to keep, and join the nodes of the other to it.",
@@ -64,34 +67,34 @@ func clusterProblems(view *pb.ShowClusterResponse) []problem {
 	return out
 }
 
-func quorumProblem(view *pb.ShowClusterResponse) problem {
+func quorumProblem(view *pb.ShowClusterResponse) Problem {
 	effect := "Clients are served only as far as the allow_*_during_netsplit settings permit."
 	if readiness.HasWitness(view) {
 		effect = "The cluster has a witness, so only a majority serves clients."
 	} else if readiness.ServesAlone(view) {
 		effect = view.GetNode() + " keeps serving clients, including those with durable sessions."
 	}
-	action := "Start the nodes that are down. To list them, run:"
+	action := "Start the nodes that are down. To list them:"
 	if slices.ContainsFunc(view.GetMembers(), isRunningUnlinked) && !hasStoppedMember(view) {
-		action = "The other nodes are running. To see why their links are down, run:"
+		action = "The other nodes are running. To see why their links are down:"
 	}
-	return problem{
+	return Problem{
 		kind: finding.NoQuorum, Manual: remedy.NodeDown,
 		severity: outage, Text: "The cluster has no quorum: a majority of the nodes is unreachable",
-		Help:    effect + " Users, rules and API keys cannot be added. " + action,
-		Command: "mqadmin cluster show",
+		Help:  effect + " Users, rules and API keys cannot be added. " + action,
+		Steps: steps(remedy.ShowCluster.With()),
 	}
 }
 
-func downProblem(view *pb.ShowClusterResponse, m *pb.Member) problem {
+func downProblem(view *pb.ShowClusterResponse, m *pb.Member) Problem {
 	if p, ok := findLinkProblem(m); ok {
 		if p.kind == finding.NewDisk && isWitnessAlone(view) {
 			p.Help = "If its disk is only not mounted, stop its broker and mount the disk. It can be replaced only while another data node is running."
-			p.Manual, p.Command = remedy.OnlyWitnessLeft, ""
+			p.Manual, p.Steps = remedy.OnlyWitnessLeft, nil
 		}
 		return p
 	}
-	p := problem{
+	p := Problem{
 		kind: finding.NodeDown, Manual: remedy.NodeDown,
 		severity: unavailable, Text: m.GetNode() + " " + absence(m),
 		Help: describeLink(m) + describeQueues(m) + "Start the broker on that node, even if it has a new disk.",
@@ -105,13 +108,13 @@ func downProblem(view *pb.ShowClusterResponse, m *pb.Member) problem {
 	case m == readiness.FindWitnessOfPair(view):
 		p.Help += " Until then, even a planned stop of a data node ends the service. If that takes long, return to a plain pair now, " +
 			"and join the witness again later:"
-		p.Manual, p.Command = remedy.WitnessDown, "mqadmin cluster remove node="+shellWord(m.GetNode())
+		p.Manual, p.Steps = remedy.WitnessDown, steps(remedy.RemoveNode.With("node", m.GetNode()))
 	case hasRunningMajority(view):
 		p.Help += " If the node is permanently lost, remove it from the cluster:"
-		p.Command = "mqadmin cluster remove node=" + shellWord(m.GetNode())
+		p.Steps = steps(remedy.RemoveNode.With("node", m.GetNode()))
 	default:
 		p.Help += " If all unreachable nodes are permanently lost, force a recovery without them:"
-		p.Command = "mqadmin cluster leave node=" + shellWord(m.GetNode()) + " --accept-risk=quorum-loss"
+		p.Steps = steps(remedy.ForceLeave.With("node", m.GetNode(), "--accept-risk", "quorum-loss"))
 	}
 	return p
 }
@@ -129,32 +132,43 @@ func hasRunningMajority(view *pb.ShowClusterResponse) bool {
 	return running > voters/2
 }
 
-func cordonProblem(view *pb.ShowClusterResponse, m *pb.Member) problem {
-	p := problem{
+func cordonProblem(view *pb.ShowClusterResponse, m *pb.Member) Problem {
+	p := Problem{
 		kind: finding.NodeCordoned, Manual: remedy.Cordoned,
 		Text: m.GetNode() + " is cordoned and accepts no new connections", Help: "To end the cordon:",
-		Command: "mqadmin node uncordon --node " + shellWord(m.GetNode()),
+		Steps: steps(remedy.UncordonNode.With("--node", m.GetNode())),
 	}
 	if !slices.ContainsFunc(readiness.ListDataNodes(view), func(o *pb.Member) bool { return o.GetRunning() && !o.GetCordoned() }) {
 		p.severity, p.Text = outage, p.Text+", and neither does any other node"
 	}
 	if len(view.GetMembers()) == 1 { // a node that was removed from its cluster requires the flag
 		p.Help = "If it was removed from a cluster, join it to one first. To let it serve clients on its own:"
-		p.Command += " --standalone"
+		p.Steps = steps(remedy.UncordonNode.With("--node", m.GetNode(), "--standalone", ""))
 	}
 	return p
 }
 
 // readinessProblems returns the reasons why a running member is not ready.
-func readinessProblems(m *pb.Member) (out []problem) {
+func readinessProblems(m *pb.Member) (out []Problem) {
 	if m.Ready == nil || m.GetReady() {
 		return nil
 	}
 	for _, r := range m.GetNotReadyReasons() {
-		out = append(out, problem{
+		p := Problem{
 			kind: finding.NotReady(r.GetCode()), Manual: remedy.NotReady,
 			severity: unavailable, Text: m.GetNode() + " is not ready: " + r.GetText(), Help: r.GetHelp(),
-		})
+		}
+		if r.GetCode() == readiness.ListenerStopped {
+			p.Help, p.Steps = p.Help+" To find it:", steps(remedy.ShowListeners.With("--node", m.GetNode()))
+		}
+		out = append(out, p)
 	}
 	return out
+}
+
+func absence(m *pb.Member) string {
+	if m.GetSince() == nil {
+		return "is down"
+	}
+	return "has been down for " + display.Span(time.Since(m.GetSince().AsTime()))
 }

@@ -1,12 +1,15 @@
-package console
+package doctor
 
 import (
 	"context"
 	"strings"
 
+	"google.golang.org/grpc"
+
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/finding"
 	"github.com/mqadmin/mqadmin/internal/admin/remedy"
+	"github.com/mqadmin/mqadmin/internal/admin/waitreport"
 	"github.com/mqadmin/mqadmin/internal/engine/waits"
 )
 
@@ -16,17 +19,17 @@ import (
 const waitsMetric = "cluster_waits"
 
 // readWaits returns the waits of the node that ctx addresses.
-func (r *request) readWaits(ctx context.Context) ([]*pb.Wait, error) {
-	status, err := pb.NewNodeServiceClient(r.conn).GetNodeStatus(ctx, &pb.GetNodeStatusRequest{})
+func readWaits(ctx context.Context, conn grpc.ClientConnInterface) ([]*pb.Wait, error) {
+	status, err := pb.NewNodeServiceClient(conn).GetNodeStatus(ctx, &pb.GetNodeStatusRequest{})
 	return status.GetWaits(), err
 }
 
 // waitProblems leaves out the problems that the verdicts of groups report completely.
-func waitProblems(list []*pb.Wait) (out []problem) {
+func waitProblems(node string, list []*pb.Wait) (out []Problem) {
 	for _, w := range list {
-		p := problem{
+		p := Problem{
 			kind: finding.WorkWaiting, Manual: remedy.Waits, severity: upcoming, amount: w.GetCount(),
-			Text: strings.TrimSuffix(w.GetText(), "."), Help: w.GetHelp(), Command: w.GetCommand(),
+			Text: strings.TrimSuffix(w.GetText(), "."), Help: w.GetHelp(), Steps: waitreport.ListSteps(node, w), command: w.GetCommand(),
 		}
 		switch {
 		case w.GetKind() == string(waits.HeldWork): // it includes the messages of sessions

@@ -1,7 +1,7 @@
-package console
+package doctor
 
 import (
-	"context"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/fanout"
 )
 
 const (
@@ -48,45 +49,40 @@ func TestProblemsOfSecondCopies(t *testing.T) {
 	}
 }
 
-// copyingAPI is a cluster in which n2 is down, and n1 has just lost its holder.
-type copyingAPI struct {
-	*api
-	withoutCopy string
+func TestProblemsAreSortedBySeverityAndAmount(t *testing.T) {
+	dropping := func(node string, n uint64) fanout.Answer[state] {
+		losses := []*pb.Loss{{ClientId: "c", Messages: n, Reasons: []*pb.LossReason{{Reason: "queue_full", Messages: n}}}}
+		return fanout.Answer[state]{Node: node, Value: state{losses: losses}}
+	}
+	view := &pb.ShowClusterResponse{Members: []*pb.Member{{Node: "cordoned", Running: true, Cordoned: true}, {Node: "down"}, {Node: "few", Running: true}}}
+	var got []string
+	for _, p := range problemsOf(view, []fanout.Answer[state]{dropping("few", 2), dropping("many", 402)}, nil) {
+		got = append(got, strings.Fields(p.Text)[0])
+	}
+	if want := []string{"The", "down", "many", "few", "cordoned"}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
 }
 
-func (copyingAPI) ShowCluster(context.Context, *pb.ShowClusterRequest) (*pb.ShowClusterResponse, error) {
-	return &pb.ShowClusterResponse{Node: "n1", HasQuorum: true, Members: []*pb.Member{
-		{Node: "n1", Running: true, CopyHolder: "n2", CopyState: copyHolderDown},
-		{Node: "n2", CopyHolder: "n1", CopyState: copyCurrent},
-	}}, nil
-}
-
-func (copyingAPI) ShowMetrics(context.Context, *pb.ShowMetricsRequest) (*pb.ShowMetricsResponse, error) {
-	return &pb.ShowMetricsResponse{Metrics: []*pb.Metric{{Name: copyMissingMetric, Value: 1}}}, nil
-}
-
-func (a copyingAPI) ShowSettings(context.Context, *pb.ShowSettingsRequest) (*pb.ShowSettingsResponse, error) {
-	settings := []*pb.Setting{{Key: "message_store.without_copy", Value: a.withoutCopy}}
-	return &pb.ShowSettingsResponse{Nodes: []*pb.NodeSettings{{Node: "n1", Settings: settings}}}, nil
-}
-
-func TestNodeThatRefusesMessagesWithoutACopyIsAProblem(t *testing.T) {
-	for setting, want := range map[string]bool{"continue": false, "refuse": true} {
-		_, text := enter(t, newConsole(copyingAPI{&api{}, setting}, keyRing(), 1), "boss").page("")
-		if got := strings.Contains(text, "n1 refuses messages for durable sessions"); got != want {
-			t.Errorf("%s:\n%s", setting, text)
+func TestBridgeThatForwardsNothingIsAProblem(t *testing.T) {
+	for bridgeState, want := range map[string]string{
+		"connecting": "The bridge hq on n1 is not connected to hq:1883", "waiting": "The bridge hq on n1 is not connected to hq:1883",
+		"stalled": "The bridge hq on n1 cannot exchange messages with hq:1883", "connected": "", "standby": "", "stopped": "",
+	} {
+		var got string
+		for _, p := range (state{bridges: []*pb.Bridge{{Name: "hq", Endpoint: "hq:1883", State: bridgeState}}}).problems("n1") {
+			got += p.Text
+		}
+		if got != want {
+			t.Errorf("%s: got %q, want %q", bridgeState, got, want)
 		}
 	}
 }
 
-func TestNodesPageShowsSecondCopies(t *testing.T) {
-	_, text := enter(t, newConsole(copyingAPI{api: &api{}}, keyRing(), 1), "guest").page("nodes")
-	for _, want := range []string{`n2</td><td><span class="state warn">holder down<`, `n1</td><td><span class="state ok">serves the queues<`} {
-		if !strings.Contains(text, want) {
-			t.Errorf("%q is missing:\n%s", want, text)
-		}
-	}
-	if _, text := enter(t, newConsole(&api{}, keyRing(), 1), "guest").page("nodes"); strings.Contains(text, "Second copies") {
-		t.Error("a cluster with one copy has the section")
+func TestRecentCountSurvivesARestart(t *testing.T) {
+	step := recentPeriod.Milliseconds() / 3
+	h := &pb.MetricHistory{Times: []int64{0, step, 2 * step, 3 * step, 4 * step}, Series: []*pb.MetricSeries{{Name: "m", Values: []int64{100, 200, 400, 50, 50}}}}
+	if got := countRecent(h, "m"); got != 250 {
+		t.Errorf("got %d", got)
 	}
 }

@@ -1,9 +1,11 @@
-package console
+package doctor
 
 import (
 	"context"
 	"slices"
 	"time"
+
+	"google.golang.org/grpc"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/finding"
@@ -21,20 +23,20 @@ const copyGrace = 5 * time.Minute
 const copyMissingMetric = "message_store_copy_missing"
 
 // refusesWithoutCopy reports whether the node that ctx addresses refuses messages while it has no current copy.
-func (r *request) refusesWithoutCopy(ctx context.Context) (bool, error) {
+func refusesWithoutCopy(ctx context.Context, conn grpc.ClientConnInterface) (bool, error) {
 	const key = "message_store.without_copy"
-	resp, err := pb.NewSettingServiceClient(r.conn).ShowSettings(ctx, &pb.ShowSettingsRequest{Keys: []string{key}})
+	resp, err := pb.NewSettingServiceClient(conn).ShowSettings(ctx, &pb.ShowSettingsRequest{Keys: []string{key}})
 	return slices.ContainsFunc(resp.GetNodes(), func(n *pb.NodeSettings) bool {
 		return slices.ContainsFunc(n.GetSettings(), func(s *pb.Setting) bool { return s.GetKey() == key && s.GetValue() == "refuse" })
 	}), err
 }
 
 // copyProblems returns the running members whose copy is not current.
-func copyProblems(view *pb.ShowClusterResponse) (out []problem) {
+func copyProblems(view *pb.ShowClusterResponse) (out []Problem) {
 	for _, m := range view.GetMembers() {
-		p := problem{
+		p := Problem{
 			kind: finding.CopyBehind, Manual: remedy.CopyMissing,
-			severity: upcoming, Text: m.GetNode() + " has no current second copy of its messages: ", Link: Path + "nodes", Label: "Show the nodes",
+			severity: upcoming, Text: m.GetNode() + " has no current second copy of its messages: ", Steps: steps(remedy.ShowCluster.With()),
 		}
 		switch state := m.GetCopyState(); {
 		case !m.GetRunning() || m.GetDiverged() || isHolderUnlinked(view, m): // clusterProblems reports the cause
@@ -76,31 +78,4 @@ func describeQueues(m *pb.Member) string {
 	default:
 		return ""
 	}
-}
-
-// HasCopies reports whether any member keeps a second copy.
-func (p nodePage) HasCopies() bool {
-	return slices.ContainsFunc(p.Nodes, func(n node) bool { return n.GetCopyHolder() != "" })
-}
-
-// IsCopyCurrent reports whether the node's holder has all its messages.
-func (n node) IsCopyCurrent() bool {
-	return n.GetCopyState() == pb.CopyState_COPY_STATE_CURRENT && !n.GetCopyStale()
-}
-
-// CopyLabel returns the state of the node's second copy.
-func (n node) CopyLabel() string {
-	switch {
-	case n.GetCopyStale():
-		return "not in use yet"
-	case n.IsCopyCurrent() && n.Away:
-		return "serves the queues"
-	case n.IsCopyCurrent():
-		return "current"
-	case n.GetCopyState() == pb.CopyState_COPY_STATE_HOLDER_DOWN:
-		return "holder down"
-	case n.Away:
-		return "behind"
-	}
-	return "catching up"
 }

@@ -1,56 +1,11 @@
-// Sends two kinds of forms without leaving the page, which would end a subscription and lose the input:
-//
-//   data-result="id"  The part of the response with that id replaces the same part of this page.
-//   data-stream="id"  The response is a stream of rows for the table in that part; see live.go.
+// Runs the forms with data-stream="id". Their response is a stream of rows for the table in the part with that id; see live.go.
 //
 // All markup comes from the broker's templates, which escape the texts of clients.
 'use strict';
 
 const keptRows = 500;
-const longestSilence = 30; // seconds; the broker sends an update at least every 10
+const longestSilence = 12; // seconds; the broker sends an update at least every 4
 const noAnswer = 'The connection to the broker was lost.';
-
-function post(form, signal) {
-  return fetch(form.action, { method: 'POST', body: new URLSearchParams(new FormData(form)), signal });
-}
-
-async function parsePage(answer) {
-  const isPage = answer.headers.get('Content-Type')?.startsWith('text/html');
-  const text = await answer.text();
-  const page = new DOMParser().parseFromString(isPage ? text : '', 'text/html');
-  return { page, error: isPage ? page.querySelector('.page-error main p')?.textContent : text || answer.statusText };
-}
-
-function showNote(part, text, kind) {
-  const note = document.createElement('p');
-  note.className = kind;
-  note.role = kind === 'note bad' ? 'alert' : 'status';
-  note.textContent = text;
-  part.replaceChildren(note);
-}
-
-async function submitInPlace(form) {
-  if (form.ariaBusy) return;
-  const part = document.getElementById(form.dataset.result);
-  form.ariaBusy = 'true';
-  if (form.dataset.busy) showNote(part, form.dataset.busy, 'quiet');
-  try {
-    const answer = await post(form);
-    if (answer.redirected) { // the action is done, or the login has ended
-      location.assign(answer.url);
-      return;
-    }
-    const { page, error } = await parsePage(answer);
-    const next = page.getElementById(part.id);
-    if (error) showNote(part, error, 'note bad');
-    else if (next) part.replaceChildren(...next.childNodes);
-    else document.querySelector('main').replaceWith(page.querySelector('main')); // done, with warnings
-  } catch {
-    showNote(part, `${noAnswer} The action may or may not have been done.`, 'note bad');
-  } finally {
-    form.ariaBusy = null;
-  }
-}
 
 async function* readUpdates(answer) {
   const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader();
@@ -69,7 +24,7 @@ function addRows(body, rows) {
 
 // follow shows the rows of a stream until it ends, and returns the text of its error, if there is one.
 async function follow(form, part, connection) {
-  const answer = await post(form, connection.signal);
+  const answer = await post(form, null, connection.signal);
   if (answer.redirected) location.reload(); // the login has ended
   if (!answer.ok || answer.redirected) return (await parsePage(answer)).error;
   showNote(part.querySelector('.status'), form.dataset.running, 'state ok');
@@ -108,10 +63,9 @@ async function runStream(form) {
 
 document.addEventListener('submit', (event) => {
   const form = event.target;
-  if (!form.dataset.result && !form.dataset.stream) return;
+  if (!form.dataset.stream) return;
   event.preventDefault();
-  if (form.dataset.result) submitInPlace(form);
-  else if (running) running.abort('stopped');
+  if (running) running.abort('stopped');
   else runStream(form);
 });
 

@@ -1,4 +1,4 @@
-package console
+package doctor
 
 import (
 	"slices"
@@ -7,13 +7,12 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/finding"
 	"github.com/mqadmin/mqadmin/internal/admin/readiness"
 	"github.com/mqadmin/mqadmin/internal/admin/remedy"
-	"github.com/mqadmin/mqadmin/internal/cluster/membership"
 )
 
 // weaknessProblems returns the reasons why the next failure may stop the cluster.
-func weaknessProblems(view *pb.ShowClusterResponse) (out []problem) {
+func weaknessProblems(view *pb.ShowClusterResponse) (out []Problem) {
 	for _, w := range readiness.FindWeaknesses(view) {
-		p := problem{kind: w.Kind, Manual: remedy.Witness, severity: upcoming, Text: w.Text, Help: w.Help, Command: w.Command}
+		p := Problem{kind: w.Kind, Manual: remedy.Witness, severity: upcoming, Text: w.Text, Help: w.Help, Steps: steps(w.Step)}
 		if w.Weight == readiness.Remark {
 			p.severity = noted
 		}
@@ -30,29 +29,23 @@ func isWitnessAlone(view *pb.ShowClusterResponse) bool {
 	return readiness.HasWitness(view) && !slices.ContainsFunc(readiness.ListDataNodes(view), (*pb.Member).GetRunning)
 }
 
-func loneWitnessProblem(view *pb.ShowClusterResponse) problem {
+func loneWitnessProblem(view *pb.ShowClusterResponse) Problem {
 	if len(readiness.ListDataNodes(view)) == 0 {
-		return problem{
+		return Problem{
 			kind: finding.WitnessWithoutPair, Manual: remedy.Witness, severity: outage, Text: "The witness " + view.GetNode() + " has no data nodes",
-			Help: "No node accepts clients. Join the witness to the data nodes with mqadmin cluster join.",
+			Help: "No node accepts clients. Join the witness to the data nodes.", Steps: steps(remedy.JoinCluster.With("discovery-node", "")),
 		}
 	}
-	return problem{
+	return Problem{
 		kind: finding.OnlyWitnessLeft, Manual: remedy.OnlyWitnessLeft, severity: outage,
-		Text: "The witness " + view.GetNode() + " reaches no node that has the queued messages", Help: membership.LoneWitnessAdvice,
+		Text: "The witness " + view.GetNode() + " reaches no node that has the queued messages",
+		Help: "If a data node still has its disk, start it or repair its network. If all their disks are lost, save the witness's metadata " +
+			"in a partial backup. Then start all nodes, including the witness, with empty data directories, form the cluster, and restore " +
+			"your latest full backup. If you have none, restore witness.backup.",
+		Steps: steps(remedy.SaveBackup.With("", "witness.backup", "--partial", "")),
 	}
 }
 
 func isWitness(view *pb.ShowClusterResponse, node string) bool {
 	return slices.ContainsFunc(view.GetMembers(), func(m *pb.Member) bool { return m.GetNode() == node && m.GetWitness() })
-}
-
-// countDownDataNodes returns the number of nodes whose sessions a list lacks.
-func countDownDataNodes(view *pb.ShowClusterResponse) int {
-	return len(slices.DeleteFunc(readiness.ListDataNodes(view), (*pb.Member).GetRunning))
-}
-
-// HasZones reports whether any member has a cluster.zone.
-func (p nodePage) HasZones() bool {
-	return slices.ContainsFunc(p.Nodes, func(n node) bool { return n.GetZone() != "" })
 }
