@@ -43,7 +43,8 @@ func main() {
 func serve(chromium, base string) error {
 	alloc, stop := chromedp.NewExecAllocator(context.Background(), chromedp.ExecPath(chromium),
 		chromedp.Headless, chromedp.NoSandbox, chromedp.DisableGPU, chromedp.StartTimeout(2*pageTimeout),
-		chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"), chromedp.Flag("disable-component-update", true))
+		chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"), chromedp.Flag("disable-component-update", true),
+		chromedp.Flag("disable-popup-blocking", true), chromedp.Flag("disable-background-timer-throttling", true))
 	defer stop()
 	b := &Browser{base: base}
 	ctx, end := chromedp.NewContext(alloc, chromedp.WithListener(b.onEvent))

@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
@@ -32,8 +33,13 @@ exec strace -Df --seccomp-bpf -qq -o /dev/null -e trace=fsync,fdatasync -e injec
 }
 
 // DelayLinks makes the other nodes reach this one through a relay with the given round trip, because many kernels lack netem.
-// The relay listens until ctx ends, and its connections end with the node.
 func (c *Config) DelayLinks(ctx context.Context, roundTrip time.Duration) error {
+	return c.RelayLinks(ctx, roundTrip, new(sync.RWMutex))
+}
+
+// RelayLinks is DelayLinks for a line that passes no data while cut is locked. The relay listens until ctx ends, and its connections
+// end with the node.
+func (c *Config) RelayLinks(ctx context.Context, roundTrip time.Duration, cut *sync.RWMutex) error {
 	target, err := machine.FreeAddress()
 	if err != nil {
 		return err
@@ -51,15 +57,15 @@ func (c *Config) DelayLinks(ctx context.Context, roundTrip time.Duration) error 
 				peer.Close()
 				continue
 			}
-			go forwardLater(node, peer, roundTrip/2)
-			go forwardLater(peer, node, roundTrip/2)
+			go forwardLater(node, peer, roundTrip/2, cut)
+			go forwardLater(peer, node, roundTrip/2, cut)
 		}
 	}()
 	return nil
 }
 
 // forwardLater keeps reading while earlier data waits, so that the delay does not limit the bandwidth.
-func forwardLater(to, from net.Conn, delay time.Duration) {
+func forwardLater(to, from net.Conn, delay time.Duration, cut *sync.RWMutex) {
 	defer to.Close()
 	type segment struct {
 		due  time.Time
@@ -79,6 +85,8 @@ func forwardLater(to, from net.Conn, delay time.Duration) {
 	}()
 	for s := range segments {
 		time.Sleep(time.Until(s.due))
+		cut.RLock()
+		cut.RUnlock()           //nolint:staticcheck,gocritic // it only waits for the end of a cut
 		_, _ = to.Write(s.data) // after an error, the other direction closes from
 	}
 }

@@ -1,0 +1,266 @@
+package clustertest_test
+
+import (
+	"bytes"
+	"crypto/tls"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/test/browser"
+	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
+)
+
+// confirm answers the question of a page with "Continue anyway".
+func (p consolePage) confirm(action, typed string) consolePage {
+	p.t.Helper()
+	buttons := findNodes(p.expect("refusal", "Nothing has been done yet.").root, "name", "confirmed")
+	if len(buttons) != 1 {
+		p.t.FailNow()
+	}
+	return p.submit(action, typed+"&confirmed="+findAttribute(buttons[0], "value"))
+}
+
+func TestConsoleDoesNoMoreThanItAnnounced(t *testing.T) {
+	t.Parallel()
+	skipShort(t)
+	l := startActionLab(t)
+	n := l.nodes[0]
+	for _, line := range []string{"group add name=g topic=g", "group add name=other topic=g", "leave sleeper g", "bury d"} {
+		l.runStep(t, line)
+	}
+	group, client := loadPage(t, n, "group?name=g"), loadPage(t, n, "client?id=sleeper")
+	for range 3 {
+		runAdminLine(t, l.nodes[1], "pub topic=g message=m --qos=2")
+	}
+	awaitSession(t, n, "sleeper", offline(n, 3))
+	group.submit("group/delete", "").expect("refusal", "3 jobs would be deleted")
+	group.submit("group/move", "to=other").expect("refusal", "3 jobs would be moved")
+	client.submit("client/purge", "").expect("refusal", "3 messages would be deleted")
+	client.submit("client/disconnect", "").expect("refusal", "3 messages would be deleted")
+	group.submit("group/purge", "").expect("actions", "(now 3)").confirm("group/purge", "").expect("result", "3 jobs were deleted.")
+
+	letters := loadPage(t, n, "group?name=d&reason=rejected").expect("dead-letters", "This applies to 1 dead letter.")
+	l.bury(t, "d", "later")
+	letters.submit("group/discard", "").expect("result", "1 dead letter was deleted.").expect("dead-letters", "later", "the selection")
+
+	loadPage(t, n, "user?name=ann").submit("permissions/add", "topic=a&access=write").
+		submit("permissions/add", "topic=a&access=read").confirm("permissions/add", "").expect("result", "1 rule was updated.")
+	loadPage(t, n, "bans").submit("bans/add", "what=dev-7 &life=").
+		submit("bans/add", "what=dev-7").expect("refusal", "replaces one that never ends").
+		submit("bans/add", "what=dev-19*").expect("refusal", "* is not a wildcard")
+	loadPage(t, n, "declaration").submit("group/add", "name=g&topic=g").expect("refusal", "already declared")
+
+	loadPage(t, n, "group?name=d&since=2020-01-05+13:00:00+UTC").expect("dead-letters", "later")
+	l.runStep(t, "sink add name=s topic=s type=http parallel=2 timeout=5s url="+l.target)
+	loadPage(t, n, "sink?name=s").submit("sink/set", "parallel=&timeout=").expect("result", "1 sink was changed.")
+	awaitJob(t, n, "sink show --jq .sinks[].settings|[.parallel,.timeout]", `[16,"30s"]`)
+}
+
+func TestConsoleHasNoDeadEnds(t *testing.T) {
+	t.Parallel()
+	skipShort(t)
+	l := startActionLab(t)
+	n, payload := l.nodes[0], "<script>"+strings.Repeat("0123456789", 300)+"end"
+	l.runStep(t, "group add name=dead topic=dead")
+	l.runStep(t, "group add name=jobs topic=waiting")
+	l.bury(t, "dead", payload)
+	runAdminLine(t, l.nodes[1], "pub topic=waiting --qos=2 --retain", "message="+payload)
+	for path, link := range map[string]string{"group?name=dead": "dead", "group?name=jobs": "waiting", "topics?show=retained": "waiting"} {
+		resp, err := http.Get(loadPage(t, n, path).follow(link).expect("whole", payload).findLink("Download the payload"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		body, _ := io.ReadAll(resp.Body)
+		resp.Body.Close()
+		if !bytes.Equal(body, []byte(payload)) || !strings.HasPrefix(resp.Header.Get("Content-Disposition"), "attachment") {
+			t.Errorf("%s: %d bytes with %v", path, len(body), resp.Header)
+		}
+	}
+
+	dialPlain(t, n, "dev-1", false, "cmd/dev-1/#")
+	dialPlain(t, l.nodes[1], "dev-2", true, "$share/g/+/dev-2")
+	dialPlain(t, n, "dev-3", false, "other/#")
+	for path, part := range map[string]string{"topics?q=cmd/%23+": "receivers", "clients?by=topic&q=cmd/%23": "found", "clients?q=%22dev-1%22+": "found"} {
+		found := loadPage(t, n, path).expect(part, "dev-1").text(part)
+		if strings.Contains(found, "dev-3") || strings.Contains(path, "cmd") != strings.Contains(found, "dev-2") {
+			t.Errorf("%s finds %s", path, found)
+		}
+	}
+	loadPage(t, n, "client?id=dev-1").submit("bans/add", "reason=floods")
+	awaitGone(t, n, "dev-1")
+	loadPage(t, n, "client?id=dev-1").expect("no-session", "no session").expect("bans", "floods").expect("events", "disconnected")
+	loadPage(t, n, "events?q=client_disconnected").expect("events", "dev-1")
+
+	trace := loadPage(t, n, "trace-topic")
+	resp, err := http.PostForm(trace.base+"trace/topic", trace.fill("trace/topic", "topic=traced"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	resp.Body.Close()
+	awaitJob(t, n, "audit show --arguments=TRACED --jq .entries[].code", "OK")
+
+	keys := loadPage(t, n, "keys").submit("keys/create", "name=Night-Shift")
+	keys.submit("keys/revoke", "")
+	for i := range 110 {
+		keys.send("users/delete", keys.fill("keys/create", fmt.Sprint("name=nobody-", i)))
+	}
+	loadPage(t, n, "audit?arguments=night-shift").expect("entries", "CreateApiKey", "DeleteApiKey")
+	loadPage(t, n, "audit").expect("entries", "nobody-109").follow("Next page").expect("entries", "nobody-9 ", "DeleteApiKey")
+}
+
+func TestConsoleNamesTheNodeBehindACut(t *testing.T) {
+	t.Parallel()
+	skipShort(t)
+	var cut sync.RWMutex
+	var nodes []*clustertest.Node
+	for _, name := range []string{"n1", "n2"} {
+		cfg := clustertest.Config{Bin: bin(), Dir: filepath.Join(t.TempDir(), name), Name: name + "@127.0.0.1"}
+		cfg.Settings = append(clustertest.PairSettings(), openConsole()...)
+		if err := cfg.RelayLinks(t.Context(), 0, &cut); err != nil {
+			t.Fatal(err)
+		}
+		n, err := clustertest.New(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(n.Kill)
+		start(t, n)
+		nodes = append(nodes, n)
+	}
+	if err := nodes[1].Join(t.Context(), nodes[0]); err != nil {
+		t.Fatal(err)
+	}
+	awaitMembers(t, nodes...)
+	createKey(t, nodes[0])
+	cut.Lock()
+	defer cut.Unlock()
+	awaitQuorum(t, nodes[0], false)
+	for _, form := range [][3]string{{"bans", "bans/add", "what=dev-7"}, {"keys", "keys/revoke", ""}} {
+		page := loadPage(t, nodes[0], form[0]).submit(form[1], form[2])
+		if page.text("refusal") == "" && !strings.Contains(page.text("result"), nodes[1].Name) || findNodes(page.root, "class", "note ok") != nil {
+			t.Errorf("%s: %s", form[1], page.text("main"))
+		}
+	}
+}
+
+func TestConsoleAddsASinkWithAPrivateCA(t *testing.T) {
+	t.Parallel()
+	skipShort(t)
+	authority, posted := certtest.NewCA(), make(chan string, 10)
+	target := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if body, _ := io.ReadAll(r.Body); string(body) == "forbidden" {
+			w.WriteHeader(http.StatusUnauthorized)
+		} else if r.Method == http.MethodPost {
+			posted <- string(body)
+		}
+	}))
+	target.TLS = &tls.Config{Certificates: []tls.Certificate{authority.Issue("target", certtest.Hosts("127.0.0.1")).TLS()}, MinVersion: tls.VersionTLS12}
+	target.StartTLS()
+	defer target.Close()
+	n := startCluster(t, 1, openConsole()...)[0]
+	loadPage(t, n, "sink?type=http").submit("sink/add", "name=s&topic=s&url="+target.URL).
+		submit("sink/test", "").expect("tested", "failed", "certificate").
+		submit("sink/set", "ca_file="+url.QueryEscape(authority.File(t))).
+		submit("sink/test", "").expect("tested", "passed")
+	runAdminLine(t, n, "pub topic=s message=pizza --qos=2")
+	if got := <-posted; got != "pizza" {
+		t.Errorf("the target got %q", got)
+	}
+	runAdminLine(t, n, "pub topic=s message=forbidden --qos=2")
+	await(t, func() error {
+		if text := loadPage(t, n, "sink?name=s").submit("sink/test", "").text("tested"); !strings.Contains(text, "deliveries fail") {
+			return fmt.Errorf("the test says %q", text)
+		}
+		return nil
+	})
+}
+
+// TestSystemConsolePagesSayWhenTheyAreOld has all live pages open while their node hangs, and while it is dead.
+func TestSystemConsolePagesSayWhenTheyAreOld(t *testing.T) {
+	t.Parallel()
+	skipShort(t)
+	l := startActionLab(t)
+	n := l.nodes[0]
+	for _, line := range []string{"group add name=g topic=g", "group add name=h topic=h history=1d", "leave sleeper g"} {
+		l.runStep(t, line)
+	}
+	b := browser.Start(t, "http://"+n.HTTP+"/console/")
+	paths, _ := json.Marshal([]string{
+		"./", "clients", "client?id=sleeper", "client?id=nobody", "groups", "group?name=g", "group?name=h", "nodes", "bridges", "losses", "events", "events?q=x",
+		"unmatched", "topics?show=busiest",
+	})
+	b.Open("manual", "main")
+	browser.Value[bool](b, `window.pages = `+string(paths)+`.map((path) => open(path, '', 'popup')); true`)
+	awaitPages := func(condition string) time.Duration {
+		t.Helper()
+		begin := time.Now()
+		await(t, func() error {
+			if others := browser.Value[[]string](b, `pages.filter((w) => !(`+condition+`)).map((w) => w.location.href)`); len(others) > 0 {
+				return fmt.Errorf("%s is false for %v", condition, others)
+			}
+			return nil
+		})
+		return time.Since(begin)
+	}
+	awaitPages(`w.isFirstLoad = w.document.readyState === 'complete' && w.document.querySelector('[data-live]')`)
+	for _, fault := range []struct{ begin, end func() }{{func() { n.Hang() }, func() { n.Resume() }}, {n.Kill, func() { start(t, n) }}} {
+		fault.begin()
+		if took := awaitPages(`w.document.querySelector('#stale:not([hidden])')?.innerText.includes('does not answer')`); took > 15*time.Second*slowdown {
+			t.Errorf("the pages needed %v to notice", took)
+		}
+		fault.end()
+		awaitPages(`w.document.querySelector('#stale').hidden && w.isFirstLoad`)
+	}
+	runAdminLine(t, n, "group delete name=g")
+	awaitPages(`!w.location.search.endsWith('=g') || w.document.querySelector('#error')`)
+}
+
+// TestSystemConsoleKeepsAQuestionAndAsksAgain uses only the keyboard.
+func TestSystemConsoleKeepsAQuestionAndAsksAgain(t *testing.T) {
+	t.Parallel()
+	skipShort(t)
+	n := startCluster(t, 1, openConsole()...)[0]
+	runAdminLine(t, n, "group add name=g topic=g")
+	b := browser.Start(t, "http://"+n.HTTP+"/console/")
+	b.Open("group?name=g", "#actions")
+	tabTo := func(label string) {
+		t.Helper()
+		var seen []string
+		for !slices.Contains(seen, label) {
+			b.Do("moving the focus", browser.Press("\t"))
+			if seen = append(seen, browser.Value[string](b, `document.activeElement.innerText`)); len(seen) > 50 {
+				t.Fatalf("the focus does not reach %q: %.40q", label, seen)
+			}
+		}
+		b.Do("pressing "+label, browser.Press(browser.Enter))
+	}
+	tabTo("Purge …")
+	runAdminLine(t, n, "pub topic=g message=m --qos=2")
+	b.Do("waiting for a refresh", browser.WaitVisible("#waiting table"), browser.WaitVisible(`//details[@open]/form[contains(.,'(now 0)')]`))
+	tabTo("Delete the jobs")
+	b.Do("reading the second question", browser.WaitVisible(`//form[contains(.,'(now 1)')]/*[@id='refusal']`))
+	b.PictureCurrent("question")
+	tabTo("Continue anyway")
+	b.Do("reading the result", browser.WaitVisible(`//*[@id='result']//span[.='1 job was deleted.']`))
+	b.PictureCurrent("result")
+
+	browser.Value[bool](b, `{
+		const pause = document.querySelector('[action$=pause] button');
+		for (const detail of [1, 2]) pause.dispatchEvent(new MouseEvent('click', { bubbles: true, cancelable: true, detail }));
+	}; true`)
+	b.Do("pausing with a double click", browser.WaitVisible(`//button[.='Resume']`))
+	if page := browser.Value[string](b, `location.pathname + location.search`); page != "/console/group?name=g" {
+		t.Errorf("a reload would request %s", page)
+	}
+}
