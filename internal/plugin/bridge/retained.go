@@ -135,11 +135,10 @@ func (r *relay) eachRetained(ctx context.Context, subs []message.Subscription, f
 // markRetained stores whether the retained messages of subscriptions at this broker have crossed. If that fails,
 // they are sent once more.
 func (r *relay) markRetained(handling byte, subs ...message.Subscription) {
-	subs = slices.Clone(subs)
-	for i := range subs {
-		subs[i].RetainHandling = handling
+	for _, s := range subs { // one packet for each, because a packet has only one subscription identifier
+		s.RetainHandling = handling
+		r.local.put(&packet.Subscribe{PacketID: localRequestID, Subscriptions: []message.Subscription{s}})
 	}
-	r.local.put(&packet.Subscribe{PacketID: localRequestID, Subscriptions: subs})
 }
 
 // checkBacklog notes when the messages that waited at the beginning of the connection have crossed. It does not wait
