@@ -99,7 +99,9 @@ func inherits(v any) bool {
 	}
 }
 
-func (c *Config) defaultOf(s *Setting) any {
+func (c *Config) defaultOf(s *Setting) any { return c.expandDirectories(s, s.parsedDefault()) }
+
+func (s *Setting) parseDefault() any {
 	if s.Default == "" {
 		return nil
 	}
@@ -107,7 +109,7 @@ func (c *Config) defaultOf(s *Setting) any {
 	if err != nil {
 		panic("config: the default of " + s.Key + " is not " + err.Error())
 	}
-	return c.expandDirectories(s, v)
+	return v
 }
 
 // expandDirectories replaces placeholders such as <data> with their directories.

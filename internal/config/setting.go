@@ -125,6 +125,8 @@ type Setting struct {
 	check func(v any) bool
 	words []string
 	area  string
+	// parsedDefault parses Default once, because some settings are read many times a second.
+	parsedDefault func() any
 }
 
 // Flag settings and words that are spelled often.
@@ -151,7 +153,7 @@ func buildIndex() *index {
 	for _, a := range areas() {
 		for i := range a.settings {
 			s := &a.settings[i]
-			s.area = a.title
+			s.area, s.parsedDefault = a.title, sync.OnceValue(s.parseDefault)
 			s.words = strings.Split(s.Key, ".")
 			s.Since = cmp.Or(since[s.Key], version.Release())
 			x.add(s)
