@@ -39,7 +39,7 @@ func (b *Broker) openBudget() {
 	}
 	b.metrics.Gauge("memory_budget_bytes", "The value of memory_budget, in bytes.", b.budget.Bytes)
 	b.metrics.Gauge("memory_used_bytes", "Memory that counts against memory_budget, in bytes. It is measured at each garbage collection.", b.budget.Used)
-	b.metrics.Gauge("memory_pressure", "How close the node is to memory_budget: 0 is normal, 1 is a warning, at 2 the largest queues drop messages, "+
+	b.metrics.Gauge("memory_pressure", "How close the node is to memory_budget: 0 is normal, 1 is a warning, at 2 the largest queues stop growing, "+
 		"and at 3 the node also refuses new sessions and large messages.", func() int64 { return int64(b.budget.Pressure()) })
 }
 

@@ -216,8 +216,8 @@ func TestFollowingMessagesOnAPair(t *testing.T) {
 	t.Run("unmatched", func(t *testing.T) {
 		connectDevice(t, b, newHello("till", false)).publish(packet.Publish{Topic: "Jobs/invoice", QoS: 2})
 		shop.publish(packet.Publish{Topic: "/plant/7", QoS: 1})
-		const want = "Jobs/invoice\t2\t$share/billing/jobs/#\tcase\n/plant/7\t1\tplant/#\tslash\nstate\t1\t\t\n"
-		if got := run(t, b, "unmatched", "show", "--no-headers"); !strings.HasPrefix(got, want) || !strings.HasSuffix(got, ": 4\n") {
+		const want = "Jobs/invoice\t2\t$share/billing/jobs/#\tcase\nstate\t2\t\t\n/plant/7\t1\tplant/#\tslash\n"
+		if got := run(t, b, "unmatched", "show", "--no-headers"); !strings.HasPrefix(got, want) || !strings.HasSuffix(got, ": 5\n") {
 			t.Errorf("got:\n%swant:\n%s", got, want)
 		}
 		if got := run(t, a, "losses", "show", "by=topic"); strings.Contains(got, "Jobs") {

@@ -52,7 +52,7 @@ func listWorkerRows() []row {
 		{kind: finding.GroupDeadLetters, run: func(s *site) {
 			s.startFailingWorker(1)
 			a := s.find()
-			a.do(`List them with "mqadmin dead-letter show"`, func() { s.expectOutput("mqadmin dead-letter show", "delivery_limit") })
+			a.do("mqadmin dead-letter show group=billing", func() { s.expectOutput("mqadmin dead-letter show", "delivery_limit") })
 			a.runCommand()
 		}},
 		{kind: finding.GroupDeadLetters, way: "reconnect", run: runReconnect},
@@ -176,7 +176,7 @@ func listLimitRows() []row {
 			time.Sleep(100 * time.Millisecond)
 			results := []*simulation.Sending{s.worker.Publish("results", "1", 1, false), s.worker.Publish("results", "2", 1, false)}
 			a := s.find()
-			a.do(`Look for the full group with "mqadmin group show"`, func() { s.expectOutput("mqadmin group show", "full") })
+			a.do("Look for the full group", func() { s.expectOutput("mqadmin group show", "full") })
 			next := s.connect(s.newClient("next"), s.n1)
 			a.do("add workers to it", func() { s.check(next.Subscribe("$share/next/results", 1)) })
 			for _, result := range results {
@@ -215,7 +215,7 @@ func listTrendRows() []row {
 			stop := s.startLoad(350 * time.Millisecond)
 			defer stop()
 			time.Sleep(15 * time.Second)
-			s.find().do(`run "mqadmin group set" with window=N`, func() { s.run("mqadmin group set billing window=20") })
+			s.find().do("mqadmin group set name=billing topic='jobs/#' window=...", func() { s.run("mqadmin group set billing window=20") })
 			s.expectGone() // while the load lasts
 		}},
 		{kind: finding.GroupShrinking, nodes: 1, run: func(s *site) {

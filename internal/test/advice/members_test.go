@@ -38,7 +38,7 @@ func listMemberRows() []row {
 		{kind: finding.NodeRemoved, way: "seen in the cluster", run: func(s *site) {
 			s.returnAfterRecovery()
 			a := s.find()
-			a.do("Run this on that node", func() { s.workOn(s.n2) })
+			a.do("On that node", func() { s.workOn(s.n2) })
 			a.runCommand()
 		}},
 		{kind: finding.NodeDiverged, run: func(s *site) {
@@ -49,7 +49,7 @@ func listMemberRows() []row {
 			s.publishJobs(s.n2, 3)
 			s.cluster.Heal()
 			a := s.find()
-			a.do("run this on that node", func() { s.workOn(s.n2) })
+			a.do("On that node", func() { s.workOn(s.n2) })
 			a.runCommand()
 		}},
 		{kind: finding.NodeCordoned, run: func(s *site) {

@@ -65,8 +65,8 @@ func TestJoinAdvisesNetsplitSettings(t *testing.T) {
 			if r.code != 0 || r.stdout != "Done\n" || !strings.Contains(warning, want) || want == "" && warning != "" {
 				t.Fatalf("joining node %d: %+v, want the warning %q", i+2, r, want)
 			}
-			if _, command, ok := strings.Cut(warning, "run: "); ok {
-				o.run(strings.TrimSpace(command))
+			if _, command, ok := strings.Cut(warning, ": mqadmin "); ok {
+				o.run("mqadmin " + strings.TrimSpace(command))
 			}
 			o.expectQuiet()
 		}

@@ -50,8 +50,8 @@ func listReadinessRows() []row {
 			const listener = " address=127.0.0.1 port=18832"
 			s.run("mqadmin listener stop --node " + s.n2.FullName() + listener)
 			a := s.find()
+			a.look("suspended")
 			s.workOn(s.n2)
-			a.do("run on that node: mqadmin listener show", func() { s.expectOutput("mqadmin listener show", "suspended") })
 			a.do("Restart or delete it", func() { s.run("mqadmin listener restart" + listener) })
 			s.publishJobs(s.n2, 3)
 		}},

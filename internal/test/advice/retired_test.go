@@ -23,7 +23,7 @@ func listRetiredRows() []row {
 			s.restart(s.n2)
 			time.Sleep(3 * time.Minute) // longer than an empty group lasts
 			s.expectBacklogs("billing jobs/# 10", "invoices jobs/# 3")
-			s.find().do(`"mqadmin group move"`, func() { s.run("mqadmin group move billing to=invoices") })
+			s.find().do("mqadmin group move name=billing", func() { s.run("mqadmin group move billing to=invoices") })
 			s.expectBacklogs("invoices jobs/# 13")
 			s.expectDoneOnce("$share/invoices/jobs/#")
 			s.awaitDeclarations(1)
@@ -38,7 +38,7 @@ func listRetiredRows() []row {
 			s.apply("sinks: []", "--prune")
 			s.publishJobs(s.n1, 1)
 			s.expectBacklogs("billing jobs/# 8", "shop jobs/# 2")
-			s.find().do(`"mqadmin group purge"`, func() { s.run("mqadmin group purge shop") })
+			s.find().do("mqadmin group purge name=shop", func() { s.run("mqadmin group purge shop") })
 		}},
 		{kind: finding.GroupRetired, way: "former workers and dead letters", run: func(s *site) {
 			s.startFailingWorker(1)

@@ -32,7 +32,7 @@ func listSinkRows() []row {
 		}},
 		{kind: finding.GroupSinkUnavailable, way: "correct", runReal: func(h *host) {
 			address, _ := h.addBrokenSink()
-			h.find().do(`correct the sink with "mqadmin sink set"`, func() { h.run("mqadmin sink set name=orders url=" + address + "/right") })
+			h.find().do("mqadmin sink set name=orders", func() { h.run("mqadmin sink set name=orders url=" + address + "/right") })
 			h.run("mqadmin group wait name=orders --empty")
 		}},
 	}

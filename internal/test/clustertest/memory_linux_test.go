@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -150,7 +151,8 @@ func checkPeakMemory(t *testing.T, n *clustertest.Node) {
 	}
 }
 
-// checkAccounts fails unless every message is in a queue, or counted as dropped or refused.
+// checkAccounts fails if a message was dropped, or refused without being counted. An accepted one is in a queue, unless the broker has
+// disconnected its clean subscriber.
 func (o overload) checkAccounts(t *testing.T, nodes []*clustertest.Node, offered, accepted int64) error {
 	sessions, err := nodes[0].Sessions(t.Context())
 	if err != nil {
@@ -166,10 +168,12 @@ func (o overload) checkAccounts(t *testing.T, nodes []*clustertest.Node, offered
 			return err
 		}
 		queued += counters["queue_message_waiting"] // in sessions and in groups
-		dropped, refused = dropped+counters["queue_message_drop"], refused+counters["memory_refusals"]
+		dropped, refused = dropped+counters["queue_message_drop"], refused+counters["memory_refusals"]+counters["overflow_refused"]
 	}
 	accounts := fmt.Errorf("offered %d, refused %d, accepted %d, queued %d, dropped %d", offered, refused, accepted, queued, dropped)
-	if accepted+refused != offered || queued+dropped != accepted || o.isDurable && dropped > 0 {
+	subscribers := slices.DeleteFunc(sessions, func(s clustertest.Session) bool { return !strings.HasPrefix(s.ClientID, "sub") })
+	hasLostSubscriber := !o.isDurable && len(subscribers) < o.topics
+	if accepted+refused != offered || dropped > 0 || queued != accepted && !hasLostSubscriber {
 		return accounts
 	}
 	t.Log(accounts)
