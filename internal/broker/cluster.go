@@ -33,7 +33,7 @@ func (p clusterProcess) Stop()   { p.b.stop.Do(func() { close(p.b.stopped) }) }
 const replacedDir = "replaced"
 
 func (p clusterProcess) SaveReplaced(name string, objects *state.View) (string, error) {
-	export, err := provision.ExportView(objects, &pb.ExportManifestRequest{})
+	export, err := provision.ExportView(objects, &pb.ExportManifestRequest{IncludeSecrets: true})
 	if err != nil {
 		return "", err
 	}

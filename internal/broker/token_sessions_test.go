@@ -139,7 +139,7 @@ func TestReauthorizeOfflineBesideTokens(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		acl := tempFile(t, "acl", "topic a\n")
 		b := serveTokenBroker(t, "plugins.vmq_acl = on", "vmq_acl.acl_file = "+acl,
-			"plugins.vmq_passwd = on", "vmq_passwd.password_file = "+passwordFile(t, "alice", "sesame"))
+			"plugins.vmq_passwd = on", "vmq_passwd.password_file = "+passwordFile(t, "alice", "sesame"), "reserve_sessions = off")
 		c, _ := b.resumeWithToken("b")
 		b.subscribeAndLeave(c, "a", "b")
 		if _, _, err := b.sessions.Reauthorize(t.Context(), devSession, "ann"); !errors.Is(err, hook.ErrUndecided) {

@@ -21,6 +21,7 @@ func areas() []area {
 		{"Authentication and authorization", authSettings()},
 		{"Users of the cluster", userSettings()},
 		{"Administration and HTTP", adminSettings()},
+		{"Single sign-on", oidcSettings()},
 		{"Metrics", metricSettings()},
 		{"Logging", logSettings()},
 		{"Plugins", pluginSettings()},

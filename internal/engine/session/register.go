@@ -58,7 +58,7 @@ func (c *conn) registerSession(r *hook.Register, p *packet.Connect) (present boo
 	var former []*conn
 	registration, err := c.openQueue(r, p, other, func() { former = append(former, c.endFormer()...) })
 	if errors.Is(err, ErrReserved) {
-		return false, refuseReserved(err)
+		return false, refuseOtherUser(c.client.ID)
 	}
 	if errors.Is(err, ErrQuota) {
 		return false, refuseForQuota(err)

@@ -3,7 +3,9 @@ package session
 import (
 	"errors"
 
+	"github.com/mqadmin/mqadmin/internal/base/shellword"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
@@ -11,7 +13,7 @@ import (
 // concurrent clients. The checks here come earlier, so that a refused client takes no step that affects the owner.
 
 // ErrReserved is returned for a client whose session belongs to another user.
-var ErrReserved = errors.New("the session belongs to another user, and reserve_sessions is on")
+var ErrReserved = errors.New("the session belongs to another user")
 
 func (c *conn) isBoundByReservations() bool {
 	return c.settings.ReserveSessions && c.listener.Internal == nil
@@ -27,7 +29,7 @@ func (c *conn) checkReservation() hook.Result {
 	}
 	switch err := c.m.cfg.CheckReservation(c.ctx, c.client.ID, c.user()); {
 	case errors.Is(err, ErrReserved):
-		return refuseReserved(err)
+		return refuseOtherUser(c.client.ID)
 	case err != nil:
 		return deny(packet.ServerUnavailable, "the user of the session could not be determined: %v", err)
 	}
@@ -39,11 +41,19 @@ func (c *conn) checkLocalReservation() hook.Result {
 	if c.isBoundByReservations() {
 		for _, owner := range c.m.connsOf(c.client.ID) {
 			if !owner.closed.Load() && owner.client.HasUsername && owner.user() != c.user() {
-				return refuseReserved(ErrReserved)
+				return refuseOtherUser(c.client.ID)
 			}
 		}
 	}
 	return hook.Allow()
 }
 
-func refuseReserved(err error) hook.Result { return deny(packet.ClientIdentifierNotValid, "%v", err) }
+// refuseOtherUser also tells the client, because the person who looks after a device rarely reads the broker's log.
+func refuseOtherUser(id message.SessionID) hook.Result {
+	command := "mqadmin session disconnect client-id=" + shellword.Quote(id.ClientID)
+	if id.Mountpoint != "" {
+		command += " --mountpoint=" + shellword.Quote(id.Mountpoint)
+	}
+	text := ErrReserved.Error() + "; use another client id, or delete that session and its messages with: " + command + " --cleanup"
+	return hook.Deny(packet.ClientIdentifierNotValid, text).Because(text)
+}
