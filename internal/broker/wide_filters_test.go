@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -18,18 +19,10 @@ import (
 )
 
 // wideBroker is a ruledBroker with allow_wide_subscriptions. eve may use all topics below p, and ann may read p/ann and p/bob.
-type wideBroker struct {
-	ruledBroker
-	withheld *atomic.Int64 // the losses with the reason not_authorized
-}
+type wideBroker struct{ ruledBroker }
 
 func serveWideBroker(t *testing.T, lines ...string) wideBroker {
-	b := wideBroker{serveRuledBroker(t, append(lines, "allow_wide_subscriptions = on")...), &atomic.Int64{}}
-	b.losses.Observe(func(l loss.Loss) {
-		if l.Reason == loss.NotAuthorized {
-			b.withheld.Add(1)
-		}
-	})
+	b := wideBroker{serveRuledBroker(t, append(lines, "allow_wide_subscriptions = on")...)}
 	b.setRule("eve", "p/#", "readwrite")
 	b.setRule("", "p/%u", "read")
 	b.setRule("ann", "p/bob", "read")
@@ -38,9 +31,9 @@ func serveWideBroker(t *testing.T, lines ...string) wideBroker {
 
 func (b wideBroker) expectWithheld(want int64) {
 	b.t.Helper()
-	poll.Until(b.t, "the withheld messages are counted", func() bool { return b.withheld.Load() >= want })
-	if got := b.withheld.Load(); got != want {
-		b.t.Errorf("%d messages are counted as not_authorized, want %d", got, want)
+	poll.Until(b.t, "the withheld messages are counted", func() bool { return metric(b.Broker, "mqtt_publish_withheld") >= want })
+	if got := metric(b.Broker, "mqtt_publish_withheld"); got != want {
+		b.t.Errorf("%d messages are counted as withheld, want %d", got, want)
 	}
 }
 
@@ -100,16 +93,47 @@ func TestWideFilterDeliversOnlyPermittedTopics(t *testing.T) {
 			// The window is full after the first message, and the withheld ones must not fill the queue behind it.
 			b.produce("p/ann", "p/bob", "p/1", "p/2", "p/3", "p/4", "p/5", "p/bob/secret", "p/bob/phone")
 			ann.consume("p/ann", "p/bob", "p/bob/phone")
-			b.expectWithheld(6)
+			b.expectWithheld(7)
 
 			enter(t, b.Broker, "will", packet.Connect{Username: "eve", HasUsername: true, Will: &packet.Will{Topic: "p/eve", QoS: 1}}).nc.Close()
-			b.expectWithheld(7)
+			b.expectWithheld(8)
 			b.setRule("ann", "p/eve", "read")
 			b.setRule("ann", "p/bob/#", "write")
 			b.produce("p/bob/phone", "p/eve")
 			ann.consume("p/eve")
 		}
 	})
+}
+
+// After the first withheld message, the router passes over the filter. That must end as soon as the client may read the topic.
+func TestScreenEndsWithItsGrounds(t *testing.T) {
+	for name, allow := range map[string]func(wideBroker, *client) *client{
+		"a new rule": func(b wideBroker, c *client) *client { b.setRule("ann", "p/eve", "read"); return c },
+		"an operator's subscription": func(b wideBroker, c *client) *client {
+			b.run("", "subscription add client-id=c topic=p/+ qos=2")
+			return c
+		},
+		"another user": func(b wideBroker, _ *client) *client { c, _ := b.join("c", "eve", 60, "p/+"); return c },
+	} {
+		for _, expiry := range []uint32{0, 60} {
+			t.Run(fmt.Sprint(name, ", expiry ", expiry), func(t *testing.T) {
+				inVirtualTime(t, func(t *testing.T) {
+					b := serveWideBroker(t, "reserve_sessions = off")
+					c, _ := b.join("c", "ann", expiry, "p/+")
+					b.produce("p/eve")
+					visits := metric(b.Broker, "router_matches_local")
+					b.produce("p/eve", "p/eve")
+					b.expectWithheld(3)
+					if more := metric(b.Broker, "router_matches_local") - visits; more != 0 {
+						t.Errorf("the router has visited the queue %d more times", more)
+					}
+					c = allow(b, c)
+					b.produce("p/eve")
+					c.consume("p/eve")
+				})
+			})
+		}
+	}
 }
 
 func TestWideFilterFollowsTheACLFile(t *testing.T) {
@@ -291,6 +315,12 @@ func TestWithheldJobGoesToAnotherMember(t *testing.T) {
 				b := serveWideBroker(t)
 				b.attachChecker()
 				b.run("", "group add name=g topic=p/# delivery-limit=1")
+				var losses atomic.Int64
+				b.losses.Observe(func(l loss.Loss) {
+					if l.Reason == loss.NotAuthorized {
+						losses.Add(1)
+					}
+				})
 				reader, _ := b.join("reader", "eve", 60, "$share/g/p/#")
 				reader.hangUp()
 				refuser, _ := b.join(member.id, member.user, 60)
@@ -299,8 +329,8 @@ func TestWithheldJobGoesToAnotherMember(t *testing.T) {
 				refuser.expectMessage("p/bob")
 				reader, _ = b.join("reader", "eve", 60)
 				reader.consume("p/eve", "p/eve")
-				if r := b.groups.Reports()[0]; r.Dropped != 0 || b.withheld.Load() != 0 {
-					t.Errorf("%s at QoS %d: %d losses, and %+v", member.id, qos, b.withheld.Load(), r)
+				if r := b.groups.Reports()[0]; r.Dropped != 0 || losses.Load() != 0 {
+					t.Errorf("%s at QoS %d: %d losses, and %+v", member.id, qos, losses.Load(), r)
 				}
 			}
 		}

@@ -77,8 +77,17 @@ func (r *Router) recordAccepted(m *message.Message, to *scratch, p *pending, tra
 	if to.isEmpty() {
 		r.cfg.Unmatched.Add(m)
 	}
+	r.countWithheld(to, p)
 	if traced != nil {
 		r.traceDestinations(traced, to)
+	}
+}
+
+// countWithheld counts the subscriptions that screens have left out, as their queues would.
+func (r *Router) countWithheld(to *scratch, p *pending) {
+	if to.withheld > 0 {
+		p.matched += to.withheld
+		r.cfg.Queues.CountWithheld(to.withheld)
 	}
 }
 

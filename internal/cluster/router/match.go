@@ -72,6 +72,9 @@ func (r *Router) collectSessions(s *scratch, t *table, m *message.Message, key m
 			if s.isOwn(m, id, sub) || key != forAll && session.Owner != r.cfg.Self {
 				return
 			}
+			if session.Owner == r.cfg.Self && r.screenOut(s, m, sub) {
+				return
+			}
 			s.addHit(id, sub)
 			if session.Owner != r.cfg.Self {
 				to := s.addNode(session.Owner)
@@ -82,10 +85,19 @@ func (r *Router) collectSessions(s *scratch, t *table, m *message.Message, key m
 		clear(s.hitOf)
 	}
 	t.clean.Match(m.Topic, func(id message.SessionID, sub subOptions) {
-		if !s.isOwn(m, id, sub) {
+		if !s.isOwn(m, id, sub) && !r.screenOut(s, m, sub) {
 			s.addHit(id, sub)
 		}
 	})
+}
+
+// screenOut reports whether the screen of a subscription withholds m, and counts that in s. A trace needs the report of each queue.
+func (r *Router) screenOut(s *scratch, m *message.Message, sub subOptions) bool {
+	if sub.screen == nil || !sub.screen.Load().Withholds(m.Topic) || r.cfg.Tap.IsOn() {
+		return false
+	}
+	s.withheld++
+	return true
 }
 
 // sortRecipients orders recipients by client id, and keeps one of each session.
@@ -208,14 +220,18 @@ type scratch struct {
 	index    uint64     // of the tables at input.edition
 	// histories are not in groups.
 	histories []*roster
+	// withheld counts the subscriptions that screens have left out. The result then depends on the rules, and is used only once.
+	withheld int
 	// hasNoLocal: the result depends on the publisher.
 	hasNoLocal bool
 	// separate creates one hit per subscription (Config.SeparateOverlapping).
 	separate bool
 }
 
-// isEmpty reports whether the message has no destination.
-func (s *scratch) isEmpty() bool { return len(s.hits)+len(s.durable)+len(s.nodes)+len(s.groups) == 0 }
+// isEmpty reports whether the message matches no subscription.
+func (s *scratch) isEmpty() bool {
+	return len(s.hits)+len(s.durable)+len(s.nodes)+len(s.groups)+s.withheld == 0
+}
 
 // isOwned reports whether only the destination of m refers to m after the reader's turn, to which w belongs.
 func (s *scratch) isOwned(m *message.Message, w wake.Waker) bool {
@@ -226,7 +242,7 @@ func (s *scratch) isOwned(m *message.Message, w wake.Waker) bool {
 func (s *scratch) isResultOf(m *message.Message, key matchKey, edition uint64) bool {
 	in := &s.input
 	isSameMatch := in.edition == edition && in.key == key && in.topic == m.Topic && in.mountpoint == m.Mountpoint
-	return isSameMatch && (!s.hasNoLocal || in.publisher == m.Publisher)
+	return isSameMatch && s.withheld == 0 && (!s.hasNoLocal || in.publisher == m.Publisher)
 }
 
 // isOwn reports whether the session published m itself and has set No Local.
@@ -304,5 +320,5 @@ func (s *scratch) reset() {
 	s.histories = s.histories[:0]
 	s.input = matchInput{}
 	s.hasNoLocal = false
-	s.declared = 0
+	s.declared, s.withheld = 0, 0
 }

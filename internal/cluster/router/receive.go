@@ -59,6 +59,7 @@ func (r *Router) receivePublish(from string, f *peer.Publish, mayRepeat bool, do
 		}
 	}
 	r.countMoved(f, found)
+	r.countWithheld(s, p)
 	recent.delivery = queue.Delivery{}
 	p.finishDestination(nil)
 }

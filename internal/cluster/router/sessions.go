@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
@@ -15,6 +16,8 @@ type subOptions struct {
 	identifier                 uint32
 	// registration is nil for a clean session: Subscribe added it, not the metadata.
 	registration *registration
+	// screen is nil for a filter without wildcards, which is never wide.
+	screen *atomic.Pointer[session.Screen]
 }
 
 // registration is the current registration of a durable session. All subscriptions of the session in
@@ -52,7 +55,26 @@ func (t *tables) setSubscription(id message.SessionID, s message.Subscription, r
 	if reg == nil {
 		index = tb.clean
 	}
-	index.Set(s.Filter, id, subOptions{qos: s.QoS, noLocal: s.NoLocal, retainAsPublished: s.RetainAsPublished, identifier: s.Identifier, registration: reg})
+	options := subOptions{qos: s.QoS, noLocal: s.NoLocal, retainAsPublished: s.RetainAsPublished, identifier: s.Identifier, registration: reg}
+	if topic.HasWildcard(s.Filter) {
+		options.screen = new(atomic.Pointer[session.Screen])
+	}
+	index.Set(s.Filter, id, options)
+}
+
+// SetScreen implements session.Router.
+func (r *Router) SetScreen(id message.SessionID, filter string, s *session.Screen) {
+	t := r.tables.lookup(id.Mountpoint)
+	if t == nil {
+		return
+	}
+	sub, ok := t.clean.Get(filter, id)
+	if !ok {
+		sub, _ = t.durable.Get(filter, id)
+	}
+	if sub.screen != nil && sub.screen.Swap(s) != s {
+		r.version.changeEdition() // the cached matches would bypass the screen
+	}
 }
 
 // updateRegistration replaces the registration of a session with subscriptions in the tables.

@@ -2,6 +2,7 @@ package hook
 
 import (
 	"context"
+	"iter"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
@@ -11,9 +12,17 @@ import (
 
 // ReadRuleSource is a RuleSource that can tell which topics of a filter a client may read.
 type ReadRuleSource interface {
-	// HasReadRule reports whether a rule lets the client read a topic, or at least one topic of a filter. It ignores deny
-	// rules, and does not wait. The error is ErrUndecided if the plugin does not have its rules yet.
-	HasReadRule(c *Client, group, filter string) (bool, error)
+	// ReadRules returns the current rules, or nil if there are none. It does not wait. The error is ErrUndecided if the
+	// plugin does not have its rules yet.
+	ReadRules() (ReadRules, error)
+}
+
+// ReadRules is one version of the rules of a plugin. It never changes, and equal values have the same rules.
+type ReadRules interface {
+	// AllowsSome reports whether a rule lets the client read a topic, or at least one topic of a filter. It ignores deny rules.
+	AllowsSome(c *Client, group, filter string) bool
+	// ListReadable yields filters that together match every topic that the client may read, except those that begin with "$".
+	ListReadable(c *Client) iter.Seq[string]
 }
 
 // DeliveryChecker is implemented by plugins that decide about each message before it is sent. They can only withhold
@@ -74,8 +83,8 @@ func (c *Chain) HasReadRule(client *Client, group, filter string) (bool, error) 
 
 func (t *table) hasReadRule(c *Client, group, filter string) (_ bool, undecided error) {
 	for _, source := range t.readRuleSources {
-		found, err := source.HasReadRule(c, group, filter)
-		if found {
+		rules, err := source.ReadRules()
+		if rules != nil && rules.AllowsSome(c, group, filter) {
 			return true, nil
 		}
 		if err != nil {

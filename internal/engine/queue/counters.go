@@ -68,3 +68,6 @@ func (m *Manager) countDrop(why loss.Reason) {
 		m.purged.Inc()
 	}
 }
+
+// CountWithheld counts messages that were withheld before they reached a queue.
+func (m *Manager) CountWithheld(n int) { m.withheld.Add(n) }

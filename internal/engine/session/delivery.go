@@ -21,7 +21,8 @@ type deliveryCheck struct {
 	mu sync.Mutex // guards the fields below; it is taken under the lock of the queue
 	// grants is nil unless the session may have wide filters. A message then needs a read rule, or a subscription that another
 	// plugin has granted to this connection. So a subscription that is missing here grants nothing, however it has arrived.
-	grants map[sharedFilter]hook.Grant
+	grants  map[sharedFilter]hook.Grant
+	screens map[sharedFilter]*Screen
 	// isRecorded says that the session is known to be marked; see recordWideFilters.
 	isRecorded bool
 }
@@ -151,6 +152,8 @@ func (k *deliveryCheck) applyRules(s queue.Subject) (_ queue.Verdict, doubtful [
 		isMatched = true
 		if undecided != nil || !k.dependsOnRules(f) || !hasReadableTopic(chain, &c.client, f) {
 			doubtful = append(doubtful, sub.Filter)
+		} else if screen := k.findScreen(f); screen != nil {
+			c.m.cfg.Router.SetScreen(c.client.ID, sub.Filter, screen)
 		}
 	}
 	if isMatched && doubtful == nil {
@@ -197,6 +200,7 @@ func (k *deliveryCheck) setGrant(filter string, g hook.Grant) {
 	defer k.mu.Unlock()
 	if k.grants != nil {
 		k.grants[splitFilter(filter)] = g
+		k.endScreen(splitFilter(filter))
 	}
 }
 
@@ -208,6 +212,7 @@ func (k *deliveryCheck) deleteGrant(filter string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	delete(k.grants, splitFilter(filter))
+	k.endScreen(splitFilter(filter))
 }
 
 // applyDecision records the answer of the plugins about an existing subscription.

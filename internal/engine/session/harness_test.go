@@ -202,6 +202,8 @@ func (r *fakeRouter) Subscriptions(id message.SessionID) []message.Subscription 
 	return out
 }
 
+func (*fakeRouter) SetScreen(message.SessionID, string, *Screen) {}
+
 func (r *fakeRouter) CountSubscriptions(id message.SessionID) int { return len(r.Subscriptions(id)) }
 
 func (r *fakeRouter) Subscription(id message.SessionID, filter string) (message.Subscription, bool) {

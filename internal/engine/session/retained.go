@@ -2,6 +2,7 @@ package session
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -135,7 +136,13 @@ func (c *conn) readRetained(sub message.Subscription) []*message.Packed {
 	if c.ctx.Err() != nil {
 		return nil
 	}
-	return c.m.readRetained(c.client.ID, sub)
+	list := c.m.readRetained(c.client.ID, sub)
+	if screen := c.findDeliveryCheck().findScreen(splitFilter(sub.Filter)); screen != nil {
+		found := len(list)
+		list = slices.DeleteFunc(list, func(p *message.Packed) bool { return screen.Withholds(p.Topic()) })
+		c.m.cfg.Queues.CountWithheld(found - len(list))
+	}
+	return list
 }
 
 // readRetained returns the retained messages for a subscription of a session. They stay packed until they are

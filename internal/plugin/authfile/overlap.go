@@ -1,6 +1,7 @@
 package authfile
 
 import (
+	"iter"
 	"strings"
 
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
@@ -8,10 +9,12 @@ import (
 
 // This file finds the read lines that have a topic in common with a filter, for allow_wide_subscriptions.
 
-// HasReadRule implements hook.ReadRuleSource. A file that cannot be used allows nothing.
-func (a *ACL) HasReadRule(c *hook.Client, group, filter string) (bool, error) {
-	r := a.file.good.Load()
-	return r != nil && r.hasOverlap(overlapSearch{client: c}, group, filter), nil
+// ReadRules implements hook.ReadRuleSource. A file that cannot be used allows nothing.
+func (a *ACL) ReadRules() (hook.ReadRules, error) {
+	if m, isLoaded := a.Matcher(); isLoaded {
+		return m, nil
+	}
+	return nil, nil
 }
 
 // AllowsSome reports whether a line lets the client read a topic, or at least one topic of a filter. group is empty
@@ -20,13 +23,36 @@ func (m Matcher) AllowsSome(c *hook.Client, group, filter string) bool {
 	return m.rules.hasOverlap(overlapSearch{client: c}, group, filter)
 }
 
+// ListReadable implements hook.ReadRules.
+func (m Matcher) ListReadable(c *hook.Client) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		if m.rules.forClient(c).all[accessRead].yieldFilters(c, "", yield) && c.HasUsername {
+			m.rules.byUser[accessRead][c.Username].yieldFilters(c, "", yield)
+		}
+	}
+}
+
+// yieldFilters yields the lines below n with the client's names for the placeholders. path is empty, or ends with a slash.
+func (n *node) yieldFilters(c *hook.Client, path string, yield func(string) bool) bool {
+	switch {
+	case n == nil:
+		return true
+	case n.hash:
+		return yield(path + "#")
+	case n.end && !yield(strings.TrimSuffix(path, "/")):
+		return false
+	}
+	stops := func(level string, child *node) bool { return !child.yieldFilters(c, path+level+"/", yield) }
+	return !stops("+", n.plus) && !n.hasNamedChild(c, strings.Count(path, "/"), stops)
+}
+
 // HasNarrowerLine reports whether a line lets the client read some topics of a filter, but not all of them.
 func (m Matcher) HasNarrowerLine(c *hook.Client, group, filter string) bool {
 	return m.rules.hasOverlap(overlapSearch{client: c, mustNarrow: true}, group, filter)
 }
 
 func (r *rules) hasOverlap(s overlapSearch, group, filter string) bool {
-	if s.searchLines(r.all[accessRead], group, filter) {
+	if s.searchLines(r.forClient(s.client).all[accessRead], group, filter) {
 		return true
 	}
 	return s.client.HasUsername && s.searchLines(r.byUser[accessRead][s.client.Username], group, filter)
@@ -58,12 +84,12 @@ func (s overlapSearch) searchLevel(n *node, filter string, depth int) bool {
 	switch {
 	case level == "#":
 		includesParent := depth > 0 && n.end
-		return includesParent || n.plus != nil || n.hasNamedChild(s.client, depth, func(*node) bool { return true })
+		return includesParent || n.plus != nil || n.hasNamedChild(s.client, depth, func(string, *node) bool { return true })
 	case s.searchBelow(n.plus, filter, depth):
 		return true
 	case level == "+":
 		narrowed := overlapSearch{client: s.client}
-		return n.hasNamedChild(s.client, depth, func(child *node) bool { return narrowed.searchBelow(child, filter, depth) })
+		return n.hasNamedChild(s.client, depth, func(_ string, child *node) bool { return narrowed.searchBelow(child, filter, depth) })
 	case s.searchBelow(n.levels[level], filter, depth):
 		return true
 	case isReserved(level, depth):
@@ -87,9 +113,9 @@ func (s overlapSearch) searchBelow(n *node, filter string, depth int) bool {
 }
 
 // hasNamedChild reports whether isWanted accepts a child of n that is no wildcard, and that a wildcard at depth matches.
-func (n *node) hasNamedChild(c *hook.Client, depth int, isWanted func(*node) bool) bool {
+func (n *node) hasNamedChild(c *hook.Client, depth int, isWanted func(level string, child *node) bool) bool {
 	accepts := func(level string, child *node) bool {
-		return child != nil && !isReserved(level, depth) && !strings.ContainsAny(level, "/+#") && isWanted(child)
+		return child != nil && !isReserved(level, depth) && !strings.ContainsAny(level, "/+#") && isWanted(level, child)
 	}
 	for level, child := range n.levels {
 		if accepts(level, child) {

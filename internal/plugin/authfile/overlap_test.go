@@ -1,6 +1,7 @@
 package authfile
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -43,6 +44,24 @@ func TestOverlapAgreesWithSingleTopics(t *testing.T) {
 				isForGroup := prefix != "" && !strings.HasPrefix(filter, "$share")
 				if isForGroup && (m.AllowsSome(c, "", filter) || m.AllowsSome(c, "other", filter)) {
 					t.Errorf("line %s%s allows %s outside of its group", prefix, line, filter)
+				}
+			}
+		}
+	}
+}
+
+func TestReadableFiltersAgreeWithSingleTopics(t *testing.T) {
+	lines := listPaths(2, "a", "", "$s", "%u", "%c", "%m", "+", "#")
+	for _, user := range []string{"u", "+", "a/u", "$s"} {
+		c := &hook.Client{ID: message.SessionID{ClientID: "x"}, Username: user, HasUsername: true}
+		for i, line := range lines {
+			own := lines[i*7%len(lines)]
+			m := NewMatcher([]ACLLine{{Filter: line, Read: true, IsPattern: true}, {Filter: own, User: user, Read: true, IsPattern: true}})
+			filters := slices.Collect(m.ListReadable(c))
+			for _, name := range listPaths(3, "a", "", "u", "$s", "x") {
+				isListed := slices.ContainsFunc(filters, func(f string) bool { return topic.Match(f, name) })
+				if name != "" && name[0] != '$' && isListed != m.AllowsSome(c, "", name) {
+					t.Errorf("lines %q and %q of user %q give the filters %q, which are wrong about %q", line, own, user, filters, name)
 				}
 			}
 		}

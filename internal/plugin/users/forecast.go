@@ -36,7 +36,7 @@ type Forecast struct {
 
 // NewForecast prepares the rules. It is cheap until the first call of JudgeForAnyUser.
 func NewForecast(t *account.Table, file authfile.Matcher) *Forecast {
-	return &Forecast{stored: newRuleSet(t), file: file, anyUser: sync.OnceValue(func() authfile.Matcher {
+	return &Forecast{stored: newRuleSet(t, &preparedRules{}), file: file, anyUser: sync.OnceValue(func() authfile.Matcher {
 		var lines []authfile.ACLLine
 		for r := range t.Rules("") {
 			if r.Access.Allowed()&account.Read != 0 {
@@ -60,7 +60,7 @@ func (f *Forecast) Judge(c *hook.Client, filter string) Coverage {
 		return Uncovered
 	case f.stored.allows(c, false, filter) || f.file.Allows(c, false, filter):
 		return Covered
-	case f.stored.allowsSome(c, group, inner) || f.file.AllowsSome(c, group, inner):
+	case f.stored.AllowsSome(c, group, inner) || f.file.AllowsSome(c, group, inner):
 		return Wide
 	}
 	return Uncovered

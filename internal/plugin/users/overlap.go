@@ -1,21 +1,43 @@
 package users
 
-import "github.com/mqadmin/mqadmin/internal/engine/hook"
+import (
+	"iter"
 
-// HasReadRule implements hook.ReadRuleSource.
-func (p *Plugin) HasReadRule(c *hook.Client, group, filter string) (bool, error) {
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
+)
+
+// ReadRules implements hook.ReadRuleSource.
+func (p *Plugin) ReadRules() (hook.ReadRules, error) {
 	s := p.currentRules()
 	if s == nil {
-		return false, hook.ErrUndecided
+		return nil, hook.ErrUndecided
 	}
-	return s.allowsSome(c, group, filter), nil
+	return s, nil
 }
 
-// allowsSome reports whether a rule lets the client read a topic, or at least one topic of a filter.
-func (s *ruleSet) allowsSome(c *hook.Client, group, filter string) bool {
+// AllowsSome implements hook.ReadRules.
+func (s *ruleSet) AllowsSome(c *hook.Client, group, filter string) bool {
 	if s.forAll().AllowsSome(c, group, filter) {
 		return true
 	}
 	m, ok := s.findMatcher(c.Username)
 	return ok && m.AllowsSome(c, group, filter)
+}
+
+// ListReadable implements hook.ReadRules.
+func (s *ruleSet) ListReadable(c *hook.Client) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		matchers := []authfile.Matcher{s.forAll()}
+		if own, ok := s.findMatcher(c.Username); ok {
+			matchers = append(matchers, own)
+		}
+		for _, m := range matchers {
+			for filter := range m.ListReadable(c) {
+				if !yield(filter) {
+					return
+				}
+			}
+		}
+	}
 }
