@@ -131,7 +131,9 @@ func TestClientIDPatternAppliesToAllUsers(t *testing.T) {
 			{"backend", "backend:1", packet.ClientIdentifierNotValid},
 		} {
 			conn := dialClient(t, "tcp", addressOf(t, b, "listener.tcp.default"))
-			conn.write(&packet.Connect{Version: 5, ClientID: c.id, Username: c.user, HasUsername: c.user != "", ReceiveMaximum: 1})
+			conn.write(&packet.Connect{
+				Version: 5, ClientID: c.id, Username: c.user, HasUsername: c.user != "", Password: []byte("secret"), HasPassword: true, ReceiveMaximum: 1,
+			})
 			if ack, ok := conn.read().(*packet.Connack); !ok || ack.Reason != c.want {
 				t.Errorf("%+v: got %+v", c, ack)
 			}

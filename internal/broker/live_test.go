@@ -197,7 +197,7 @@ func liveCases(dir string) map[string]liveCase {
 		"suppress_lwt_on_session_takeover":      atConnect("on", "SuppressWillOnTakeover"),
 		"reauthorize_on_resume":                 atConnect("off", "ReauthorizeOnResume"),
 		"allow_wide_subscriptions":              atConnect("on", "AllowWideSubscriptions"),
-		"reserve_sessions":                      atConnect("on", "ReserveSessions"),
+		"reserve_sessions":                      atConnect("off", "ReserveSessions"),
 		"max_subscription_suspension":           atConnect("90s", "MaxSuspension"),
 		"topic_alias_max_broker":                atConnect("4", "TopicAliasMaxBroker"),
 		"topic_alias_max_client":                atConnect("4", "TopicAliasMaxClient"),

@@ -31,8 +31,8 @@ func pluginKinds(b *Broker, losses *bridge.Losses) []plugin.Kind {
 	return []plugin.Kind{
 		jwt.Kind(),
 		users.Kind(func() *users.Plugin { return b.users.plugin }),
-		authfile.PasswdKind(),
-		authfile.ACLKind(),
+		authfile.PasswdKind(fileClients{b}),
+		authfile.ACLKind(fileClients{b}),
 		diversity.Kind(scriptSessions{b}),
 		webhooks.Kind(),
 		bridge.Kind(bridgeHost{b}, losses),
@@ -69,7 +69,7 @@ func (b *Broker) openPlugins() error {
 				return err
 			}
 		}
-		return b.hooks.Attach(localOnlyName, localOnly{})
+		return b.hooks.Attach(localOnlyName, localOnly{fileClients{b}})
 	}
 	all := slices.Clone(b.kinds)
 	slices.SortStableFunc(all, func(x, y plugin.Kind) int {
@@ -215,23 +215,4 @@ func (b *Broker) reconfigurePlugins(before, after *config.Config) {
 		p.Configure(before, after)
 	}
 	b.refreshWatch()
-}
-
-// localOnly allows publish and subscribe on a broker without a configuration file whose listeners
-// are all on loopback, so that a first trial needs no ACL.
-type localOnly struct{}
-
-const localOnlyName = "local_only"
-
-// Prompt implements hook.Prompt: these hooks never block.
-func (localOnly) Prompt() {}
-
-// AuthOnPublish allows every topic.
-func (localOnly) AuthOnPublish(context.Context, *hook.Publish) (*hook.PublishModifiers, hook.Result) {
-	return nil, hook.Allow()
-}
-
-// AuthOnSubscribe allows every filter.
-func (localOnly) AuthOnSubscribe(context.Context, *hook.Subscribe) (*hook.SubscribeModifiers, hook.Result) {
-	return nil, hook.Allow()
 }

@@ -37,11 +37,14 @@ func (b ruledBroker) setRule(user, topic, access string) {
 	b.sessions.ReauthorizeConnected(b.t.Context(), func(*hook.Client, string) bool { return true })
 }
 
-// join connects a client with a window of one message.
+// join connects a client with the password "one" and a window of one message.
 func (b ruledBroker) join(id, user string, expiry uint32, filters ...string) (c *client, isPresent bool) {
 	b.t.Helper()
 	c = dialClient(b.t, "tcp", addressOf(b.t, b.Broker, "listener.tcp.default"))
-	c.write(&packet.Connect{Version: 5, ClientID: id, Username: user, HasUsername: true, SessionExpiry: expiry, HasSessionExpiry: true, ReceiveMaximum: 1})
+	c.write(&packet.Connect{
+		Version: 5, ClientID: id, Username: user, HasUsername: true, Password: []byte("one"), HasPassword: true,
+		SessionExpiry: expiry, HasSessionExpiry: true, ReceiveMaximum: 1,
+	})
 	ack, ok := c.read().(*packet.Connack)
 	if !ok || ack.Reason.Failed() {
 		b.t.Fatalf("%s: %+v", id, ack)
@@ -121,7 +124,7 @@ func TestRevokedMemberLeavesItsJobsToTheGroup(t *testing.T) {
 func TestUnsubscribingExposesNoMessages(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		for _, next := range []string{"bob", "ann"} {
-			b := serveRuledBroker(t)
+			b := serveRuledBroker(t, "reserve_sessions = off")
 			c, _ := b.join("c", "ann", 60, "jobs", "open")
 			b.produce("jobs", "jobs")
 			c.read()

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"context"
 	"fmt"
 	"slices"
 
@@ -64,7 +65,7 @@ func (u *clusterUsers) UserWarnings(deleted string) []string {
 	case !u.b.plugins.has(users.Name):
 		return []string{usersOffWarning}
 	case u.b.live.Config().Flag("allow_anonymous"):
-		return []string{"allow_anonymous is on, so this node does not check passwords"}
+		return []string{"allow_anonymous is on, so this node also admits clients that are not stored users, without a password"}
 	case passwd != nil && passwd.HasUser(deleted):
 		return []string{fmt.Sprintf("user %q can still log in, because the password file %s has an entry for that name", deleted, passwd.File())}
 	}
@@ -77,12 +78,12 @@ func (u *clusterUsers) RuleWarnings() []string {
 		return []string{usersOffWarning}
 	}
 	if u.b.cfg.LocalOnly() {
-		return []string{"this node runs without a configuration file, so it allows all topics that no rule denies"}
+		return []string{"this node runs without a configuration file, so clients that are not stored users may use all topics that no rule denies"}
 	}
-	if acl := findRunning[*authfile.ACL](u.b); acl != nil {
+	if acl := findRunning[*authfile.ACL](u.b); acl != nil && u.b.cfg.Flag(authfile.OpenToStoredUsers) {
 		if line, isOpen := acl.FindLine(&hook.Client{}, false, "#"); isOpen {
-			return []string{fmt.Sprintf("line %d of the ACL file %s gives all clients access to all topics; remove that line to restrict access",
-				line.Number, acl.File())}
+			return []string{fmt.Sprintf("line %d of the ACL file %s gives all clients access to all topics; "+
+				"to restrict access, remove that line, or set %s = off", line.Number, acl.File(), authfile.OpenToStoredUsers)}
 		}
 	}
 	return nil
@@ -124,7 +125,7 @@ func (u *clusterUsers) CheckAccess(c *hook.Client, write bool, topic string) *pb
 		case authfile.ACLName:
 			u.checkACLFile(resp, c, write, topic)
 		case localOnlyName:
-			resp.Allowed = true
+			resp.Allowed = !fileClients{u.b}.StoresUser(c)
 		default:
 			resp.UncheckedPlugins = append(resp.UncheckedPlugins, p.Name)
 		}
@@ -168,4 +169,24 @@ func (u *clusterUsers) checkACLFile(resp *pb.CheckAccessResponse, c *hook.Client
 		resp.Allowed, resp.File, resp.Line = true, acl.File(), uint32(line.Number)
 		resp.Rule = admin.RuleToProto(users.ConvertLine(line))
 	}
+}
+
+// fileClients implements authfile.Clients.
+type fileClients struct{ b *Broker }
+
+// CloseUsers implements authfile.Clients.
+func (f fileClients) CloseUsers(names map[string]bool, cause string) {
+	if !f.b.settings.load().AllowAnonymous { // otherwise the file has not admitted them, and they would return at once
+		f.b.sessions.CloseUsers(names, cause)
+	}
+}
+
+// ReauthorizeConnected implements authfile.Clients.
+func (f fileClients) ReauthorizeConnected(ctx context.Context, isRevoked func(*hook.Client, string) bool) {
+	f.b.sessions.ReauthorizeConnected(ctx, isRevoked)
+}
+
+// StoresUser implements authfile.Clients.
+func (f fileClients) StoresUser(c *hook.Client) bool {
+	return f.b.users.plugin.StoresUser(c)
 }

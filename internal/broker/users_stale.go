@@ -15,7 +15,7 @@ func (b *Broker) allowsStaleUsers() bool {
 	return b.settings.load().AllowRegister && len(b.meta.Members()) == 2
 }
 
-// checksLogins reports whether logins on this node depend on the users of the cluster.
+// checksLogins reports whether all logins on this node depend on the users of the cluster.
 func (u *clusterUsers) checksLogins() bool {
 	return u.plugin.Uses(hook.PointAuthOnRegister) && !u.b.settings.load().AllowAnonymous && u.b.plugins.has(users.Name)
 }

@@ -19,7 +19,7 @@ func TestDeletionsReachConnectedClients(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		b := serveBroker(t, "allow_anonymous = off", "plugins.vmq_acl = off")
 		service := b.users.newService()
-		must := func(_ *pb.ChangeReport, err error) {
+		must := func(_ any, err error) {
 			t.Helper()
 			if err != nil {
 				t.Fatal(err)

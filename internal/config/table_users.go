@@ -33,10 +33,10 @@ func userSettings() []Setting {
 				"Unless you set it, a cluster of two nodes with allow_register_during_netsplit = on behaves as if it were on.",
 		},
 		{
-			Key: ReserveSessions, Type: TypeFlag, Default: off, Runtime: true, Connect: true,
+			Key: ReserveSessions, Type: TypeFlag, Default: on, Runtime: true, Connect: true,
 			Doc: "Refuse a client if another user has a session with its client id, whether that session is online or offline. " +
 				"The id is free again when the session ends, expires or is deleted. Sessions without a user name are not reserved. " +
-				"A node applies the setting to the clients that connect to it, so turn it on for all nodes.",
+				"A node applies the setting to the clients that connect to it, so set it for all nodes.",
 		},
 		{
 			Key: ClientIDPattern, Form: "text in which %u is the only placeholder and * the only wildcard", check: checkClientIDPattern, Runtime: true,

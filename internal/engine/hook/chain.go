@@ -41,6 +41,9 @@ type table struct {
 	interceptor subscriber[Interceptor]
 	interests   Interests
 
+	// loginStore and ruleStore are the zero value unless the chain uses a UserStore for logins, or for topics.
+	loginStore, ruleStore subscriber[UserStore]
+
 	denySources      []DenySource
 	clientIDCheckers []ClientIDChecker
 	readRuleSources  []ReadRuleSource

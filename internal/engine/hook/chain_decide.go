@@ -13,13 +13,16 @@ import (
 // until one answers OK or Refuse.
 
 // AuthOnRegister decides whether the client may connect. With anonymous
-// (allow_anonymous, or the listener's own value) it allows every client without
-// calling a plugin. A client that has completed an authentication method is
+// (allow_anonymous, or the listener's own value) only a stored user needs a
+// password. A client that has completed an authentication method is
 // allowed unless a plugin refuses it. In all cases its user must be allowed the client id.
 func (c *Chain) AuthOnRegister(ctx context.Context, r *Register, anonymous bool) Result {
 	res := c.interceptConnect(r, Interceptor.InterceptConnect)
-	if res.Verdict == Next {
-		res = c.authenticateClient(ctx, r, anonymous)
+	switch {
+	case res.Verdict == OK, res.Verdict == Next && anonymous:
+		res = c.admitUnlessStored(ctx, r)
+	case res.Verdict == Next:
+		res = c.authenticateClient(ctx, r)
 	}
 	if res.Allowed() {
 		if confirmed := c.interceptConnect(r, Interceptor.ConfirmConnect); confirmed.Verdict == Refuse {
@@ -36,10 +39,7 @@ func (c *Chain) AuthOnRegister(ctx context.Context, r *Register, anonymous bool)
 	return res
 }
 
-func (c *Chain) authenticateClient(ctx context.Context, r *Register, anonymous bool) Result {
-	if anonymous {
-		return Allow()
-	}
+func (c *Chain) authenticateClient(ctx context.Context, r *Register) Result {
 	t := c.load()
 	if t == nil {
 		return exhausted("")
@@ -219,14 +219,21 @@ func (c *Chain) AuthOnSubscribe(ctx context.Context, s *Subscribe) Result {
 	return Allow()
 }
 
-// authOnSubscribe calls the plugins in their order. decided: one of them has decided.
+// authOnSubscribe applies the deny rules, the plugins and the Interceptor. Unless decided, the filters may get different answers one by one.
 func (c *Chain) authOnSubscribe(ctx context.Context, t *table, s *Subscribe) (res Result, decided bool) {
 	if t.hasDeniedFilter(s) {
 		return refuseDenied(), false // the other filters are then decided one by one
 	}
-	if t.interests.Topics != AsksPlugins {
-		return c.interceptSubscribe(t, s), true
+	if t.asksPlugins(&s.Client) {
+		if res, decided = c.askSubscribePlugins(ctx, t, s); !res.Allowed() || t.interests.Topics != AsksInterceptor {
+			return res, decided
+		}
 	}
+	return c.interceptSubscribe(t, s), true
+}
+
+// askSubscribePlugins calls the plugins in their order.
+func (c *Chain) askSubscribePlugins(ctx context.Context, t *table, s *Subscribe) (res Result, decided bool) {
 	cause, undecided := "", false
 	for _, sub := range t.authOnSubscribe {
 		m, res := guard(c, sub, PointAuthOnSubscribe, func(h AuthOnSubscribe) (*SubscribeModifiers, Result) {

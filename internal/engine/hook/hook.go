@@ -205,7 +205,9 @@ type Register struct {
 	Client      Client
 	Password    []byte
 	HasPassword bool
-	CleanStart  bool
+	// HasCertifiedName says that the user name comes from the certificate or the pre-shared key of the connection.
+	HasCertifiedName bool
+	CleanStart       bool
 	// SessionExpiry is in seconds, as requested by an MQTT 5 client.
 	SessionExpiry    uint32
 	HasSessionExpiry bool

@@ -12,8 +12,8 @@ import (
 // This file has the plugin of a program that embeds the broker. VerneMQ's hooks do not fit such a program: the first plugin
 // that allows an operation ends the chain, allow_anonymous skips the chain, and no hook reports the end of each connection.
 
-// Interceptor is called before all other plugins, whatever allow_anonymous and the listener's choice of plugins say. Bans and
-// deny rules still apply. Its methods may wait. A Registry has at most one, which is attached before the first client connects.
+// Interceptor is called before all other plugins, whatever allow_anonymous and the listener's choice of plugins say. Bans, deny
+// rules, and the passwords and rules of stored users still apply. Its methods may wait. A Registry has at most one, which is attached before the first client connects.
 type Interceptor interface {
 	ConnectInterceptor
 	TopicInterceptor
@@ -222,7 +222,7 @@ func replaceFilters(s *Subscribe, subs []message.Subscription) error {
 	return nil
 }
 
-// interceptSubscribe decides about filters in place of the plugins.
+// interceptSubscribe lets the Interceptor decide about filters. It keeps the refusals that s already has.
 func (c *Chain) interceptSubscribe(t *table, s *Subscribe) Result {
 	if t.interests.Topics == AllowsAllTopics {
 		return Allow()
@@ -233,6 +233,7 @@ func (c *Chain) interceptSubscribe(t *table, s *Subscribe) Result {
 	isAnswered := false
 	res := c.askInterceptor(PointAuthOnSubscribe, func(i Interceptor) Result {
 		res, reasons := Allow(), make([]packet.Reason, len(s.Subscriptions))
+		copy(reasons, s.Reasons)
 		for n, sub := range s.Subscriptions {
 			if !i.MayAccess(&s.Client, sub.Filter, false) {
 				reasons[n], res.Cause = packet.NotAuthorized, refusedByProgram

@@ -39,19 +39,16 @@ func (c *Chain) interceptPublish(ctx context.Context, t *table, p *Publish, befo
 			refusal.V3 = ChooseV3Refusal(qos)
 		}
 	}()
-	switch t.interests.Topics {
-	case AsksPlugins:
-		if !c.askPublishPlugins(ctx, t, p, beforeWait, refusal) {
-			return false
-		}
-	case AsksInterceptor:
+	if t.asksPlugins(&p.Client) && !c.askPublishPlugins(ctx, t, p, beforeWait, refusal) {
+		return false
+	}
+	if t.interests.Topics == AsksInterceptor {
 		beforeWait()
 		if !i.MayAccess(&p.Client, p.Topic, true) {
 			*refusal = Deny(packet.NotAuthorized, "").Because(refusedByProgram)
 			refusal.V3 = ChooseV3Refusal(qos)
 			return false
 		}
-	case AllowsAllTopics:
 	}
 	if !t.interests.ChangesPublishes || p.Will {
 		return true

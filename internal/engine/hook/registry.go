@@ -220,6 +220,7 @@ func (r *Registry) build(c *Chain) *table {
 	if r.clientIDs != nil {
 		t.clientIDCheckers = append(t.clientIDCheckers, r.clientIDs)
 	}
+	t.loginStore, t.ruleStore = findUserStore(auth), findUserStore(authz)
 	t.authOnRegister = subscribers[AuthOnRegister](auth, PointAuthOnRegister)
 	t.onAuth = subscribers[OnAuth](auth, PointOnAuth)
 	for _, s := range subscribers[AuthOnPublish](authz, PointAuthOnPublish) {

@@ -2,6 +2,7 @@ package authfile
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -10,6 +11,9 @@ import (
 
 // ACLName is the name of the ACL plugin in plugins.<name> and in authz_plugins.
 const ACLName = "vmq_acl"
+
+// OpenToStoredUsers is the key of the setting that is the opposite of FileOptions.RestrictsStoredUsers.
+const OpenToStoredUsers = "vmq_acl.open_to_stored_users"
 
 // ACL is the plugin for the ACL file. Requests that no line of the file allows are left to the next
 // plugin, and refused without one. Deny lines override all plugins; see deny.go.
@@ -25,16 +29,21 @@ type ACL struct{ file *file[rules] }
 // NewACL returns the plugin with the file loaded. A file that cannot be used
 // is logged, and the plugin then allows nothing.
 func NewACL(o FileOptions) *ACL {
-	a := &ACL{file: newFile(ACLName, o, parseRules)}
+	a := &ACL{file: newFile(ACLName, o, func(path string, data []byte) (*rules, error) {
+		r, err := parseRules(path, data)
+		if err == nil && o.RestrictsStoredUsers {
+			r.restrictStoredUsers(o.Clients)
+		}
+		return r, err
+	})}
 	_ = a.file.load() // logged, and shown by the gauge
 	return a
 }
 
 // Run re-reads the file at its interval until ctx ends.
-func (a *ACL) Run(ctx context.Context) { a.file.run(ctx) }
+func (a *ACL) Run(ctx context.Context) { a.file.run(ctx, a.recheckSubscriptions) }
 
 // Reload re-reads the file now. On an error the last good content stays.
-// Subscriptions that were granted stay too.
 func (a *ACL) Reload() error { return a.file.load() }
 
 // File returns the current path, for a watcher.
@@ -122,6 +131,26 @@ type rules struct {
 	hasDenials bool
 	all        [numAccess]*node            // topic lines before the first user, pattern lines; nil without such lines
 	byUser     [numAccess]map[string]*node // topic lines behind a user line
+
+	// forStoredUsers has the lines that apply to the stored users among clients. It is nil if all lines do.
+	forStoredUsers *rules
+	clients        Clients
+}
+
+// restrictStoredUsers keeps the lines that allow all clients all topics from applying to stored users.
+func (r *rules) restrictStoredUsers(clients Clients) {
+	isOpen := func(l ACLLine) bool { return l.User == "" && l.Filter == "#" && !l.Deny }
+	if slices.ContainsFunc(r.lines, isOpen) {
+		r.forStoredUsers, r.clients = newRules(slices.DeleteFunc(slices.Clone(r.lines), isOpen)), clients
+	}
+}
+
+// forClient returns the lines that apply to a client.
+func (r *rules) forClient(c *hook.Client) *rules {
+	if r.forStoredUsers != nil && r.clients.StoresUser(c) {
+		return r.forStoredUsers
+	}
+	return r
 }
 
 // node is one level of the lines with a common beginning.
@@ -135,7 +164,7 @@ type node struct {
 
 // allows reports whether a line covers the topic or filter.
 func (r *rules) allows(a access, c *hook.Client, topic string) bool {
-	if r.all[a].covers(c, topic, 0) {
+	if r.forClient(c).all[a].covers(c, topic, 0) {
 		return true
 	}
 	return c.HasUsername && r.byUser[a][c.Username].covers(c, topic, 0)

@@ -53,6 +53,10 @@ type FileOptions struct {
 	Metrics  *metrics.Registry
 	// OnChanged is called when new content is in effect. It may be nil.
 	OnChanged func()
+	// Clients are checked again after each change of the file. It may be nil.
+	Clients Clients
+	// RestrictsStoredUsers keeps the lines of the ACL file that allow all clients all topics from applying to stored users.
+	RestrictsStoredUsers bool
 }
 
 // file keeps the parsed content of a file up to date.
@@ -61,19 +65,22 @@ type file[T any] struct {
 	parse     func(path string, data []byte) (*T, error)
 	read      func(path string) ([]byte, error)
 	log       *slog.Logger
-	onChanged func() // may be nil
-	optional  string // see FileOptions.OptionalPath
+	onChanged func()  // may be nil
+	clients   Clients // may be nil
+	optional  string  // see FileOptions.OptionalPath
 
-	good   atomic.Pointer[T] // nil until the first good load
-	failed atomic.Bool
-	cause  atomic.Pointer[string] // why there is no good load; read while good is nil
-	wake   chan struct{}          // signals a changed interval to Run
+	good        atomic.Pointer[T] // nil until the first good load
+	failed      atomic.Bool
+	cause       atomic.Pointer[string] // why there is no good load; read while good is nil
+	wake        chan struct{}          // signals a changed interval to Run
+	wasReplaced chan struct{}          // signals a new element of replaced
 
 	mu       sync.Mutex // guards the fields below; locked while loading
 	path     string
 	interval time.Duration
 	sum      [sha256.Size]byte // of the content in good
 	lastErr  string            // so that a lasting error is logged once
+	replaced []*T              // the former versions that have not been compared with the connected clients
 }
 
 // newFile registers the gauge; the first load is the caller's.
@@ -84,6 +91,7 @@ func newFile[T any](plugin string, o FileOptions, parse func(string, []byte) (*T
 	f := &file[T]{
 		plugin: plugin, parse: parse, read: o.ReadFile, log: o.Logger, path: o.Path, interval: o.Interval,
 		wake: make(chan struct{}, 1), onChanged: o.OnChanged, optional: o.OptionalPath,
+		clients: o.Clients, wasReplaced: make(chan struct{}, 1),
 	}
 	o.Metrics.Gauge("auth_file_error", "The value is 1 while the password file or ACL file of a plugin cannot be loaded, and 0 otherwise.", func() int64 {
 		if f.failed.Load() {
@@ -116,15 +124,18 @@ func (f *file[T]) load() error {
 	if err != nil {
 		return f.fail(err)
 	}
-	first := f.good.Swap(v) == nil
+	former := f.good.Swap(v)
 	f.sum = sum
+	if former != nil {
+		f.keepReplaced(former)
+	}
 	if f.onChanged != nil {
 		f.onChanged()
 	}
 	for _, warning := range f.listWarnings() {
 		f.log.Warn(warning, "plugin", f.plugin, "file", f.path)
 	}
-	if !f.clearFailure() && !first {
+	if !f.clearFailure() && former != nil {
 		f.log.Info("file reloaded", "plugin", f.plugin, "file", f.path)
 	}
 	return nil
@@ -237,8 +248,11 @@ func (f *file[T]) reloadInterval() time.Duration {
 	return f.interval
 }
 
-// run re-reads the file at its interval until ctx ends.
-func (f *file[T]) run(ctx context.Context) {
+// run re-reads the file at its interval until ctx ends. After each change it calls recheck; see followChanges.
+func (f *file[T]) run(ctx context.Context, recheck func(context.Context, []*T)) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() { f.followChanges(ctx, recheck) })
 	for {
 		f.mu.Lock()
 		interval := f.interval

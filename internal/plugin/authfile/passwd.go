@@ -70,7 +70,7 @@ func NewPasswd(o FileOptions) *Passwd {
 }
 
 // Run re-reads the file at its interval until ctx ends.
-func (p *Passwd) Run(ctx context.Context) { p.file.run(ctx) }
+func (p *Passwd) Run(ctx context.Context) { p.file.run(ctx, p.disconnectDeleted) }
 
 // Reload re-reads the file now. On an error the last good content stays.
 func (p *Passwd) Reload() error { return p.file.load() }

@@ -56,13 +56,14 @@ func (p *instance) Configure(before, after *config.Config) {
 }
 
 // newKind describes a plugin whose file and reload interval are in the given settings.
-func newKind(name, fileKey, intervalKey string, hooks any, open func(FileOptions) fileAuth) plugin.Kind {
+func newKind(name, fileKey, intervalKey string, hooks any, clients Clients, open func(FileOptions) fileAuth) plugin.Kind {
 	return plugin.Kind{
 		Name: name, Hooks: hooks,
 		Open: func(env plugin.Env, c *config.Config) (plugin.Instance, error) {
 			p := &instance{fileKey: fileKey, intervalKey: intervalKey, fileAuth: open(FileOptions{
 				Path: c.String(fileKey), OptionalPath: c.OptionalPasswordFile(), ReadFile: os.ReadFile, Interval: c.Duration(intervalKey),
 				Logger: env.Logger.With("part", "auth"), Metrics: env.Metrics, OnChanged: env.OnHooksChanged,
+				Clients: clients, RestrictsStoredUsers: !c.Flag(OpenToStoredUsers),
 			})}
 			p.applyLimits(c)
 			return p, nil
@@ -81,14 +82,15 @@ func newKind(name, fileKey, intervalKey string, hooks any, open func(FileOptions
 }
 
 // PasswdKind describes the plugin vmq_passwd.
-func PasswdKind() plugin.Kind {
-	return newKind(PasswdName, "vmq_passwd.password_file", "vmq_passwd.password_reload_interval", (*Passwd)(nil),
+func PasswdKind(clients Clients) plugin.Kind {
+	return newKind(PasswdName, "vmq_passwd.password_file", "vmq_passwd.password_reload_interval", (*Passwd)(nil), clients,
 		func(o FileOptions) fileAuth { return NewPasswd(o) })
 }
 
 // ACLKind describes the plugin vmq_acl.
-func ACLKind() plugin.Kind {
-	return newKind(ACLName, "vmq_acl.acl_file", "vmq_acl.acl_reload_interval", (*ACL)(nil), func(o FileOptions) fileAuth { return NewACL(o) })
+func ACLKind(clients Clients) plugin.Kind {
+	return newKind(ACLName, "vmq_acl.acl_file", "vmq_acl.acl_reload_interval", (*ACL)(nil), clients,
+		func(o FileOptions) fileAuth { return NewACL(o) })
 }
 
 // applyLimits limits the number of concurrent password checks.

@@ -2,6 +2,7 @@ package authfile
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
@@ -25,6 +26,14 @@ func ParsePasswords(path string, data []byte) ([]PasswordLine, error) {
 
 // HashPassword returns a salted hash in the default form of the password file.
 func HashPassword(password []byte) (string, error) { return newHash(password, HashOptions{}) }
+
+// GeneratePassword returns a password with 128 random bits, and its hash. Nobody can guess such a password however fast the
+// hash is, so the hash has one round.
+func GeneratePassword() (password, hash string, err error) {
+	password = rand.Text()
+	hash, err = newHash([]byte(password), HashOptions{Iterations: 1})
+	return password, hash, err
+}
 
 // Password verifies passwords against one hash.
 type Password struct {
@@ -82,8 +91,9 @@ func (m Matcher) FindLine(c *hook.Client, write bool, topic string) (ACLLine, bo
 	if !m.Allows(c, write, topic) {
 		return ACLLine{}, false
 	}
-	for i, l := range m.rules.lines {
-		if (l.User == "" || l.User == c.Username) && NewMatcher(m.rules.lines[i:i+1]).Allows(c, write, topic) {
+	lines := m.rules.forClient(c).lines
+	for i, l := range lines {
+		if (l.User == "" || l.User == c.Username) && NewMatcher(lines[i:i+1]).Allows(c, write, topic) {
 			return l, true
 		}
 	}

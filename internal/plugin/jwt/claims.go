@@ -10,8 +10,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
 
-// claim finds a claim by its name, or else by a path: realm_access.roles.
-func claim(claims map[string]any, path string) (any, bool) {
+// FindClaim finds a claim by its name, or else by a path: realm_access.roles.
+func FindClaim(claims map[string]any, path string) (any, bool) {
 	if v, ok := claims[path]; ok {
 		return v, v != nil
 	}
@@ -20,7 +20,7 @@ func claim(claims map[string]any, path string) (any, bool) {
 			continue
 		}
 		if inner, ok := claims[path[:i]].(map[string]any); ok {
-			if v, ok := claim(inner, path[i+1:]); ok {
+			if v, ok := FindClaim(inner, path[i+1:]); ok {
 				return v, true
 			}
 		}
@@ -30,7 +30,7 @@ func claim(claims map[string]any, path string) (any, bool) {
 
 // textClaim returns a claim that is a name: a string or a number.
 func textClaim(claims map[string]any, path string) (string, error) {
-	v, ok := claim(claims, path)
+	v, ok := FindClaim(claims, path)
 	if !ok {
 		return "", fmt.Errorf("the token has no claim %s", path)
 	}
@@ -118,7 +118,7 @@ var placeholders = []string{"%u", "%c", "%m", "${username}", "${clientid}"}
 func collectGrants(claims map[string]any, names []string, templates []template) ([]any, error) {
 	var out []any
 	for _, name := range names {
-		v, ok := claim(claims, name)
+		v, ok := FindClaim(claims, name)
 		if !ok {
 			continue
 		}

@@ -218,7 +218,7 @@ func (r *rules) checkClaims(claims jwtlib.MapClaims) *refusal {
 	if len(r.issuers) > 0 && !slices.Contains(r.issuers, issuer) {
 		return refuse("the token is from the issuer %.200q, but vmq_jwt.issuer is %s", issuer, r.Issuers)
 	}
-	value, _ := claim(claims, r.AudienceClaim)
+	value, _ := FindClaim(claims, r.AudienceClaim)
 	audience, _ := jwtlib.MapClaims{"aud": value}.GetAudience()
 	if hasAudience := claims["aud"] != nil || value != nil; hasAudience && len(r.audiences) == 0 { // RFC 7519, section 4.1.3
 		return refuse("the token is for the audience %.200q, but vmq_jwt.audience is not set: set it if such tokens are meant for this broker",

@@ -13,6 +13,7 @@ func Kind(find func() *Plugin) plugin.Kind {
 	return plugin.Kind{Name: Name, Hooks: (*Plugin)(nil), Open: func(_ plugin.Env, c *config.Config) (plugin.Instance, error) {
 		i := instance{hooks: find()}
 		i.Configure(c, c)
+		i.hooks.instances.Add(1)
 		return i, nil
 	}}
 }
@@ -28,7 +29,10 @@ func (i instance) Hooks() any { return i.hooks }
 
 // Run implements plugin.Instance. The broker calls Plugin.Run itself, because admitted clients stay connected when
 // the plugin is disabled, and a deletion must still reach them.
-func (instance) Run(context.Context) {}
+func (i instance) Run(ctx context.Context) {
+	<-ctx.Done()
+	i.hooks.instances.Add(-1)
+}
 
 // Check implements plugin.Instance.
 func (instance) Check(_, _ *config.Config) error { return nil }

@@ -24,6 +24,11 @@ type password struct {
 // login is a CONNECT between auth_on_register and on_register.
 type login struct{ stopCleanup func() bool }
 
+// StoresUser implements hook.UserStore.
+func (p *Plugin) StoresUser(c *hook.Client) bool {
+	return c.HasUsername && p.instances.Load() > 0 && p.rules.Load().table.Hash(c.Username) != ""
+}
+
 // AuthOnRegister checks the password of a user of the cluster.
 func (p *Plugin) AuthOnRegister(ctx context.Context, r *hook.Register) (*hook.RegisterModifiers, hook.Result) {
 	if !r.Client.HasUsername || r.Method != "" {

@@ -103,6 +103,6 @@ func (p *Plugin) HasWriteRule(c *hook.Client, topic string) (bool, error) {
 
 // NewRevocationCheck returns a function that reports whether a change of the rules takes a subscription from a client.
 func NewRevocationCheck(before, after *account.Table) func(c *hook.Client, filter string) bool {
-	former, s := newRuleSet(before), newRuleSet(after)
+	former, s := newRuleSet(before, &preparedRules{}), newRuleSet(after, &preparedRules{})
 	return func(c *hook.Client, filter string) bool { return s.revokes(former, c, filter) }
 }

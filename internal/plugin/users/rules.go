@@ -2,6 +2,7 @@ package users
 
 import (
 	"context"
+	"slices"
 	"sync"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/account"
@@ -14,14 +15,33 @@ import (
 type ruleSet struct {
 	table  *account.Table
 	forAll func() authfile.Matcher
-	// byUser has a func() authfile.Matcher for each user with rules. Other names are not stored, as clients choose them.
+	// byUser has a func() (authfile.Matcher, bool) for each user in the table or its rules. Other names are not stored, as clients choose them.
 	byUser sync.Map
+	// prepared is shared with the sets before and after this one.
+	prepared *preparedRules
 	// denying is the oldest set with the same deny rules, so that other changes do not affect queues. It is nil without deny rules.
 	denying *ruleSet
 }
 
-func newRuleSet(t *account.Table) *ruleSet {
-	return &ruleSet{table: t, forAll: sync.OnceValue(func() authfile.Matcher { return newMatcher(t.RulesOf("")) })}
+func newRuleSet(t *account.Table, prepared *preparedRules) *ruleSet {
+	return &ruleSet{table: t, prepared: prepared, forAll: sync.OnceValue(func() authfile.Matcher { return prepared.findMatcher("", t.RulesOf("")) })}
+}
+
+// preparedRules keeps the matcher of each user through the changes that do not concern that user.
+type preparedRules struct{ byUser sync.Map }
+
+type preparedUser struct {
+	rules   []account.Rule
+	matcher authfile.Matcher
+}
+
+func (p *preparedRules) findMatcher(user string, rules []account.Rule) authfile.Matcher {
+	if known, ok := p.byUser.Load(user); ok && slices.Equal(known.(*preparedUser).rules, rules) {
+		return known.(*preparedUser).matcher
+	}
+	m := newMatcher(rules)
+	p.byUser.Store(user, &preparedUser{rules, m})
+	return m
 }
 
 // newMatcher prepares rules for matching. The number of each line is its position in the list.
@@ -72,13 +92,22 @@ func (s *ruleSet) allows(c *hook.Client, write bool, name string) bool {
 func (s *ruleSet) findMatcher(user string) (authfile.Matcher, bool) {
 	prepare, ok := s.byUser.Load(user)
 	if !ok {
-		if user == "" || !s.table.HasRulesOf(user) {
+		if user == "" || s.table.Hash(user) == "" && !s.table.HasRulesOf(user) {
 			return authfile.Matcher{}, false
 		}
 		// After a change, all connections of the user arrive here together.
-		prepare, _ = s.byUser.LoadOrStore(user, sync.OnceValue(func() authfile.Matcher { return newMatcher(s.table.RulesOf(user)) }))
+		prepare, _ = s.byUser.LoadOrStore(user, sync.OnceValues(func() (authfile.Matcher, bool) { return s.prepareUser(user) }))
 	}
-	return prepare.(func() authfile.Matcher)(), true
+	return prepare.(func() (authfile.Matcher, bool))()
+}
+
+func (s *ruleSet) prepareUser(user string) (authfile.Matcher, bool) {
+	rules := s.table.RulesOf(user)
+	if len(rules) == 0 {
+		s.prepared.byUser.Delete(user)
+		return authfile.Matcher{}, false
+	}
+	return s.prepared.findMatcher(user, rules), true
 }
 
 // FindRule returns a rule that lets the client publish to the topic or, without write, subscribe to it. It prefers
@@ -109,7 +138,7 @@ func (p *Plugin) currentRules() *ruleSet {
 	case !isCurrent:
 		return nil
 	case s.table != t: // Update is about to be called
-		return newRuleSet(t)
+		return newRuleSet(t, s.prepared)
 	}
 	p.hasCaughtUp.Store(true)
 	p.edition.Add(1)

@@ -15,7 +15,7 @@ func TestRulesOfAUserArePreparedOnce(t *testing.T) {
 	for i := range 20_000 {
 		table.SetRule(account.Rule{User: "service", Topic: fmt.Sprint("device/", i), Access: account.Write})
 	}
-	set, matchers := newRuleSet(table), make([]authfile.Matcher, 20)
+	set, matchers := newRuleSet(table, &preparedRules{}), make([]authfile.Matcher, 20)
 	var connections sync.WaitGroup
 	for i := range matchers {
 		connections.Go(func() { matchers[i], _ = set.findMatcher("service") })
@@ -28,5 +28,23 @@ func TestRulesOfAUserArePreparedOnce(t *testing.T) {
 	}
 	if _, ok := set.findMatcher("serv"); ok {
 		t.Error("a user without rules has those of the next one")
+	}
+}
+
+func TestPreparedRulesSurviveOtherChanges(t *testing.T) {
+	table, prepared := account.NewTable(), &preparedRules{}
+	table.SetRule(account.Rule{User: "ann", Topic: "a", Access: account.Read})
+	change := func(r account.Rule) authfile.Matcher {
+		table = table.Clone()
+		table.SetRule(r)
+		m, _ := newRuleSet(table, prepared).findMatcher("ann")
+		return m
+	}
+	first := change(account.Rule{User: "bob", Topic: "b", Access: account.Read})
+	if change(account.Rule{User: "eve", Topic: "e", Access: account.Read}) != first {
+		t.Error("a rule of another user has discarded the prepared rules")
+	}
+	if ann := client("ann"); change(account.Rule{User: "ann", Topic: "a", Access: account.Write}).Allows(&ann, false, "a") {
+		t.Error("a changed rule still applies")
 	}
 }

@@ -63,6 +63,7 @@ type Plugin struct {
 	// hasCaughtUp is set once the node has had the current rules. Before that they are those on its disk.
 	hasCaughtUp atomic.Bool
 	edition     atomic.Uint64 // see Edition
+	instances   atomic.Int32  // positive while the plugin is enabled
 	// hadUsers stays set, because a login may still be in progress when the last user is deleted.
 	hadUsers atomic.Bool
 	// passwords has a *password for each user who has tried to log in, by name.
@@ -81,13 +82,14 @@ func New(cfg Config) *Plugin {
 			"users may be out of date."),
 	}
 	p.revocations.usersAdded, p.revocations.rulesAdded = make(chan struct{}, 1), make(chan struct{}, 1)
-	p.rules.Store(newRuleSet(account.NewTable()))
+	p.rules.Store(newRuleSet(account.NewTable(), &preparedRules{}))
 	return p
 }
 
 // Update puts a changed table into effect. Calls of Update and Replace must not overlap.
 func (p *Plugin) Update(t *account.Table, revoked account.Revoked) {
-	former, next := p.rules.Load(), newRuleSet(t)
+	former := p.rules.Load()
+	next := newRuleSet(t, former.prepared)
 	if t.HasDenyRules() {
 		if next.denying = former.denying; revoked.DenyRules || next.denying == nil {
 			next.denying = next
@@ -100,6 +102,7 @@ func (p *Plugin) Update(t *account.Table, revoked account.Revoked) {
 	}
 	for _, name := range revoked.Users {
 		p.passwords.Delete(name)
+		next.prepared.byUser.Delete(name)
 	}
 	p.revocations.addUsers(revoked.Users...)
 	if revoked.Reads {
