@@ -115,8 +115,8 @@ func TestSecretsOfSinksAreInNoOutput(t *testing.T) {
 	expectNoMarkerOnPages(t, base)
 	for _, path := range []string{"/console/", "/console/groups", "/console/group?name=web", "/metrics"} {
 		_, page := browse(t, http.DefaultClient, base+path)
-		if expectNoMarker(t, path, page); !strings.Contains(page, "EOF") {
-			t.Errorf("%s does not show the error", path)
+		if expectNoMarker(t, path, page); strings.Contains(page, "EOF") == (path == "/metrics") {
+			t.Errorf("%s: the console must show the error of the target, and the metrics must not", path)
 		}
 	}
 	packed, err := os.ReadFile(report)

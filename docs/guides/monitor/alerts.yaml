@@ -168,8 +168,8 @@ groups:
         expr: vernemq_backlog_largest_bytes > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.node }} is running out of disk space for backlogs; the largest is that of the {{ $labels.kind }} {{ $labels.backlog }}"
-          remedy: "Start its consumers or add disk space before its publishers are refused. mqadmin queue purge or mqadmin group purge deletes the backlog, and mqadmin doctor prints the whole command"
+          summary: "{{ $labels.node }} is running out of disk space for backlogs; the largest is that of {{ if $labels.backlog }}the group {{ $labels.backlog }}{{ else }}a session{{ end }}"
+          remedy: "Start its consumers or add disk space before its publishers are refused. mqadmin queue purge or mqadmin group purge deletes the backlog, and mqadmin doctor names it and prints the whole command"
           runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/disks.md#room-for-backlogs
       - alert: MemoryShort
         expr: vernemq_memory_pressure >= 1
@@ -240,9 +240,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "the target of the sink {{ $labels.group }} takes no jobs from {{ $labels.node }}"
-          description: >-
-            {{ range query (printf "vernemq_sink_error{group=%q,node=%q}" $labels.group $labels.node) }}{{ .Labels.error }}{{ end }}
-          remedy: "Repair the target, or correct the sink with mqadmin sink set. The jobs wait meanwhile"
+          remedy: "Run mqadmin sink show to see the error. Repair the target, or correct the sink with mqadmin sink set. The jobs wait meanwhile"
           runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/sinks.md#outages
       - alert: GroupWorkerFailing
         expr: vernemq_group_members_failing > 0

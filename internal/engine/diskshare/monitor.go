@@ -194,6 +194,11 @@ func (m *Monitor) registerLargest(b Backlog) {
 		"The value is 0 while backlog_room_used_percent is below 70.", func() int64 { return m.Status().Largest.Bytes }, labels[:]...)
 }
 
+// labelBacklog names only a group, because the metrics need no key, and the name of a session is a client id.
 func labelBacklog(b Backlog) [2]metrics.Label {
-	return [2]metrics.Label{{Name: "kind", Value: string(b.Kind)}, {Name: "backlog", Value: strings.ToValidUTF8(b.Name, "?")}}
+	name := ""
+	if b.Kind == Group {
+		name = strings.ToValidUTF8(b.Name, "?")
+	}
+	return [2]metrics.Label{{Name: "kind", Value: string(b.Kind)}, {Name: "backlog", Value: name}}
 }

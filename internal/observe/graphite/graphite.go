@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"net"
 	"os"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -206,9 +205,6 @@ func lines(samples []metrics.Sample, s Settings, now time.Time) []byte {
 		return out
 	}
 	for _, sample := range samples {
-		if slices.ContainsFunc(sample.Labels, func(l metrics.Label) bool { return l.Name == "error" }) {
-			continue // Graphite would keep a file for each text
-		}
 		var labels strings.Builder
 		for _, l := range sample.Labels {
 			labels.WriteString("." + l.Name + "_" + plain(l.Value))

@@ -159,7 +159,6 @@ func (r *runner) reportOutage() {
 		}
 		text := describeError(r.outage.Cause)
 		r.status.setError(text)
-		r.status.exportError(text)
 		r.status.setState(groupinfo.SinkUnavailable)
 		if r.outage.Pauses >= loggedPauses && r.logged != r.outage {
 			r.logged = r.outage

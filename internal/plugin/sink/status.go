@@ -12,16 +12,12 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
-// These limit the characters of an error, because a target can quote a payload.
-const (
-	maxErrorLength = 500
-	maxLabelLength = 200
-)
+// maxErrorLength limits the characters of an error, because a target can quote a payload. For that reason no metric has the text.
+const maxErrorLength = 500
 
 // The names of the metrics of a sink.
 const (
 	unavailableMetric = "sink_unavailable"
-	errorMetric       = "sink_error"
 	outagesMetric     = "sink_outages"
 	writesMetric      = "sink_writes"
 	failuresMetric    = "sink_attempts_failed"
@@ -35,9 +31,6 @@ type status struct {
 
 	mu     sync.Mutex // guards report
 	report groupinfo.SinkReport
-
-	// errorLabels are those of the series of errorMetric, or nil. Only one goroutine at a time changes a status.
-	errorLabels []metrics.Label
 }
 
 func newStatus(key groupinfo.Key, registry *metrics.Registry) *status {
@@ -58,7 +51,6 @@ func newStatus(key groupinfo.Key, registry *metrics.Registry) *status {
 }
 
 func (s *status) removeMetrics() {
-	s.exportError("")
 	for _, name := range []string{unavailableMetric, outagesMetric, writesMetric, failuresMetric} {
 		s.registry.Remove(name, s.labels...)
 	}
@@ -71,9 +63,6 @@ func (s *status) read() groupinfo.SinkReport {
 }
 
 func (s *status) setState(state groupinfo.SinkState) {
-	if state != groupinfo.SinkUnavailable {
-		s.exportError("")
-	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.report.State != state {
@@ -94,18 +83,6 @@ func (s *status) recordAttempt(outcomes []Outcome) {
 		s.report.SuccessAt, s.report.FailingSince = time.Now(), time.Time{}
 	} else if s.report.FailingSince.IsZero() {
 		s.report.FailingSince = time.Now()
-	}
-}
-
-// exportError lets an alert quote the cause of an outage. The empty text removes the series.
-func (s *status) exportError(text string) {
-	if s.errorLabels != nil {
-		s.registry.Remove(errorMetric, s.errorLabels...)
-		s.errorLabels = nil
-	}
-	if text != "" {
-		s.errorLabels = append(slices.Clone(s.labels), metrics.Label{Name: "error", Value: fmt.Sprintf("%.*s", maxLabelLength, text)})
-		s.registry.Gauge(errorMetric, "1, with the last error as a label, during an outage of a sink's target.", func() int64 { return 1 }, s.errorLabels...)
 	}
 }
 
