@@ -22,8 +22,8 @@ type Users interface {
 	Accounts() *account.Table
 	// SetSessions is called once, before all other methods.
 	SetSessions(impact.Sessions)
-	AddUser(ctx context.Context, r *pb.AddUserRequest) (*pb.ChangeReport, error)
-	SetPassword(ctx context.Context, r *pb.SetPasswordRequest) (*pb.ChangeReport, error)
+	AddUser(ctx context.Context, r *pb.AddUserRequest) (*pb.AddUserResponse, error)
+	SetPassword(ctx context.Context, r *pb.SetPasswordRequest) (*pb.SetPasswordResponse, error)
 	SetUser(ctx context.Context, r *pb.SetUserRequest) (*pb.ChangeReport, error)
 	DeleteUser(ctx context.Context, r *pb.DeleteUserRequest) (*pb.ChangeReport, error)
 	ImportUsers(ctx context.Context, r *pb.ImportUsersRequest) (*pb.ChangeReport, error)
@@ -55,13 +55,12 @@ type userService struct {
 }
 
 func (v userService) AddUser(ctx context.Context, req *pb.AddUserRequest) (*pb.AddUserResponse, error) {
-	report, err := v.s.cfg.Users.AddUser(ctx, req)
-	return &pb.AddUserResponse{Report: report}, err
+	return v.s.cfg.Users.AddUser(ctx, req)
 }
 
 func (v userService) SetPassword(ctx context.Context, req *pb.SetPasswordRequest) (*pb.SetPasswordResponse, error) {
-	report, err := v.s.cfg.Users.SetPassword(ctx, req)
-	return &pb.SetPasswordResponse{Report: v.s.warnInReport(report)}, err
+	resp, err := v.s.cfg.Users.SetPassword(ctx, req)
+	return &pb.SetPasswordResponse{Report: v.s.warnInReport(resp.GetReport()), Password: resp.GetPassword()}, err
 }
 
 func (v userService) SetUser(ctx context.Context, req *pb.SetUserRequest) (*pb.SetUserResponse, error) {

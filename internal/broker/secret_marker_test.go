@@ -135,18 +135,19 @@ func expectNoMarkerOnPages(t *testing.T, base string) {
 	}
 }
 
-func TestExportWarnsOfSecretsOrOmitsThem(t *testing.T) {
+func TestExportOmitsSecretsUnlessAsked(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		b := serveBroker(t)
 		runAdmin(t, b, "", "set", "--all", "graphite_api_key="+secretMarker)
-		if stdout, stderr := runAdmin(t, b, "", "export"); !strings.Contains(stdout, secretMarker) || !strings.Contains(stderr, "graphite_api_key") {
+		stdout, stderr := runAdmin(t, b, "", "export", "--include-secrets")
+		if !strings.Contains(stdout, secretMarker) || !strings.Contains(stderr, "graphite_api_key") {
 			t.Errorf("%s%s", stdout, stderr)
 		}
 		for _, format := range []string{"yaml", "json", "jsonl", "api"} {
-			file, stderr := runAdmin(t, b, "", "export", "--omit-secrets", "-o", format)
-			expectNoMarker(t, format, file)
-			if stdout, more := runAdmin(t, b, file, "apply", "-f", "-", "--prune", "--yes"); stdout+stderr+more != "Nothing changed\n" {
-				t.Errorf("%s: %s%s%s", format, stdout, stderr, more)
+			file, stderr := runAdmin(t, b, "", "export", "-o", format)
+			expectNoMarker(t, format, file+stderr)
+			if stdout, more := runAdmin(t, b, file, "apply", "-f", "-", "--prune", "--yes"); stdout+more != "Nothing changed\n" {
+				t.Errorf("%s: %s%s", format, stdout, more)
 			}
 		}
 	})

@@ -24,12 +24,13 @@ const (
 // ExportManifestRequest has the options of an export.
 type ExportManifestRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// If true, each setting and each field of a sink that contains a secret has the value
-	// `{keep: true}`, which ApplyManifest neither changes nor deletes. The hashes of passwords and API
-	// keys are still exported.
-	OmitSecrets   bool `protobuf:"varint,1,opt,name=omit_secrets,json=omitSecrets,proto3" json:"omit_secrets,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// If true, secrets are omitted even if `include_secrets` is set. A node that does not know `include_secrets` omits them only then.
+	OmitSecrets bool `protobuf:"varint,1,opt,name=omit_secrets,json=omitSecrets,proto3" json:"omit_secrets,omitempty"`
+	// If true, the secrets of settings and sinks are exported in clear text. Otherwise each has the value `{keep: true}`,
+	// which ApplyManifest neither changes nor deletes. The hashes of passwords and API keys are always exported.
+	IncludeSecrets bool `protobuf:"varint,2,opt,name=include_secrets,json=includeSecrets,proto3" json:"include_secrets,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ExportManifestRequest) Reset() {
@@ -69,6 +70,13 @@ func (x *ExportManifestRequest) GetOmitSecrets() bool {
 	return false
 }
 
+func (x *ExportManifestRequest) GetIncludeSecrets() bool {
+	if x != nil {
+		return x.IncludeSecrets
+	}
+	return false
+}
+
 // ExportManifestResponse has the manifest.
 type ExportManifestResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -76,7 +84,7 @@ type ExportManifestResponse struct {
 	Manifest string `protobuf:"bytes,1,opt,name=manifest,proto3" json:"manifest,omitempty"`
 	// Human-readable reasons why the manifest may be out of date, or must be kept private.
 	Warnings []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	// Confirms that the broker has applied `omit_secrets`. Check it before you treat the file as free of secrets.
+	// Confirms that the broker has omitted the secrets. Check it before you treat the file as free of secrets.
 	SecretsOmitted bool `protobuf:"varint,3,opt,name=secrets_omitted,json=secretsOmitted,proto3" json:"secrets_omitted,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -353,9 +361,10 @@ var File_mqadmin_v1_manifest_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_manifest_proto_rawDesc = "" +
 	"\n" +
 	"\x19mqadmin/v1/manifest.proto\x12\n" +
-	"mqadmin.v1\x1a\x18mqadmin/v1/options.proto\x1a\x15mqadmin/v1/user.proto\":\n" +
+	"mqadmin.v1\x1a\x18mqadmin/v1/options.proto\x1a\x15mqadmin/v1/user.proto\"i\n" +
 	"\x15ExportManifestRequest\x12!\n" +
-	"\fomit_secrets\x18\x01 \x01(\bR\vomitSecrets\"~\n" +
+	"\fomit_secrets\x18\x01 \x01(\bR\vomitSecrets\x12-\n" +
+	"\x0finclude_secrets\x18\x02 \x01(\bB\x04\xe8\xc1\x18\x06R\x0eincludeSecrets\"~\n" +
 	"\x16ExportManifestResponse\x12\x1f\n" +
 	"\bmanifest\x18\x01 \x01(\tB\x03\x80\x01\x01R\bmanifest\x12\x1a\n" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\x12'\n" +

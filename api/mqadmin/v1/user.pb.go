@@ -509,8 +509,11 @@ type AddUserRequest struct {
 	MaxSessions string `protobuf:"bytes,6,opt,name=max_sessions,json=maxSessions,proto3" json:"max_sessions,omitempty"`
 	// The user's quota of messages per second, as in SetUser.
 	MaxMessageRate string `protobuf:"bytes,7,opt,name=max_message_rate,json=maxMessageRate,proto3" json:"max_message_rate,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// If true, `password` must be empty. The broker generates a random password, and returns it once. Such a password needs no
+	// slow hash, so logins with it are much faster.
+	GeneratePassword bool `protobuf:"varint,8,opt,name=generate_password,json=generatePassword,proto3" json:"generate_password,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *AddUserRequest) Reset() {
@@ -592,11 +595,20 @@ func (x *AddUserRequest) GetMaxMessageRate() string {
 	return ""
 }
 
+func (x *AddUserRequest) GetGeneratePassword() bool {
+	if x != nil {
+		return x.GeneratePassword
+	}
+	return false
+}
+
 // AddUserResponse reports the change.
 type AddUserResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// What has changed.
-	Report        *ChangeReport `protobuf:"bytes,1,opt,name=report,proto3" json:"report,omitempty"`
+	Report *ChangeReport `protobuf:"bytes,1,opt,name=report,proto3" json:"report,omitempty"`
+	// The generated password. It is empty after a dry run.
+	Password      string `protobuf:"bytes,2,opt,name=password,proto3" json:"password,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -638,6 +650,13 @@ func (x *AddUserResponse) GetReport() *ChangeReport {
 	return nil
 }
 
+func (x *AddUserResponse) GetPassword() string {
+	if x != nil {
+		return x.Password
+	}
+	return ""
+}
+
 // SetPasswordRequest has the new password of a user.
 type SetPasswordRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -646,9 +665,12 @@ type SetPasswordRequest struct {
 	// The password. The cluster stores only a hash of the password.
 	Password string `protobuf:"bytes,2,opt,name=password,proto3" json:"password,omitempty"`
 	// If true, the call reports what would change, but changes nothing.
-	DryRun        bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	DryRun bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// If true, `password` must be empty. The broker generates a random password, and returns it once. Such a password needs no
+	// slow hash, so logins with it are much faster.
+	GeneratePassword bool `protobuf:"varint,4,opt,name=generate_password,json=generatePassword,proto3" json:"generate_password,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *SetPasswordRequest) Reset() {
@@ -702,11 +724,20 @@ func (x *SetPasswordRequest) GetDryRun() bool {
 	return false
 }
 
+func (x *SetPasswordRequest) GetGeneratePassword() bool {
+	if x != nil {
+		return x.GeneratePassword
+	}
+	return false
+}
+
 // SetPasswordResponse reports the change.
 type SetPasswordResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// What has changed.
-	Report        *ChangeReport `protobuf:"bytes,1,opt,name=report,proto3" json:"report,omitempty"`
+	Report *ChangeReport `protobuf:"bytes,1,opt,name=report,proto3" json:"report,omitempty"`
+	// The generated password. It is empty after a dry run.
+	Password      string `protobuf:"bytes,2,opt,name=password,proto3" json:"password,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -746,6 +777,13 @@ func (x *SetPasswordResponse) GetReport() *ChangeReport {
 		return x.Report
 	}
 	return nil
+}
+
+func (x *SetPasswordResponse) GetPassword() string {
+	if x != nil {
+		return x.Password
+	}
+	return ""
 }
 
 // SetUserRequest has the client id pattern of a user.
@@ -1821,7 +1859,7 @@ const file_mqadmin_v1_user_proto_rawDesc = "" +
 	"\vall_clients\x18\x02 \x01(\bR\n" +
 	"allClients\x12\x14\n" +
 	"\x05topic\x18\x03 \x01(\tR\x05topic\x12\x16\n" +
-	"\x06access\x18\x04 \x01(\tR\x06access\"\xf1\x01\n" +
+	"\x06access\x18\x04 \x01(\tR\x06access\"\xa4\x02\n" +
 	"\x0eAddUserRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
 	"\bpassword\x18\x02 \x01(\tB\x03\x80\x01\x01R\bpassword\x12\x17\n" +
@@ -1829,15 +1867,19 @@ const file_mqadmin_v1_user_proto_rawDesc = "" +
 	"\tclient_id\x18\x04 \x01(\tR\bclientId\x12'\n" +
 	"\x0fmax_connections\x18\x05 \x01(\tR\x0emaxConnections\x12!\n" +
 	"\fmax_sessions\x18\x06 \x01(\tR\vmaxSessions\x12(\n" +
-	"\x10max_message_rate\x18\a \x01(\tR\x0emaxMessageRate\"C\n" +
+	"\x10max_message_rate\x18\a \x01(\tR\x0emaxMessageRate\x121\n" +
+	"\x11generate_password\x18\b \x01(\bB\x04\xe8\xc1\x18\x06R\x10generatePassword\"d\n" +
 	"\x0fAddUserResponse\x120\n" +
-	"\x06report\x18\x01 \x01(\v2\x18.mqadmin.v1.ChangeReportR\x06report\"b\n" +
+	"\x06report\x18\x01 \x01(\v2\x18.mqadmin.v1.ChangeReportR\x06report\x12\x1f\n" +
+	"\bpassword\x18\x02 \x01(\tB\x03\x80\x01\x01R\bpassword\"\x95\x01\n" +
 	"\x12SetPasswordRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
 	"\bpassword\x18\x02 \x01(\tB\x03\x80\x01\x01R\bpassword\x12\x17\n" +
-	"\adry_run\x18\x03 \x01(\bR\x06dryRun\"G\n" +
+	"\adry_run\x18\x03 \x01(\bR\x06dryRun\x121\n" +
+	"\x11generate_password\x18\x04 \x01(\bB\x04\xe8\xc1\x18\x06R\x10generatePassword\"h\n" +
 	"\x13SetPasswordResponse\x120\n" +
-	"\x06report\x18\x01 \x01(\v2\x18.mqadmin.v1.ChangeReportR\x06report\"\xd0\x01\n" +
+	"\x06report\x18\x01 \x01(\v2\x18.mqadmin.v1.ChangeReportR\x06report\x12\x1f\n" +
+	"\bpassword\x18\x02 \x01(\tB\x03\x80\x01\x01R\bpassword\"\xd0\x01\n" +
 	"\x0eSetUserRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
 	"\tclient_id\x18\x02 \x01(\tR\bclientId\x12\x17\n" +

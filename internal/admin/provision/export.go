@@ -53,32 +53,35 @@ func ExportView(v *state.View, r *pb.ExportManifestRequest) (*pb.ExportManifestR
 			Groups: k.GetGroups(),
 		})
 	}
-	resp := &pb.ExportManifestResponse{SecretsOmitted: r.GetOmitSecrets()}
+	resp := &pb.ExportManifestResponse{SecretsOmitted: !r.GetIncludeSecrets() || r.GetOmitSecrets()}
 	var inSettings, inSinks []string
-	m.Settings, inSettings = exportSettings(v.Settings(), r.GetOmitSecrets())
-	m.Sinks, inSinks = exportSinks(v, r.GetOmitSecrets())
-	if exposed := slices.Concat(inSettings, inSinks); len(exposed) > 0 {
-		resp.Warnings = []string{"the export contains secrets in clear text: " + strings.Join(exposed, ", ") + "; to leave them out, add --omit-secrets"}
+	m.Settings, inSettings = exportSettings(v.Settings(), resp.GetSecretsOmitted())
+	m.Sinks, inSinks = exportSinks(v, resp.GetSecretsOmitted())
+	switch secrets := strings.Join(slices.Concat(inSettings, inSinks), ", "); {
+	case secrets == "":
+	case resp.GetSecretsOmitted():
+		resp.Warnings = []string{"the export omits these secrets, so a cluster that lacks them needs an export with --include-secrets: " + secrets}
+	default:
+		resp.Warnings = []string{"the export contains secrets in clear text: " + secrets}
 	}
 	text, err := m.Marshal()
 	resp.Manifest = text
 	return resp, err
 }
 
-// exportSettings treats every value as a secret that "diff" would not show in full. It also returns the keys of the secrets that
-// are in clear text.
-func exportSettings(settings map[string]string, omitSecrets bool) (list []manifest.Setting, exposed []string) {
+// exportSettings treats every value as a secret that "diff" would not show in full. It also returns the keys of the secrets.
+func exportSettings(settings map[string]string, omitSecrets bool) (list []manifest.Setting, secrets []string) {
 	for _, key := range slices.Sorted(maps.Keys(settings)) {
 		s := manifest.Setting{Key: key, Value: settings[key]}
-		switch isSecret := s.Value != "" && describeSetting(key, s.Value) != s.Value; {
-		case isSecret && omitSecrets:
-			s = manifest.Setting{Key: key, Keep: true}
-		case isSecret:
-			exposed = append(exposed, key)
+		if s.Value != "" && describeSetting(key, s.Value) != s.Value {
+			secrets = append(secrets, key)
+			if omitSecrets {
+				s = manifest.Setting{Key: key, Keep: true}
+			}
 		}
 		list = append(list, s)
 	}
-	return list, exposed
+	return list, secrets
 }
 
 func exportBan(b *ban.Ban) manifest.Ban {

@@ -16,8 +16,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
 
-// exportSinks also returns the fields that have secrets in clear text.
-func exportSinks(v *state.View, omitSecrets bool) (out []manifest.Sink, exposed []string) {
+// exportSinks also returns the fields that have secrets.
+func exportSinks(v *state.View, omitSecrets bool) (out []manifest.Sink, secrets []string) {
 	for _, d := range v.Declarations() {
 		if !d.IsSink() {
 			continue
@@ -28,16 +28,17 @@ func exportSinks(v *state.View, omitSecrets bool) (out []manifest.Sink, exposed 
 		e.Settings.RetryDelay, e.Settings.Policy = all.RetryDelay, all.Policy
 		shown := sinkspec.Format(sinkspec.Describe(d.Sink)).Fields()
 		for i, f := range e.Target.Fields() {
-			switch isSecret := *f.Value != *shown[i].Value; {
-			case isSecret && omitSecrets:
+			if *f.Value == *shown[i].Value {
+				continue
+			}
+			secrets = append(secrets, fmt.Sprintf("%s of the sink %.200q", f.Key, d.Name))
+			if omitSecrets {
 				*f.Value = manifest.Kept
-			case isSecret:
-				exposed = append(exposed, fmt.Sprintf("%s of the sink %.200q", f.Key, d.Name))
 			}
 		}
 		out = append(out, e)
 	}
-	return out, exposed
+	return out, secrets
 }
 
 func (a *applier) planSinks(ctx context.Context) error {

@@ -17,13 +17,16 @@ import (
 func (s *Service) Accounts() *account.Table { return s.Meta.View().Accounts() }
 
 // AddUser adds a user, unless the user exists with this password.
-func (s *Service) AddUser(ctx context.Context, r *pb.AddUserRequest) (*pb.ChangeReport, error) {
-	return s.putPassword(ctx, r, true)
+func (s *Service) AddUser(ctx context.Context, r *pb.AddUserRequest) (*pb.AddUserResponse, error) {
+	return s.putUser(ctx, r, true)
 }
 
 // SetPassword changes the password of an existing user.
-func (s *Service) SetPassword(ctx context.Context, r *pb.SetPasswordRequest) (*pb.ChangeReport, error) {
-	return s.putPassword(ctx, &pb.AddUserRequest{Name: r.GetName(), Password: r.GetPassword(), DryRun: r.GetDryRun()}, false)
+func (s *Service) SetPassword(ctx context.Context, r *pb.SetPasswordRequest) (*pb.SetPasswordResponse, error) {
+	resp, err := s.putUser(ctx, &pb.AddUserRequest{
+		Name: r.GetName(), Password: r.GetPassword(), GeneratePassword: r.GetGeneratePassword(), DryRun: r.GetDryRun(),
+	}, false)
+	return &pb.SetPasswordResponse{Report: resp.GetReport(), Password: resp.GetPassword()}, err
 }
 
 // SetUser changes the client id pattern and the quotas of an existing user.
@@ -55,9 +58,26 @@ func unknownUser(name string) error {
 	return apierror.New(pb.ErrorReason_ERROR_REASON_USER_UNKNOWN, fmt.Sprintf("the cluster has no user %q", name), "name", name)
 }
 
+// putUser stores a user with the password of r, or with one that it generates.
+func (s *Service) putUser(ctx context.Context, r *pb.AddUserRequest, isNew bool) (*pb.AddUserResponse, error) {
+	if !r.GetGeneratePassword() {
+		report, err := s.putPassword(ctx, r, r.GetPassword(), isNew, func() (string, error) { return authfile.HashPassword([]byte(r.GetPassword())) })
+		return &pb.AddUserResponse{Report: report}, err
+	}
+	if r.GetPassword() != "" {
+		return nil, invalidArgument(blame("password", "the password must be empty if the broker is to generate one"))
+	}
+	password, hash, hashErr := authfile.GeneratePassword()
+	report, err := s.putPassword(ctx, r, password, isNew, func() (string, error) { return hash, hashErr })
+	if err != nil || r.GetDryRun() {
+		password = ""
+	}
+	return &pb.AddUserResponse{Report: report, Password: password}, err
+}
+
 // putPassword keeps the client id pattern and the quotas of the user that r leaves empty.
-func (s *Service) putPassword(ctx context.Context, r *pb.AddUserRequest, isNew bool) (*pb.ChangeReport, error) {
-	name, password, clientID := r.GetName(), r.GetPassword(), r.GetClientId()
+func (s *Service) putPassword(ctx context.Context, r *pb.AddUserRequest, password string, isNew bool, newHash func() (string, error)) (*pb.ChangeReport, error) {
+	name, clientID := r.GetName(), r.GetClientId()
 	if err := cmp.Or(checkName(name), checkIDPattern(clientID)); err != nil {
 		return nil, invalidArgument(err)
 	}
@@ -83,7 +103,7 @@ func (s *Service) putPassword(ctx context.Context, r *pb.AddUserRequest, isNew b
 		case !isNew && former.Hash == "":
 			return unknownUser(name)
 		}
-		hash, err := authfile.HashPassword([]byte(password))
+		hash, err := newHash()
 		if err != nil {
 			return err
 		}

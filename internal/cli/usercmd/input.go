@@ -30,8 +30,9 @@ const (
 	fileTimeout = 2 * time.Minute
 )
 
-func addPasswordFlag(cmd *cobra.Command, fromStdin *bool) {
+func addPasswordFlags(cmd *cobra.Command, fromStdin, generate *bool) {
 	cmd.Flags().BoolVar(fromStdin, "password-stdin", false, "read the password from standard input")
+	cmd.Flags().BoolVar(generate, "generate-password", false, "let the broker choose a random password, and print it")
 }
 
 // readPassword reads a password from standard input, or asks for it. A password is never an argument, because other

@@ -30,6 +30,28 @@ func change[Req any, Resp reporter](
 	return printReport(f, resp.GetReport())
 }
 
+// passwordReporter is a response that may have a generated password.
+type passwordReporter interface {
+	reporter
+	GetPassword() string
+}
+
+// generatePassword is change for a call that returns a password. The password is then the only output, so that a script can capture it.
+func generatePassword[Req any, Resp passwordReporter](
+	ctx context.Context, f *command.Factory, call func(pb.UserServiceClient, context.Context, Req, ...grpc.CallOption) (Resp, error), req Req,
+) error {
+	resp, err := command.Ask(ctx, f, pb.NewUserServiceClient, call, req)
+	if err != nil {
+		return err
+	}
+	if resp.GetReport().GetDryRun() {
+		return printReport(f, resp.GetReport())
+	}
+	printWarnings(f, resp.GetReport())
+	f.SetChanged(true)
+	return f.Done(resp.GetPassword())
+}
+
 // kindCount is the count of one kind of entries, with its names for programs and for people.
 type kindCount struct {
 	kind, one, many string
