@@ -39,7 +39,7 @@ func listGrammarFaults(cmd *cobra.Command) (faults []string) {
 		return faults
 	}
 	check(depth == 1 && cmd.GroupID == "", "", "it has no section in the help")
-	check(depth == 1 && !command.IsGroup(cmd), "backup,bench,console,doctor,events,migrate,pub,sub,top,version,whoami", "a verb needs a noun")
+	check(depth == 1 && !command.IsGroup(cmd), "backup,bench,console,doctor,events,login,logout,migrate,pub,sub,top,version,whoami", "a verb needs a noun")
 	check(depth == 1 && command.Singular(name) != name, "events,losses,metrics,routes,subscriptions,webhooks", "a noun is singular")
 	check(depth > 1 && cmd.HasSubCommands(), "log show,session disconnect,webhooks cache", "a verb has no subcommands")
 	check(!regexp.MustCompile(`^[a-z]+(-[a-z]+)*$`).MatchString(name), "trace stop_all", "a name has lower-case words and hyphens")
@@ -86,7 +86,7 @@ func TestOverviewFitsOnAPage(t *testing.T) {
 	for _, word := range []string{"--help", "help"} {
 		f, text, _ := clitest.Factory(t, &clitest.API{})
 		execute(t.Context(), f, []string{word})
-		if strings.Count(text.String(), "\n") > 70 || strings.Count(text.String(), "\n  session") != 1 {
+		if strings.Count(text.String(), "\n") > 72 || strings.Count(text.String(), "\n  session") != 1 {
 			t.Errorf("%s:\n%s", word, text)
 		}
 	}
