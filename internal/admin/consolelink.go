@@ -27,7 +27,7 @@ func (c consoleService) CreateConsoleLink(ctx context.Context, req *pb.CreateCon
 		return nil, invalidArgument("node", "a link for "+c.s.cfg.Name+" needs a direct connection to that node; "+
 			"the console of any node shows the whole cluster")
 	}
-	url, expires, err := c.s.cfg.Console.CreateLink(Identity{Name: id.Name, Role: id.Role, Key: id.Key}, req.GetDryRun())
+	url, expires, err := c.s.cfg.Console.CreateLink(Identity{Name: id.Name, Role: id.Role, Key: id.Key, Account: id.Account}, req.GetDryRun())
 	if err != nil {
 		return nil, err
 	}

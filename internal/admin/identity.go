@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/peer"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/sso"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 )
@@ -24,6 +25,8 @@ type Identity struct {
 	Role pb.Role
 	// Key is the API key that the caller has sent, if any. Its calls end when the key does.
 	Key *apikey.Key
+	// Account is set if the caller has sent a token of the identity provider. Its calls end when that is no longer renewed.
+	Account *sso.Account
 	// IsOnSocket is set for callers on the admin socket. Their calls are limited separately from those of remote callers.
 	IsOnSocket bool
 }
@@ -129,9 +132,13 @@ func ServerTLS(current func() *tls.Config) *tls.Config {
 	}}
 }
 
-// errNobody: the caller has no identity.
-func errNobody() *apierror.Error {
-	return apierror.New(pb.ErrorReason_ERROR_REASON_NOT_AUTHENTICATED, "the caller could not be identified")
+// newNobodyError is for a caller without credentials. It names the identity provider, so that "mqadmin login" needs no settings.
+func (s *Server) newNobodyError() *apierror.Error {
+	var signIn []string
+	if s.cfg.SignOn != nil {
+		signIn = s.cfg.SignOn.DescribeSignIn()
+	}
+	return apierror.New(pb.ErrorReason_ERROR_REASON_NOT_AUTHENTICATED, "the caller could not be identified", signIn...)
 }
 
 // identity returns the identity of the caller.
@@ -139,10 +146,10 @@ func (s *Server) identity(ctx context.Context) (Identity, error) {
 	if p, ok := peer.FromContext(ctx); ok {
 		if info, ok := p.AuthInfo.(authInfo); ok {
 			if token := bearer(ctx); info.tokens && token != "" {
-				return s.tokenIdentity(p.Addr, token)
+				return s.tokenIdentity(ctx, p.Addr, token)
 			}
 			if info.Name == "" {
-				return Identity{}, errNobody()
+				return Identity{}, s.newNobodyError()
 			}
 			return info.Identity, nil
 		}
@@ -152,10 +159,10 @@ func (s *Server) identity(ctx context.Context) (Identity, error) {
 			return id, nil
 		}
 	}
-	return Identity{}, errNobody()
+	return Identity{}, s.newNobodyError()
 }
 
-// bearer returns the API key that came with a call.
+// bearer returns the API key or the token that came with a call.
 func bearer(ctx context.Context) string {
 	scheme, token, _ := strings.Cut(incoming(ctx, "authorization"), " ")
 	if !strings.EqualFold(scheme, "bearer") {
@@ -164,9 +171,16 @@ func bearer(ctx context.Context) string {
 	return token
 }
 
-func (s *Server) tokenIdentity(remote net.Addr, token string) (Identity, error) {
+func (s *Server) tokenIdentity(ctx context.Context, remote net.Addr, token string) (Identity, error) {
+	if s.cfg.SignOn != nil && sso.IsToken(token) {
+		account, err := s.cfg.SignOn.Verify(ctx, token)
+		if err != nil {
+			return Identity{}, &apierror.Error{Reason: pb.ErrorReason_ERROR_REASON_NOT_AUTHENTICATED, Err: err}
+		}
+		return AccountIdentity(account), nil
+	}
 	if s.cfg.Keys == nil {
-		return Identity{}, errNobody()
+		return Identity{}, s.newNobodyError()
 	}
 	key, err := s.cfg.Keys.Check(remote.String(), token, apikey.Management)
 	switch {
@@ -186,4 +200,9 @@ func KeyIdentity(key apikey.Key) Identity {
 		id.Role = pb.Role_ROLE_OPERATOR
 	}
 	return id
+}
+
+// AccountIdentity returns the identity of an account at the identity provider.
+func AccountIdentity(a sso.Account) Identity {
+	return Identity{Name: "account " + a.Name, Role: a.Role, Account: &a}
 }

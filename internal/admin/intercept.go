@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime/debug"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -143,11 +144,11 @@ func (s *Server) interceptStream(srv any, ss grpc.ServerStream, info *grpc.Strea
 			}
 			return next(srv, w)
 		}
-		if !c.endsWithKey() {
+		if !c.endsWithCredentials() {
 			return serve(ctx)
 		}
-		w.beforeSend = func() error { return s.verifyKey(c) }
-		return s.runWhileKeyIsValid(ctx, c, serve)
+		w.beforeSend = func() error { return s.verifyCaller(c) }
+		return s.runWhileCallerIsValid(ctx, c, serve)
 	})
 }
 
@@ -220,7 +221,7 @@ func (s *Server) performCall(ctx context.Context, c *call, do func(context.Conte
 		return err
 	}
 	defer c.slot.release()
-	if err := s.verifyKey(c); err != nil { // the call may have waited for long
+	if err := s.verifyCaller(c); err != nil { // the call may have waited for long
 		return err
 	}
 	if err := checkNodeName(ctx); err != nil && s.roles[c.method] > pb.Role_ROLE_VIEWER {
@@ -249,6 +250,9 @@ func withOrigin(ctx context.Context, c *call) context.Context {
 	name := c.id.Name
 	if c.id.isNode() {
 		name = cmp.Or(incoming(ctx, actorKey), name)
+	}
+	if strings.ContainsFunc(name, func(r rune) bool { return r < ' ' || r > '~' }) { // gRPC would refuse the header
+		name = strconv.QuoteToASCII(name)
 	}
 	return metadata.AppendToOutgoingContext(ctx, actorKey, name, classKey, string(c.class), previewKey, incoming(ctx, previewKey))
 }

@@ -10,41 +10,51 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 )
 
-// keyCheckInterval is how often the key of a silent stream is checked. A stream that sends checks it
+// keyCheckInterval is how often the credentials of a silent stream are checked. A stream that sends checks them
 // before each message.
 const keyCheckInterval = 200 * time.Millisecond
 
-// verifyKey returns an error if the caller's API key was deleted or has expired since it was checked, or has lost the group
-// that the call uses. Its other groups may change.
-func (s *Server) verifyKey(c *call) error {
-	if c.id.Key == nil || s.cfg.Keys == nil {
-		return nil
+// verifyCaller returns an error if the credentials of a call have ended since they were checked.
+func (s *Server) verifyCaller(c *call) error {
+	var err error
+	switch {
+	case c.id.Account != nil:
+		err = s.cfg.SignOn.CheckAccount(*c.id.Account)
+	case c.id.Key != nil && s.cfg.Keys != nil:
+		err = s.verifyKey(c)
 	}
-	used := *c.id.Key
-	used.Groups = nil
-	if group := c.group.Load(); group != nil {
-		used.Groups = []string{*group}
-	}
-	if err := s.cfg.Keys.Verify(used); err != nil {
+	if err != nil {
 		return &apierror.Error{Reason: pb.ErrorReason_ERROR_REASON_NOT_AUTHENTICATED, Err: fmt.Errorf("the call was stopped: %w", err)}
 	}
 	return nil
 }
 
-// endsWithKey reports whether a stream ends when its caller's key does. Joining and leaving replace the
-// keys of the node, and must not be interrupted by that.
-func (c *call) endsWithKey() bool {
-	return c.id.Key != nil && c.method != pb.ClusterService_JoinCluster_FullMethodName && c.method != pb.ClusterService_LeaveCluster_FullMethodName
+// verifyKey returns an error if the caller's API key was deleted or has expired, or has lost the group that the call uses.
+// Its other groups may change.
+func (s *Server) verifyKey(c *call) error {
+	used := *c.id.Key
+	used.Groups = nil
+	if group := c.group.Load(); group != nil {
+		used.Groups = []string{*group}
+	}
+	return s.cfg.Keys.Verify(used)
 }
 
-// runWhileKeyIsValid runs a stream, and cancels it when the caller's key is deleted or expires.
-func (s *Server) runWhileKeyIsValid(ctx context.Context, c *call, run func(context.Context) error) error {
+// endsWithCredentials reports whether a stream ends when its caller's key or token does. Joining and leaving replace the
+// keys of the node, and must not be interrupted by that.
+func (c *call) endsWithCredentials() bool {
+	canEnd := c.id.Key != nil || c.id.Account != nil
+	return canEnd && c.method != pb.ClusterService_JoinCluster_FullMethodName && c.method != pb.ClusterService_LeaveCluster_FullMethodName
+}
+
+// runWhileCallerIsValid runs a stream, and cancels it when the caller's credentials end.
+func (s *Server) runWhileCallerIsValid(ctx context.Context, c *call, run func(context.Context) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	revoked := make(chan error, 1)
 	go func() {
 		defer close(revoked)
 		var err error
-		if cadence.Await(ctx, keyCheckInterval, func() bool { err = s.verifyKey(c); return err != nil }) {
+		if cadence.Await(ctx, keyCheckInterval, func() bool { err = s.verifyCaller(c); return err != nil }) {
 			revoked <- err
 			cancel()
 			c.slot.release() // run stays blocked in a send for as long as its caller does not read

@@ -22,6 +22,7 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
 	"github.com/mqadmin/mqadmin/internal/admin/query"
+	"github.com/mqadmin/mqadmin/internal/admin/sso"
 	"github.com/mqadmin/mqadmin/internal/base/budget"
 	"github.com/mqadmin/mqadmin/internal/base/steady"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
@@ -61,6 +62,8 @@ type Config struct {
 	Settings Settings
 	// Keys are checked when callers send one; nil: there are none.
 	Keys APIKeys
+	// SignOn verifies the tokens of the identity provider; nil: there is none.
+	SignOn *sso.Provider
 	// Audit gets an entry for each call that changes something or is refused, and with AuditReads
 	// for all calls; may be nil.
 	Audit      Audit

@@ -58,7 +58,7 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 		PeerTimeout:   func() time.Duration { return b.live.Config().Duration("cluster_ready_rpc_timeout") },
 		LeaderTimeout: b.cfg.Duration("metadata.leader_timeout"),
 		MaxTopicDepth: func() int { return b.settings.load().TopicMaxDepth },
-		Keys:          b.keys, Audit: b.auditLog(), AuditReads: b.cfg.Flag("log.audit.reads"),
+		Keys:          b.keys, SignOn: b.signOn, Audit: b.auditLog(), AuditReads: b.cfg.Flag("log.audit.reads"),
 		MaxCalls:         b.cfg.Int("admin.max_concurrent_calls"),
 		MaxStreams:       b.cfg.Int("admin.max_streams"),
 		MaxRegexpSize:    b.cfg.Int("admin.max_regexp_size"),
@@ -72,7 +72,7 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 
 // checkCluster runs the doctor as a caller of its own, because the call may have come from another node, whose calls are never forwarded.
 func (b *Broker) checkCluster(ctx context.Context) (*pb.CheckClusterResponse, error) {
-	return doctor.Check(ctx, b.ConnectAdmin(admin.Identity{Name: admin.Doctor, Role: pb.Role_ROLE_OPERATOR}))
+	return doctor.Check(ctx, b.ConnectAdmin(admin.Identity{Name: admin.Doctor, Role: pb.Role_ROLE_OPERATOR}), b.checkSignOn)
 }
 
 func (b *Broker) finder() *search.Finder {

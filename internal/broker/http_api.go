@@ -1,17 +1,21 @@
 package broker
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"net"
 	"net/http"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"google.golang.org/grpc"
 
 	"github.com/mqadmin/mqadmin/internal/admin"
 	"github.com/mqadmin/mqadmin/internal/admin/console"
+	"github.com/mqadmin/mqadmin/internal/admin/sso"
 	"github.com/mqadmin/mqadmin/internal/admin/web"
 	"github.com/mqadmin/mqadmin/internal/broker/adapter"
 	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
@@ -31,10 +35,11 @@ func (b *Broker) newHTTPHandler(c *listener.Config) (http.Handler, error) {
 	}
 	pages := console.New(console.Config{
 		Keys: b.keys, Links: b.links, IsOpen: isOpen, Secret: b.consoleSecret, MaxAge: b.cfg.Duration("console.login_lifetime"), Recorder: b.charts,
+		SignOn: b.signOn, URL: strings.TrimSuffix(b.cfg.String("console.url"), "/"),
 		Connect: b.connectIdentity, OnRefused: func(r admin.Refusal) { b.httpAdmin.AuditRefusal(r) }, Logger: b.log.With("part", "console"),
 	})
 	return web.Handler(web.Config{
-		Node: b.name, Namespace: b.cfg.String("prometheus_namespace"), Modules: modules, Keys: httpKeys{b.keys}, Registry: b.metrics,
+		Node: b.name, Namespace: b.cfg.String("prometheus_namespace"), Modules: modules, Keys: httpKeys{b.keys, b.signOn}, Registry: b.metrics,
 		Readiness: b.readiness(), Metrics: b.metrics, Status: adapter.StatusPage{Node: b.node(), Peers: b.peers()}, Logger: b.log.With("part", "web"),
 		Connect: b.connectCaller, Commands: b.commands, Publish: b.httpPublisher(c).publish, Console: pages, OnRefused: b.auditRefusedRequest,
 		StallError: b.StallError,
@@ -62,10 +67,20 @@ func (b *Broker) wantsKey(c *listener.Config, module string) bool {
 }
 
 // httpKeys implements web.Keys.
-type httpKeys struct{ ring *apikey.Keyring }
+type httpKeys struct {
+	ring   *apikey.Keyring
+	signOn *sso.Provider // may be nil
+}
 
 // Check implements web.Keys.
-func (k httpKeys) Check(remote, key, scope string) (web.Caller, error) {
+func (k httpKeys) Check(ctx context.Context, remote, key, scope string) (web.Caller, error) {
+	if k.signOn != nil && scope == apikey.Management && sso.IsToken(key) {
+		account, err := k.signOn.Verify(ctx, key)
+		if err != nil {
+			return web.Caller{}, fmt.Errorf("%w: %w", web.ErrToken, err)
+		}
+		return web.Caller{Account: &account}, nil
+	}
 	found, err := k.ring.Check(remote, key, scope)
 	switch {
 	case errors.Is(err, apikey.ErrLimited):
@@ -79,20 +94,23 @@ func (k httpKeys) Check(remote, key, scope string) (web.Caller, error) {
 // connectCaller returns the admin API for the sender of an HTTP request. Without api_keys the
 // sender is an administrator.
 func (b *Broker) connectCaller(c web.Caller, remote string) grpc.ClientConnInterface {
-	id := admin.Identity{Name: "HTTP without an API key", Role: adminRole}
-	if c.Key != nil {
-		id = admin.KeyIdentity(*c.Key)
+	return b.connectIdentity(cmp.Or(identifyCaller(c), admin.Identity{Name: "HTTP without an API key", Role: adminRole}), remote)
+}
+
+// identifyCaller returns the zero value for a caller without credentials.
+func identifyCaller(c web.Caller) admin.Identity {
+	switch {
+	case c.Key != nil:
+		return admin.KeyIdentity(*c.Key)
+	case c.Account != nil:
+		return admin.AccountIdentity(*c.Account)
 	}
-	return b.connectIdentity(id, remote)
+	return admin.Identity{}
 }
 
 // auditRefusedRequest implements web.Config.OnRefused.
 func (b *Broker) auditRefusedRequest(c web.Caller, remote, route string, reason error) {
-	r := admin.Refusal{Remote: remote, Route: route, Reason: reason}
-	if c.Key != nil {
-		r.Caller = admin.KeyIdentity(*c.Key)
-	}
-	b.httpAdmin.AuditRefusal(r)
+	b.httpAdmin.AuditRefusal(admin.Refusal{Caller: identifyCaller(c), Remote: remote, Route: route, Reason: reason})
 }
 
 // connectIdentity returns the admin API for an identified caller with the address remote,

@@ -38,6 +38,11 @@ func authSettings() []Setting {
 			Doc: "The ACL file. If the file does not exist, the plugin vmq_acl allows no topics.",
 		},
 		{
+			Key: "vmq_acl.open_to_stored_users", Type: TypeFlag, Default: on,
+			Doc: "Apply the line `topic #` for all clients to the users of `mqadmin user add` too. With off, such a user needs rules of its own. " +
+				"The image and the packages turn it off, because their ACL file has that line.",
+		},
+		{
 			Key: "vmq_acl.acl_reload_interval", Type: TypeDuration, Unit: Seconds, Default: "10", Runtime: true,
 			Doc: "How often the ACL file is reloaded; 0 disables periodic reloading.",
 		},

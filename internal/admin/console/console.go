@@ -20,6 +20,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/admin"
 	"github.com/mqadmin/mqadmin/internal/admin/doctor"
+	"github.com/mqadmin/mqadmin/internal/admin/sso"
 	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 )
 
@@ -45,6 +46,10 @@ type Keys interface {
 type Config struct {
 	// Keys open the console.
 	Keys Keys
+	// SignOn is the identity provider; optional.
+	SignOn *sso.Provider
+	// URL is the scheme, host and port at which browsers reach the console. It is empty if each request says that.
+	URL string
 	// Links has the login links of this node; optional.
 	Links *Links
 	// IsOpen: no login is needed, and every user is an administrator.
@@ -80,6 +85,10 @@ func New(c Config) *Console {
 	s.mux.HandleFunc("GET "+Path+"login", s.showLogin)
 	s.mux.HandleFunc("POST "+Path+"login", s.login)
 	s.mux.HandleFunc("GET "+linkPath, s.followLink)
+	if c.SignOn != nil {
+		s.mux.HandleFunc("GET "+signOnPath, s.beginSignOn)
+		s.mux.HandleFunc("GET "+CallbackPath, s.finishSignOn)
+	}
 	for pattern, page := range map[string]func(*request) error{
 		"GET {$}": s.overview, "GET nodes": s.nodes, "GET bridges": s.bridges, "GET losses": s.losses, "GET events": s.events, "GET audit": s.audit,
 		"GET clients": s.clients, "GET client": s.client, "GET bans": s.bans,
@@ -171,7 +180,7 @@ func newInternalRequest(ctx context.Context, conn grpc.ClientConnInterface) *req
 // page shows a page to users who have logged in, and the login page to others.
 func (s *Console) page(show func(*request) error) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		id, ok := s.identify(r)
+		id, ok := s.identify(w, r)
 		if !ok {
 			if r.Method == http.MethodPost {
 				s.reportRefusal(r, id, errNoLogin)

@@ -7,6 +7,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -24,9 +25,9 @@ const cookieName = "mqadmin_console"
 
 var errWorkerKey = errors.New("a key with the role worker cannot log in to the console")
 
-// identify returns the identity of a request: that of the API key or the link of the login, or else of a client
+// identify returns the identity of a request: that of the API key, the link or the account of the login, or else of a client
 // certificate with a role.
-func (s *Console) identify(r *http.Request) (admin.Identity, bool) {
+func (s *Console) identify(w http.ResponseWriter, r *http.Request) (admin.Identity, bool) {
 	if s.IsOpen {
 		return admin.Identity{Name: "HTTP without an API key", Role: pb.Role_ROLE_ADMIN}, true
 	}
@@ -34,6 +35,9 @@ func (s *Console) identify(r *http.Request) (admin.Identity, bool) {
 		return admin.KeyIdentity(login.Key), true
 	}
 	if id, ok := s.identifyByLink(r); ok {
+		return id, true
+	}
+	if id, ok := s.identifyByAccount(w, r); ok {
 		return id, true
 	}
 	if r.TLS != nil && len(r.TLS.VerifiedChains) > 0 {
@@ -97,6 +101,8 @@ type loginPage struct {
 	Next, Error string
 	// Certificate names one that was sent and has no role.
 	Certificate string
+	// SignOn is the address at which a sign-in with an account begins. It is empty without an identity provider.
+	SignOn, SignOnError string
 }
 
 // sendToLogin asks a person to log in, and then returns to the page.
@@ -118,7 +124,7 @@ func ownPage(next string) string {
 
 func (s *Console) showLogin(w http.ResponseWriter, r *http.Request) {
 	next := ownPage(r.URL.Query().Get("next"))
-	if _, ok := s.identify(r); ok {
+	if _, ok := s.identify(w, r); ok {
 		http.Redirect(w, r, next, http.StatusSeeOther)
 		return
 	}
@@ -128,6 +134,9 @@ func (s *Console) showLogin(w http.ResponseWriter, r *http.Request) {
 func (s *Console) writeLogin(w http.ResponseWriter, r *http.Request, status int, p loginPage) {
 	if r.TLS != nil && len(r.TLS.VerifiedChains) > 0 {
 		p.Certificate = r.TLS.PeerCertificates[0].Subject.CommonName
+	}
+	if s.SignOn != nil {
+		p.SignOn = s.URL + signOnPath + "?next=" + url.QueryEscape(p.Next)
 	}
 	s.render(&request{Request: r, w: w}, status, "login", "Log in", p)
 }
@@ -143,17 +152,17 @@ func (s *Console) login(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case errors.Is(err, apikey.ErrLimited):
 		w.Header().Set("Retry-After", "60")
-		s.writeLogin(w, r, http.StatusTooManyRequests, loginPage{next, "Too many failed logins from your address. Wait a minute and try again.", ""})
+		s.writeLogin(w, r, http.StatusTooManyRequests, loginPage{Next: next, Error: "Too many failed logins from your address. Wait a minute and try again."})
 		return
 	case errors.Is(err, apikey.ErrExpired):
-		s.writeLogin(w, r, http.StatusUnauthorized, loginPage{next, "This key has expired.", ""})
+		s.writeLogin(w, r, http.StatusUnauthorized, loginPage{Next: next, Error: "This key has expired."})
 		return
 	case err != nil:
-		s.writeLogin(w, r, http.StatusUnauthorized, loginPage{next, "Invalid API key, or the key does not have the scope mgmt.", ""})
+		s.writeLogin(w, r, http.StatusUnauthorized, loginPage{Next: next, Error: "Invalid API key, or the key does not have the scope mgmt."})
 		return
 	case key.Role == apikey.Worker:
 		s.reportRefusal(r, admin.KeyIdentity(key), errWorkerKey)
-		s.writeLogin(w, r, http.StatusForbidden, loginPage{next, "This key has the role worker, which does not open the console.", ""})
+		s.writeLogin(w, r, http.StatusForbidden, loginPage{Next: next, Error: "This key has the role worker, which does not open the console."})
 		return
 	}
 	s.setCookie(w, r, s.cookieOf(key, time.Now().Add(s.MaxAge)), int(s.MaxAge/time.Second))
@@ -161,10 +170,21 @@ func (s *Console) login(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *Console) setCookie(w http.ResponseWriter, r *http.Request, value string, seconds int) {
-	http.SetCookie(w, &http.Cookie{
-		Name: cookieName, Value: value, Path: strings.TrimSuffix(Path, "/"), MaxAge: seconds,
+	http.SetCookie(w, newCookie(r, cookieName, value, seconds))
+}
+
+func newCookie(r *http.Request, name, value string, seconds int) *http.Cookie {
+	return &http.Cookie{
+		Name: name, Value: value, Path: strings.TrimSuffix(Path, "/"), MaxAge: seconds,
 		HttpOnly: true, Secure: r.TLS != nil, SameSite: http.SameSiteStrictMode,
-	})
+	}
+}
+
+// continueFromOtherSite sends on a browser that another site has sent here. After a redirect, it would withhold its new cookie.
+func continueFromOtherSite(w http.ResponseWriter, page string) {
+	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	w.Header().Set("Refresh", "0; url="+page)
+	fmt.Fprintln(w, "You are logged in. Continue at "+page)
 }
 
 // logout ends the login, also for copies of its cookie. The browser loses its cookie even if the cluster cannot record
@@ -172,12 +192,17 @@ func (s *Console) setCookie(w http.ResponseWriter, r *http.Request, value string
 func (s *Console) logout(r *request) error {
 	s.setCookie(r.w, r.Request, "", -1)
 	s.endLinkLogin(r.Request)
-	if login, ok := s.loginOf(r.Request); ok {
+	login, ok := s.loginOf(r.Request)
+	if account, hasAccount := s.readAccountLogin(r.Request); hasAccount {
+		login, ok = describeLogout(account), true
+		http.SetCookie(r.w, newCookie(r.Request, accountCookie, "", -1))
+	}
+	if ok {
 		ctx, cancel := context.WithTimeout(r.Context(), fanout.NodeTimeout)
 		defer cancel()
 		if err := s.Keys.LogOut(ctx, login); err != nil {
-			s.writeLogin(r.w, r.Request, http.StatusServiceUnavailable, loginPage{Path, "This browser is logged out, but the cluster could not record the logout: " +
-				err.Error() + ". A copy of the cookie stays valid until it expires or its key is deleted.", ""})
+			s.writeLogin(r.w, r.Request, http.StatusServiceUnavailable, loginPage{Next: Path, Error: "This browser is logged out, but the cluster could not " +
+				"record the logout: " + err.Error() + ". A copy of the cookie stays valid until it expires or its key is deleted."})
 			return nil //nolint:nilerr // the page shows it
 		}
 	}

@@ -118,15 +118,14 @@ func (s *Console) followLink(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	cookie, id, ok := s.Links.redeem(r.URL.Query().Get("token"), s.MaxAge)
-	if !ok || !s.hasValidKey(id) {
+	if !ok || !s.hasValidCredentials(id) {
 		s.reportRefusal(r, id, errLinkInvalid)
 		s.writeLogin(w, r, http.StatusUnauthorized, loginPage{Next: Path, Error: "This link has expired, was already used, or is for another node."})
 		return
 	}
 	s.setCookie(w, r, cookie, int(s.MaxAge/time.Second))
-	if r.Header.Get("Sec-Fetch-Site") == "cross-site" { // as from a web terminal; after a redirect, the browser would withhold the cookie
-		w.Header().Set("Refresh", "0; url="+Path)
-		fmt.Fprintln(w, "You are logged in. Continue at "+Path)
+	if r.Header.Get("Sec-Fetch-Site") == "cross-site" { // as from a web terminal
+		continueFromOtherSite(w, Path)
 		return
 	}
 	http.Redirect(w, r, Path, http.StatusSeeOther)
@@ -139,11 +138,14 @@ func (s *Console) identifyByLink(r *http.Request) (admin.Identity, bool) {
 		return admin.Identity{}, false
 	}
 	id, ok := s.Links.findLogin(c.Value)
-	return id, ok && s.hasValidKey(id)
+	return id, ok && s.hasValidCredentials(id)
 }
 
-// hasValidKey reports whether the API key of an identity, if it has one, still exists with the same role.
-func (s *Console) hasValidKey(id admin.Identity) bool {
+// hasValidCredentials reports whether the API key or the token of an identity, if it has one, still grants the same role.
+func (s *Console) hasValidCredentials(id admin.Identity) bool {
+	if id.Account != nil {
+		return s.SignOn.CheckAccount(*id.Account) == nil
+	}
 	if id.Key == nil {
 		return true
 	}

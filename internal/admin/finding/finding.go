@@ -27,6 +27,9 @@ const (
 	NetsplitSettingsOn  Kind = "netsplit_settings_on"
 )
 
+// SignOn is a mistake in the set-up of single sign-on, or an identity provider that is down.
+const SignOn Kind = "sign_on"
+
 // Findings about a witness that does not protect the cluster.
 const (
 	WitnessUnreachable Kind = "witness_unreachable"

@@ -31,6 +31,7 @@ const (
 	Refusals         = "docs/guides/client-problems.md#1-check-the-events"
 	Certificates     = "docs/guides/tls.md#renewing-certificates"
 	Revocation       = "docs/guides/tls.md#revoking-certificates"
+	SignOn           = "docs/guides/security.md#single-sign-on"
 	AuthFiles        = "docs/guides/access.md#password-and-acl-files"
 	Rules            = "docs/guides/users.md#warnings-about-rules"
 	WideFilters      = "docs/guides/users.md#wide-filters"

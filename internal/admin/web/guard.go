@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/mqadmin/mqadmin/internal/admin/rest"
+	"github.com/mqadmin/mqadmin/internal/admin/sso"
 	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
@@ -19,13 +20,14 @@ import (
 type Keys interface {
 	// Check returns the holder of a key from remote, host:port, if the key is valid for scope. With
 	// ErrLimited the key was not checked.
-	Check(remote, key, scope string) (Caller, error)
+	Check(ctx context.Context, remote, key, scope string) (Caller, error)
 }
 
 // Caller is the sender of a request.
 type Caller struct {
-	// Key is nil on a listener that wants none.
-	Key *apikey.Key
+	// Key or Account is set, unless the listener wants no credentials.
+	Key     *apikey.Key
+	Account *sso.Account
 }
 
 // callerKey is the key of the Caller in the context of a request.
@@ -39,6 +41,9 @@ func callerOf(r *http.Request) Caller {
 
 // ErrLimited is an error of Keys: too many wrong keys came from that address.
 var ErrLimited = errors.New("too many invalid API keys from this address; wait a minute")
+
+// ErrToken is an error of Keys for a token of the identity provider. The caller is told its cause.
+var ErrToken = errors.New("the token was refused")
 
 // errNoKey: none was sent, or there are none.
 var errNoKey = errors.New("no API key")
@@ -157,7 +162,7 @@ func (h *handler) withKey(scope string, next http.Handler) http.Handler {
 		key := findKey(r)
 		caller, err := Caller{}, errNoKey
 		if key != "" && h.Keys != nil {
-			caller, err = h.Keys.Check(r.RemoteAddr, key, scope)
+			caller, err = h.Keys.Check(r.Context(), r.RemoteAddr, key, scope)
 		}
 		switch {
 		case err == nil:
@@ -166,6 +171,9 @@ func (h *handler) withKey(scope string, next http.Handler) http.Handler {
 		case errors.Is(err, ErrLimited):
 			w.Header().Set("Retry-After", "60")
 			http.Error(w, ErrLimited.Error(), http.StatusTooManyRequests)
+		case errors.Is(err, ErrToken):
+			w.Header().Set("WWW-Authenticate", `Bearer error="invalid_token"`)
+			http.Error(w, err.Error(), http.StatusUnauthorized)
 		default:
 			w.Header().Set("WWW-Authenticate", `Basic realm="VerneMQ"`)
 			http.Error(w, "an API key of the scope "+scope+" is needed", http.StatusUnauthorized)

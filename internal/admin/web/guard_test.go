@@ -1,6 +1,7 @@
 package web
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -14,7 +15,7 @@ import (
 // keys are Keys: key → scope.
 type keys map[string]string
 
-func (k keys) Check(remote, key, scope string) (Caller, error) {
+func (k keys) Check(_ context.Context, remote, key, scope string) (Caller, error) {
 	switch {
 	case remote == "192.0.2.66:1":
 		return Caller{}, fmt.Errorf("%w from there", ErrLimited)

@@ -28,6 +28,8 @@ type row struct {
 	prepare func(*site)
 	// run creates the condition in a simulated cluster, calls find, and follows the advice.
 	run func(*site)
+	// hasProvider gives the host of runReal an identity provider and a console.
+	hasProvider bool
 	// runReal replaces run in a row that needs a broker with real files.
 	runReal func(*host)
 }
@@ -39,6 +41,7 @@ func listRows() []row {
 		listCheckRows(),
 		listFilterRows(),
 		listClockRows(),
+		listSignOnRows(),
 		listClientRows(),
 		listConsumerRows(),
 		listNetsplitRows(),

@@ -14,6 +14,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
 	"github.com/mqadmin/mqadmin/internal/test/kit/brokertest"
 	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/idptest"
 	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 	"github.com/mqadmin/mqadmin/internal/test/kit/mqtttest"
 )
@@ -31,11 +32,17 @@ type host struct {
 	dir, address string
 	// certificate is the content of broker.crt.
 	certificate *certtest.Certificate
+	provider    *idptest.Provider // nil unless the row asks for one
 }
 
 func runOnHost(t *testing.T, r row) {
+	var provider *idptest.Provider
+	if r.hasProvider {
+		provider = idptest.Start(t)
+		r.settings = map[string]string{"oidc.issuer": provider.URL, "listener.http.default.http_modules": "[console]"}
+	}
 	h := startHost(t, r.settings)
-	h.kind = r.kind
+	h.kind, h.provider = r.kind, provider
 	r.runReal(h)
 	h.expectGone()
 	h.expectQuiet(finding.GroupNoMembers)
