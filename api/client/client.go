@@ -51,10 +51,12 @@ type Config struct {
 	// Cert and Key are the PEM files of a client certificate.
 	Cert string `yaml:"cert,omitempty"`
 	Key  string `yaml:"key,omitempty"`
-	// TokenFile is a file that contains an API key.
+	// TokenFile is a file that contains an API key, or a token of the identity provider.
 	TokenFile string `yaml:"token-file,omitempty"`
-	// Token is an API key. It overrides TokenFile and is never saved in a context.
+	// Token is such a key or token. It overrides TokenFile and is never saved in a context.
 	Token string `yaml:"-"`
+	// Tokens overrides Token and TokenFile. It is for the tokens of an identity provider, which have to be renewed.
+	Tokens TokenSource `yaml:"-"`
 	// ServerName is the name to expect in the broker's certificate. The default is the host of each address.
 	ServerName string `yaml:"server-name,omitempty"`
 }

@@ -135,7 +135,7 @@ func TestOnlyEndlessCommandsStopOverHTTP(t *testing.T) {
 
 // Every command and flag is available over HTTP unless it is named here.
 func TestEveryCommandIsDecidedForHTTP(t *testing.T) {
-	local := []string{"bench", "completion", "context", "help", "migrate", "node profile", "node report", "node upgrade", "version"}
+	local := []string{"bench", "completion", "context", "help", "login", "logout", "migrate", "node profile", "node report", "node upgrade", "version"}
 	local = append(local, "user add", "user passwd", "user import", "export", "diff", "apply") // they use files or standard streams
 	local = append(local, "console", "doctor", "pub", "sub")                                   // they are in the REST API instead
 	local = append(local, "backup", "restore")                                                 // they use files

@@ -21,6 +21,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cli/legacycmd"
 	"github.com/mqadmin/mqadmin/internal/cli/listenercmd"
 	"github.com/mqadmin/mqadmin/internal/cli/logcmd"
+	"github.com/mqadmin/mqadmin/internal/cli/logincmd"
 	"github.com/mqadmin/mqadmin/internal/cli/lossescmd"
 	"github.com/mqadmin/mqadmin/internal/cli/messagecmd"
 	"github.com/mqadmin/mqadmin/internal/cli/metricscmd"
@@ -63,7 +64,8 @@ func addCommands(f *command.Factory, root *cobra.Command) {
 	add("Cluster", newCluster(f), nodecmd.New(f), backupcmd.New(f), migratecmd.New(f))
 	add("Clients and messages", sessioncmd.New(f), legacycmd.NewSubscriptions(f), queuecmd.New(f), retaincmd.New(f), legacycmd.NewRoutes(f),
 		groupcmd.New(f), groupcmd.NewDeadLetter(f), groupcmd.NewDelayed(f), sinkcmd.New(f), messagecmd.NewPub(f), messagecmd.NewSub(f))
-	add("Access", append(usercmd.New(f), bancmd.New(f), apikeycmd.New(f), tlscmd.New(f), cookiecmd.New(f), auditcmd.New(f), apikeycmd.NewWhoami(f))...)
+	access := append(usercmd.New(f), bancmd.New(f), apikeycmd.New(f), tlscmd.New(f), cookiecmd.New(f), auditcmd.New(f), apikeycmd.NewWhoami(f))
+	add("Access", append(access, logincmd.New(f)...)...)
 	add("Diagnosis", doctorcmd.New(f), consolecmd.New(f), topcmd.New(f), eventscmd.New(f), lossescmd.New(f), unmatchedcmd.New(f), metricscmd.New(f),
 		tracecmd.New(f), logcmd.New(f), benchcmd.New(f))
 	add("Settings", settingcmd.New(f), listenercmd.New(f), plugincmd.New(f), bridgecmd.New(f), scriptcmd.New(f), webhookscmd.New(f))

@@ -47,7 +47,7 @@ func TestRemoteBrokerNeedsMutualTLS(t *testing.T) {
 		},
 		"no role": {
 			"node ping --server-name localhost --cacert " + caFile + " --cert " + noneCert + " --key " + noneKey,
-			4, "use an API key with the role viewer",
+			4, "use an account or an API key with the role viewer",
 		},
 		"other authority":  {"node ping --server-name localhost --cacert " + caFile + " --cert " + badCert + " --key " + badKey, 5, "error: node ping: "},
 		"wrong broker":     {"node ping --server-name localhost --cacert " + stranger.File(t) + " --cert " + goodCert + " --key " + goodKey, 5, "unknown authority"},

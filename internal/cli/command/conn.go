@@ -15,6 +15,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/api/client"
 	"github.com/mqadmin/mqadmin/internal/base/stopmark"
+	"github.com/mqadmin/mqadmin/internal/cli/signin"
 )
 
 // Environment variables that replace flags. An API key has no flag, because other users can see flags in the process
@@ -30,39 +31,39 @@ const (
 func Connect(f *Factory) {
 	var mu sync.Mutex
 	var conn *grpc.ClientConn
+	var renewing sync.WaitGroup
+	open, stopRenewing := context.WithCancel(context.Background())
 	f.Dial = func(ctx context.Context) (grpc.ClientConnInterface, error) {
 		mu.Lock()
 		defer mu.Unlock()
 		if conn != nil {
 			return conn, nil
 		}
-		var err error
-		conn, err = f.dial(ctx)
+		config, err := f.buildConfig()
 		if err != nil {
 			return nil, err
+		}
+		if conn, err = DialBroker(ctx, config); err != nil {
+			return nil, err
+		}
+		if login, ok := config.Tokens.(*signin.Login); ok {
+			renewing.Go(func() { keepLoginRenewed(open, login, conn) })
 		}
 		return conn, nil
 	}
 	f.Close = func() {
 		mu.Lock()
 		defer mu.Unlock()
+		stopRenewing()
+		renewing.Wait()
 		if conn != nil {
 			_ = conn.Close()
 		}
 	}
 }
 
-func (f *Factory) dial(ctx context.Context) (*grpc.ClientConn, error) {
-	if f.Address != "" && f.Socket != "" {
-		return nil, Usage("--address and --socket cannot be used together")
-	}
-	if err := f.resolve(); err != nil {
-		return nil, err
-	}
-	config, err := f.buildConfig()
-	if err != nil {
-		return nil, err
-	}
+// DialBroker is client.Dial with the errors of the command line.
+func DialBroker(ctx context.Context, config client.Config) (*grpc.ClientConn, error) {
 	conn, err := client.Dial(ctx, config)
 	_, isUnreachable := errors.AsType[*client.UnreachableError](err)
 	switch {
@@ -79,8 +80,14 @@ func (f *Factory) dial(ctx context.Context) (*grpc.ClientConn, error) {
 	}
 }
 
-// buildConfig combines the flags, which resolve has completed from the context, with the environment.
+// buildConfig combines the flags with the context and the environment. A login applies only without other credentials.
 func (f *Factory) buildConfig() (c client.Config, err error) {
+	if f.Address != "" && f.Socket != "" {
+		return c, Usage("--address and --socket cannot be used together")
+	}
+	if err := f.resolve(); err != nil {
+		return c, err
+	}
 	c = client.Config{Address: f.address(), CACert: f.CACert, Cert: f.Cert, Key: f.Key, TokenFile: f.TokenFile, ServerName: f.ServerName}
 	if c.Address == "" {
 		if c != (client.Config{}) {
@@ -92,11 +99,18 @@ func (f *Factory) buildConfig() (c client.Config, err error) {
 	if c.TokenFile == "" {
 		c.Token, c.TokenFile = f.Getenv(TokenEnv), f.Getenv(TokenFileEnv)
 	}
+	if c.Cert+c.Token+c.TokenFile == "" {
+		if login, err := f.findLogin(c); err != nil {
+			return c, err
+		} else if login != nil {
+			c.Tokens = login
+		}
+	}
 	switch {
 	case (c.Cert == "") != (c.Key == ""):
 		return c, Usage("--cert and --key must be used together")
-	case c.Cert+c.Token+c.TokenFile == "":
-		return c, Usage("--address requires a client certificate (--cert, --key) or an API key (--token-file, %s)", TokenEnv)
+	case c.Cert+c.Token+c.TokenFile == "" && c.Tokens == nil:
+		return c, Usage("--address requires a client certificate (--cert, --key) or an API key (--token-file, %s), or a login (%s login)", TokenEnv, f.Name)
 	case f.isNodeImplied && strings.Contains(c.Address, ","):
 		return c, &Failure{
 			Code: ExitUsage, Reason: "USAGE", Message: "this command acts on a single node, but several addresses were given, so it " +

@@ -28,13 +28,13 @@ var hints = map[string]string{
 	"SESSIONS_ONLINE":   `run the same command again, with a longer --timeout if necessary`,
 	"DIVERGED":          "choose one of the two clusters, and make each node of the other cluster join it with: {mqadmin} cluster join",
 	"BAD_NODE_NAME":     `node names look like VerneMQ@192.168.100.124`,
-	"NOT_AUTHENTICATED": `use the broker's socket (--socket), a client certificate (--cert, --key) or an API key (--token-file)`,
+	"NOT_AUTHENTICATED": `use the broker's socket (--socket), a client certificate (--cert, --key) or an API key (--token-file), or run: {mqadmin} login`,
 	"LOGIN_LIMITED":     `check the API key in --token-file or MQADMIN_TOKEN, then try again in a minute`,
 	"API_KEY_UNKNOWN":   `to list the keys of all scopes, run: {mqadmin} api-key show`,
 	"API_KEY_EXISTS":    `to change the key's role, delete the key first: {mqadmin} api-key delete`,
 	"CONSOLE_OFF":       `add a listener with http_modules = [console] to the configuration file, and restart the node`,
 	"AUDIT_OFF":         `enable the audit log in the configuration file: {setting} = on`,
-	"ROLE_TOO_LOW": "use an API key with the role {required_role}, or a certificate that has this role as its organizational unit " +
+	"ROLE_TOO_LOW": "use an account or an API key with the role {required_role}, or a certificate that has this role as its organizational unit " +
 		"(OU), or connect to the socket as root or as the broker's user",
 	"UNKNOWN_FIELD": `to list the fields, run: {mqadmin} session show --help`,
 	"TIMEOUT":       `allow more time, for example with --timeout 60s`,
