@@ -29,7 +29,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: 1.26.x
+          go-version: 1.27.x
           cache: false # it would share one cache among the stages, which compile different things
       - uses: actions/cache@v4
         with:
@@ -54,7 +54,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: 1.26.x
+          go-version: 1.27.x
           check-latest: true
       - run: go run golang.org/x/vuln/cmd/govulncheck@latest ./...
 
@@ -70,7 +70,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: 1.26.x
+          go-version: 1.27.x
       - name: Build
         run: go build -o bin/ ./cmd/broker ./cmd/mqadmin
       - name: Test the named pipe, whose access list Wine does not apply

@@ -1,5 +1,5 @@
 module github.com/mqadmin/mqadmin/scripts/ferretdb
 
-go 1.26.0
+go 1.27.0
 
 require github.com/FerretDB/FerretDB v1.24.2

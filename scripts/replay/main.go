@@ -17,7 +17,7 @@ import (
 
 // The overlay was tested with this release of Go on this platform.
 const (
-	knownRelease  = "go1.26"
+	knownRelease  = "go1.27"
 	knownPlatform = "linux/amd64"
 )
 

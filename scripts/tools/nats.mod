@@ -1,6 +1,6 @@
 module github.com/mqadmin/mqadmin/scripts/tools/nats
 
-go 1.26.4
+go 1.27.0
 
 tool github.com/nats-io/nats-server/v2
 

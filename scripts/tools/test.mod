@@ -1,6 +1,6 @@
 module github.com/mqadmin/mqadmin/scripts/tools/test
 
-go 1.26.4
+go 1.27.0
 
 tool gotest.tools/gotestsum
 
