@@ -4,8 +4,8 @@ go 1.27.0
 
 require (
 	github.com/google/go-cmp v0.7.0 // indirect
-	golang.org/x/mod v0.41.0 // indirect
-	golang.org/x/sync v0.24.0 // indirect
+	golang.org/x/mod v0.44.0 // indirect
+	golang.org/x/sync v0.25.0 // indirect
 )
 
-require golang.org/x/tools v0.51.0
+require golang.org/x/tools v0.54.0
