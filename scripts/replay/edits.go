@@ -31,6 +31,11 @@ func replace(file, old, replacement string, matches int) edit {
 func listEdits() []edit {
 	const maps = "internal/runtime/maps/"
 	wrapHasher := func(file string, calls int) edit { return replace(maps+file, "typ.Hasher(", "replayHash(typ, ", calls) }
+	// The fast paths choose between two hash functions. A branch before those lets a replay use replayHash.
+	replaceInlinedHash := func(file string) edit {
+		const choice = "if memHashAESImplemented && UseAeshash {"
+		return replace(maps+file, choice, "if IsReplaying { k := key; hash = replayHash(typ, abi.NoEscape(unsafe.Pointer(&k)), 0) } else $0", 3)
+	}
 	return []edit{
 		replace("runtime/proc.go", "\tgoenvs()", "$0; replayInit()", 1),
 
@@ -48,7 +53,8 @@ func listEdits() []edit {
 
 		// Random numbers.
 		replace("runtime/rand.go", "Init(*seed)", "Init([32]byte{})", 1),
-		replace("runtime/rand.go", "cheaprand = rand()", "cheaprand = bootstrapRand()", 1),
+		replace("runtime/rand.go", "cheaprand = uint32(rand())", "cheaprand = uint32(bootstrapRand())", 1),
+		replace("runtime/rand.go", "cheaprand64 = rand()", "cheaprand64 = bootstrapRand()", 1),
 		prepend("runtime/rand.go", "rand", "if s := replayFindStream(); s != nil { return s.next() }"),
 		replace("runtime/select.go", "cheaprandn(", "replayBreakTie() % (", 1),
 		replace("runtime/time.go", "t.rand = cheaprand()", "t.rand = replayBreakTie()", 1),
@@ -61,10 +67,10 @@ func listEdits() []edit {
 		wrapHasher("map.go", 5),
 		wrapHasher("table.go", 4),
 		wrapHasher("table_debug.go", 1),
-		wrapHasher("runtime.go", 3),
-		wrapHasher("runtime_fast32.go", 4),
-		wrapHasher("runtime_fast64.go", 4),
-		wrapHasher("runtime_faststr.go", 4),
+		wrapHasher("runtime.go", 2),
+		replaceInlinedHash("runtime_fast32.go"),
+		replaceInlinedHash("runtime_fast64.go"),
+		replaceInlinedHash("runtime_faststr.go"),
 	}
 }
 
