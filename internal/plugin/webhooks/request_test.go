@@ -127,9 +127,9 @@ func TestRequestOptions(t *testing.T) {
 	p.Payload = []byte("h\xffi")
 	const common = `{"username":"anna","mountpoint":"","client_id":"dev7","qos":1,"topic":"lab/t",`
 	for want, got := range map[string]any{
-		common + `"payload":"h\ufffdi","retain":false}`: newPublishRequest(p, false, false),
-		common + `"retain":false}`:                      newPublishRequest(p, true, true),
-		common + `"payload":"aP9p","retain":false}`:     newPublishRequest(p, true, false),
+		common + `"payload":"h` + "\ufffd" + `i","retain":false}`: newPublishRequest(p, false, false),
+		common + `"retain":false}`:                                newPublishRequest(p, true, true),
+		common + `"payload":"aP9p","retain":false}`:               newPublishRequest(p, true, false),
 		`{"peer_addr":"local","peer_port":0,"username":null,` +
 			`"mountpoint":"","client_id":"","password":null,"clean_session":false}`: newRegisterRequest(&hook.Register{}),
 	} {
