@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 	"runtime"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 )
 
 // Contexts is the content of the file in which mqadmin saves connection settings by name.

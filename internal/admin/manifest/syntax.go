@@ -6,14 +6,11 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
-	"regexp"
-	"sort"
-	"strconv"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 )
 
 // parseDocument returns the root of the only YAML document of a text.
@@ -86,22 +83,16 @@ func checkCharacters(text []byte) error {
 	return nil
 }
 
-var syntaxError = regexp.MustCompile(`(?s)^(?:yaml: )?(?:line (\d+): )?(.*)`)
-
 // explainSyntax converts an error of the YAML parser.
 func explainSyntax(text []byte, err error) *Error {
-	match := syntaxError.FindStringSubmatch(err.Error())
-	line, _ := strconv.Atoi(match[1])
-	problem, lines := match[2], bytes.SplitAfter(text, []byte("\n"))
-	isIndentation := strings.Contains(problem, "expected key") || strings.Contains(problem, "expected '-'")
-	if line == 0 || isIndentation || strings.Contains(problem, "tab character") {
-		// The parser names no line, or the first line of the enclosing list or value. The mistake is in the last line
-		// of the shortest beginning of the file that has the same error.
-		line = 1 + sort.Search(len(lines)-1, func(i int) bool {
-			_, err := decodeAll(bytes.Join(lines[:i+1], nil))
-			return err != nil && strings.HasSuffix(err.Error(), problem)
-		})
+	line, problem, lines := 1, err.Error(), bytes.SplitAfter(text, []byte("\n"))
+	if located, ok := errors.AsType[*yaml.LoadError](err); ok {
+		line, problem = max(located.Mark.Line, 1), located.Message
+		if strings.Contains(problem, "end of stream") { // the mistake is where the open quote or bracket begins
+			line = cmp.Or(located.ContextMark.Line, line)
+		}
 	}
+	isIndentation := strings.Contains(problem, "expected key") || strings.Contains(problem, "expected '-'")
 	e := &Error{Line: line, Message: "invalid YAML: " + problem}
 	content := bytes.TrimLeft(lines[min(line, len(lines))-1], " ")
 	switch noBreak := bytes.Index(text, []byte(":\u00a0")); {

@@ -1,13 +1,15 @@
 package manual
 
 import (
-	"bytes"
 	"fmt"
 	"slices"
 	"strings"
 
-	"github.com/yuin/goldmark/ast"
-	tables "github.com/yuin/goldmark/extension/ast"
+	"github.com/yuin/goldmark/v2/ast"
+	"github.com/yuin/goldmark/v2/extension"
+	tables "github.com/yuin/goldmark/v2/extension/ast"
+	"github.com/yuin/goldmark/v2/renderer/html"
+	"github.com/yuin/goldmark/v2/text"
 )
 
 // RenderHTML returns the document as HTML, without pictures and without any HTML that its source has. addressOf
@@ -15,13 +17,13 @@ import (
 // RenderHTML changes the document, so call it only once.
 func (d *Document) RenderHTML(addressOf func(Reference) string) (string, error) {
 	for _, picture := range collect[*ast.Image](d.Blocks) {
-		picture.Parent().RemoveChild(picture.Parent(), picture)
+		picture.Parent().RemoveChild(picture)
 	}
 	for _, link := range collect[*ast.Link](d.Blocks) {
 		switch target, isEmbedded := d.resolveLink(link); {
 		case isEmbedded:
-			link.Destination = []byte(addressOf(target))
-		case !bytes.HasPrefix(link.Destination, []byte("https://")):
+			link.Destination = text.NewSingleLineValueFromString(addressOf(target), text.IdentityDecoder)
+		case !strings.HasPrefix(link.Destination.Value(d.source), "https://"):
 			unwrapLink(link)
 		}
 	}
@@ -29,7 +31,8 @@ func (d *Document) RenderHTML(addressOf func(Reference) string) (string, error) 
 		d.labelCells(table)
 	}
 	var b strings.Builder
-	renderer := newMarkdown().Renderer()
+	// The console's policy forbids the style attribute, which is the default for aligned cells.
+	renderer := html.New(html.WithExtensions(extension.NewTableHTMLRenderer(extension.WithTableCellAlignMethod(extension.TableCellAlignAttribute))))
 	for _, block := range d.Blocks {
 		if err := renderer.Render(&b, d.source, block); err != nil {
 			return "", fmt.Errorf("rendering %s: %w", d.file, err)
@@ -50,14 +53,14 @@ func (d *Document) labelCells(table *tables.Table) {
 	if !slices.Contains(isProse, true) {
 		return
 	}
-	table.SetAttributeString("class", []byte("prose"))
+	setAttribute(table, "class", "prose")
 	if width >= manyColumns {
-		table.SetAttributeString("class", []byte("prose wide"))
+		setAttribute(table, "class", "prose wide")
 	}
 	for i, cell := range cells[width:] {
-		cell.SetAttributeString("data-label", []byte(strings.ReplaceAll(d.Text(cells[i%width]), "`", "")))
+		setAttribute(cell, "data-label", strings.ReplaceAll(d.Text(cells[i%width]), "`", ""))
 		if isProse[i%width] {
-			cell.SetAttributeString("class", []byte("sentence"))
+			setAttribute(cell, "class", "sentence")
 		}
 	}
 }
@@ -66,7 +69,7 @@ func (d *Document) labelCells(table *tables.Table) {
 func unwrapLink(link *ast.Link) {
 	parent := link.Parent()
 	for link.HasChildren() {
-		parent.InsertBefore(parent, link, link.FirstChild())
+		parent.InsertBefore(link, link.FirstChild())
 	}
-	parent.RemoveChild(parent, link)
+	parent.RemoveChild(link)
 }

@@ -2,7 +2,6 @@
 package manual
 
 import (
-	"bytes"
 	"fmt"
 	"io/fs"
 	"path"
@@ -10,11 +9,10 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/yuin/goldmark"
-	"github.com/yuin/goldmark/ast"
-	"github.com/yuin/goldmark/extension"
-	"github.com/yuin/goldmark/text"
-	"github.com/yuin/goldmark/util"
+	"github.com/yuin/goldmark/v2/ast"
+	"github.com/yuin/goldmark/v2/extension"
+	"github.com/yuin/goldmark/v2/parser"
+	"github.com/yuin/goldmark/v2/text"
 
 	"github.com/mqadmin/mqadmin/docs"
 )
@@ -54,11 +52,6 @@ type Document struct {
 	file   string
 }
 
-func newMarkdown() goldmark.Markdown {
-	// The console's policy forbids the style attribute, which is the default for aligned cells.
-	return goldmark.New(goldmark.WithExtensions(extension.NewTable(extension.WithTableCellAlignMethod(extension.TableCellAlignAttribute))))
-}
-
 // Open returns a page, or a section with its subsections.
 func Open(ref Reference) (*Document, error) {
 	file := listFiles()[ref.Page]
@@ -67,7 +60,7 @@ func Open(ref Reference) (*Document, error) {
 		return nil, fmt.Errorf("the manual has no page %q", ref.Page)
 	}
 	d := &Document{source: source, file: file}
-	for block := newMarkdown().Parser().Parse(text.NewReader(source)).FirstChild(); block != nil; block = block.NextSibling() {
+	for block := parser.New(parser.WithExtensions(extension.TableParser)).Parse(source).FirstChild(); block != nil; block = block.NextSibling() {
 		if block.Kind() != ast.KindHTMLBlock { // a comment for tests and generators
 			d.Blocks = append(d.Blocks, block)
 		}
@@ -103,10 +96,14 @@ func (d *Document) nameSections() map[string]*ast.Heading {
 		for n := 1; sections[id] != nil; n++ {
 			id = fmt.Sprintf("%s-%d", base, n)
 		}
-		heading.SetAttributeString("id", []byte(id))
+		setAttribute(heading, "id", id)
 		sections[id] = heading
 	}
 	return sections
+}
+
+func setAttribute(n ast.Node, name, value string) {
+	n.SetAttribute(name, text.NewMultiLineValueFromString(value, text.IdentityDecoder))
 }
 
 func mapToID(r rune) rune {
@@ -125,18 +122,14 @@ func (d *Document) Text(n ast.Node) string {
 	for child := n.FirstChild(); child != nil; child = child.NextSibling() {
 		switch c := child.(type) {
 		case *ast.Text:
-			if words := c.Value(d.source); c.IsRaw() { // in a code span
-				b.Write(bytes.ReplaceAll(words, []byte("\n"), []byte(" ")))
-			} else {
-				b.Write(util.ResolveEntityNames(util.UnescapePunctuations(words)))
-			}
+			b.WriteString(c.Value.Value(d.source))
 			if c.SoftLineBreak() || c.HardLineBreak() {
 				b.WriteByte(' ')
 			}
 		case *ast.CodeSpan:
-			b.WriteString("`" + d.Text(c) + "`")
+			b.WriteString("`" + c.Value.Value(d.source) + "`")
 		case *ast.AutoLink:
-			b.Write(c.URL(d.source))
+			b.WriteString(c.Label.Value(d.source))
 		case *ast.Image:
 		default:
 			b.WriteString(d.Text(c))
@@ -146,8 +139,8 @@ func (d *Document) Text(n ast.Node) string {
 }
 
 // Code returns the lines of a block of code.
-func (d *Document) Code(block ast.Node) []string {
-	return strings.Split(strings.TrimSuffix(string(block.Lines().Value(d.source)), "\n"), "\n")
+func (d *Document) Code(block *ast.CodeBlock) []string {
+	return strings.Split(strings.TrimSuffix(block.Value.Str(d.source), "\n"), "\n")
 }
 
 // ListLinks returns the embedded pages and sections to which the document links, each once.
@@ -162,7 +155,7 @@ func (d *Document) ListLinks() (targets []Reference) {
 
 // resolveLink returns the target of a link, and whether it is embedded.
 func (d *Document) resolveLink(link *ast.Link) (target Reference, isEmbedded bool) {
-	relative, section, _ := strings.Cut(string(link.Destination), "#")
+	relative, section, _ := strings.Cut(link.Destination.Value(d.source), "#")
 	file := d.file
 	if relative != "" {
 		file = path.Join(path.Dir(d.file), relative)

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/yuin/goldmark/ast"
-	tables "github.com/yuin/goldmark/extension/ast"
+	"github.com/yuin/goldmark/v2/ast"
+	tables "github.com/yuin/goldmark/v2/extension/ast"
 )
 
 // section is the text between two headings, prepared for a search.
@@ -46,9 +46,8 @@ func (d *Document) splitSections(entry Entry) []section {
 	sections := []section{newSection("", title)}
 	sections[0].passages = []passage{newPassage(entry.Summary)}
 	for _, block := range d.Blocks[1:] {
-		if id, isHeading := block.AttributeString("id"); isHeading {
-			name, _ := id.([]byte) // as nameSections has set it
-			sections = append(sections, newSection(string(name), newPassage(d.Text(block))))
+		if id, isHeading := block.Attribute("id"); isHeading {
+			sections = append(sections, newSection(id.Value(d.source), newPassage(d.Text(block))))
 			continue
 		}
 		last := &sections[len(sections)-1]
@@ -58,11 +57,11 @@ func (d *Document) splitSections(entry Entry) []section {
 }
 
 func (d *Document) appendPassages(passages []passage, block ast.Node) []passage {
-	switch block.(type) {
-	case *ast.Paragraph, *ast.TextBlock:
+	switch b := block.(type) {
+	case *ast.Paragraph:
 		return append(passages, newPassage(d.Text(block)))
-	case *ast.FencedCodeBlock, *ast.CodeBlock:
-		return append(passages, newPassage(strings.Join(d.Code(block), " ")))
+	case *ast.CodeBlock:
+		return append(passages, newPassage(strings.Join(d.Code(b), " ")))
 	case *tables.TableRow:
 		var cells []string
 		for cell := block.FirstChild(); cell != nil; cell = cell.NextSibling() {

@@ -2,14 +2,15 @@
 // type again in every package that can reach it through an imported struct, which takes half a second for each tree.
 // It does not look behind an interface.
 //
-// Only a locked set is safe for concurrent use. Copy takes constant time and counts as a change, because both trees share their
-// nodes until they change them. If the values have a method Copy, a tree calls it when it copies their node.
+// No tree is safe for concurrent use. Copy takes constant time and counts as a change, because both trees share their
+// nodes until they change them.
 package sorted
 
 import (
 	"cmp"
+	"slices"
 
-	"github.com/tidwall/btree"
+	"github.com/tidwall/btree/v2"
 )
 
 // Map is a btree.Map.
@@ -24,8 +25,6 @@ type Map[K cmp.Ordered, V any] interface {
 	Delete(key K) (former V, existed bool)
 	Values() []V
 	Scan(yield func(K, V) bool)
-	// ScanMut is Scan, but first copies the nodes that are shared with another tree.
-	ScanMut(yield func(K, V) bool)
 	Ascend(from K, yield func(K, V) bool)
 	Descend(from K, yield func(K, V) bool)
 	Copy() Map[K, V]
@@ -34,23 +33,36 @@ type Map[K cmp.Ordered, V any] interface {
 }
 
 // NewMap returns an empty map.
-func NewMap[K cmp.Ordered, V any]() Map[K, V] { return treeMap[K, V]{new(btree.Map[K, V])} }
+func NewMap[K cmp.Ordered, V any]() Map[K, V] { return treeMap[K, V]{btree.NewMap[K, V]()} }
 
-// NewMapOfDegree returns an empty map whose nodes have up to 2*degree-1 keys.
-func NewMapOfDegree[K cmp.Ordered, V any](degree int) Map[K, V] {
-	return treeMap[K, V]{btree.NewMap[K, V](degree)}
+// NewMapOfMutables returns an empty map that calls copyValue for the values of each node that it stops sharing with a copy.
+func NewMapOfMutables[K cmp.Ordered, V any](copyValue func(V) V) Map[K, V] {
+	return treeMap[K, V]{btree.NewMapOptions(btree.MapOptions[K, V]{Copy: copyValue})}
 }
 
 type treeMap[K cmp.Ordered, V any] struct{ *btree.Map[K, V] }
 
-func (t treeMap[K, V]) Copy() Map[K, V] { return treeMap[K, V]{t.Map.Copy()} }
+func (t treeMap[K, V]) Get(key K) (V, bool)                   { return t.Lookup(key) }
+func (t treeMap[K, V]) GetMut(key K) (V, bool)                { return t.LookupMut(key) }
+func (t treeMap[K, V]) Values() []V                           { return slices.Collect(t.Map.Values()) }
+func (t treeMap[K, V]) Scan(yield func(K, V) bool)            { t.All()(yield) }
+func (t treeMap[K, V]) Ascend(from K, yield func(K, V) bool)  { t.Map.Ascend(from)(yield) }
+func (t treeMap[K, V]) Descend(from K, yield func(K, V) bool) { t.Map.Descend(from)(yield) }
+func (t treeMap[K, V]) Copy() Map[K, V]                       { return treeMap[K, V]{t.Clone()} }
 
-func (t treeMap[K, V]) Fork() Map[K, V] {
-	root := *t.Map // Copy writes to its receiver
-	return treeMap[K, V]{root.Copy()}
+func (t treeMap[K, V]) Load(key K, value V) (former V, replaced bool) {
+	if t.PushBack(key, value) {
+		return former, false
+	}
+	return t.Set(key, value)
 }
 
-// Set is a btree.BTreeG. Its methods are like those of Map, for items that contain their keys.
+func (t treeMap[K, V]) Fork() Map[K, V] {
+	root := *t.Map // Clone writes to its receiver
+	return treeMap[K, V]{root.Clone()}
+}
+
+// Set is a btree.Table. Its methods are like those of Map, for items that contain their keys.
 type Set[T any] interface {
 	Len() int
 	Get(like T) (T, bool)
@@ -58,7 +70,6 @@ type Set[T any] interface {
 	Load(item T) (former T, replaced bool)
 	Delete(like T) (former T, existed bool)
 	Scan(yield func(T) bool)
-	ScanMut(yield func(T) bool)
 	Ascend(from T, yield func(T) bool)
 	// Floor returns the greatest item that is not after like, or the zero value.
 	Floor(like T) T
@@ -67,21 +78,27 @@ type Set[T any] interface {
 
 // NewSet returns an empty set with the order of less.
 func NewSet[T any](less func(a, b T) bool) Set[T] {
-	return treeSet[T]{btree.NewBTreeGOptions(less, btree.Options{NoLocks: true})}
+	return treeSet[T]{btree.NewTableOptions(btree.TableOptions[T]{Less: less})}
 }
 
-// NewLockedSet is NewSet for a set that is safe for concurrent use.
-func NewLockedSet[T any](less func(a, b T) bool) Set[T] { return treeSet[T]{btree.NewBTreeG(less)} }
+type treeSet[T any] struct{ *btree.Table[T] }
 
-type treeSet[T any] struct{ *btree.BTreeG[T] }
+func (t treeSet[T]) Get(like T) (T, bool)              { return t.Lookup(like) }
+func (t treeSet[T]) Scan(yield func(T) bool)           { t.All()(yield) }
+func (t treeSet[T]) Ascend(from T, yield func(T) bool) { t.Table.Ascend(from)(yield) }
+func (t treeSet[T]) Copy() Set[T]                      { return treeSet[T]{t.Clone()} }
 
-func (t treeSet[T]) Copy() Set[T] { return treeSet[T]{t.BTreeG.Copy()} }
+func (t treeSet[T]) Load(item T) (former T, replaced bool) {
+	if t.PushBack(item) {
+		return former, false
+	}
+	return t.Set(item)
+}
 
 // Floor exists because a function that is passed through the interface would be allocated for each call.
-func (t treeSet[T]) Floor(like T) (item T) {
-	t.Descend(like, func(found T) bool {
-		item = found
-		return false
-	})
-	return item
+func (t treeSet[T]) Floor(like T) (none T) {
+	for item := range t.Descend(like) {
+		return item
+	}
+	return none
 }

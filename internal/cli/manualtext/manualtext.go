@@ -7,8 +7,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/yuin/goldmark/ast"
-	tables "github.com/yuin/goldmark/extension/ast"
+	"github.com/yuin/goldmark/v2/ast"
+	tables "github.com/yuin/goldmark/v2/extension/ast"
 
 	"github.com/mqadmin/mqadmin/internal/admin/manual"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
@@ -57,7 +57,7 @@ func (f formatter) formatBlock(block ast.Node, room int) string {
 			rule = "="
 		}
 		return output.Fill("", title, "", room) + "\n" + strings.Repeat(rule, min(utf8.RuneCountInString(title), room))
-	case *ast.FencedCodeBlock, *ast.CodeBlock:
+	case *ast.CodeBlock:
 		return f.formatCode(b, room)
 	case *ast.List:
 		return f.formatList(b, room)
@@ -69,7 +69,7 @@ func (f formatter) formatBlock(block ast.Node, room int) string {
 	return output.Fill("", f.Text(block), "", room)
 }
 
-func (f formatter) formatCode(block ast.Node, room int) string {
+func (f formatter) formatCode(block *ast.CodeBlock, room int) string {
 	lines := f.Code(block)
 	for i, line := range lines {
 		isWholeCommand := (strings.HasPrefix(line, "mqadmin ") || strings.HasPrefix(line, "broker ")) && !strings.HasSuffix(line, `\`)
@@ -101,10 +101,9 @@ func (f formatter) formatList(list *ast.List, room int) string {
 
 // formatTable returns a paragraph for each row, because the cells are sentences. The first cell is its title.
 func (f formatter) formatTable(table *tables.Table, room int) string {
-	rows := listChildren(table)
-	header := listChildren(rows[0])
+	header := listChildren(table.FirstChild())
 	var paragraphs []string
-	for _, row := range rows[1:] {
+	for _, row := range listChildren(table.LastChild()) {
 		var lines []string
 		for i, cell := range listChildren(row) {
 			switch text := f.Text(cell); {

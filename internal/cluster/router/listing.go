@@ -26,7 +26,7 @@ type ListedRoute struct {
 // routesFrom is that of a state.View, which has all routes except for those of shared groups.
 func (r *Router) EachRoute(routesFrom func(mountpoint, filter string, fn func(state.Route) bool), mountpoint, filter string, fn func(*ListedRoute) bool) {
 	r.tables.mu.RLock()
-	groups := r.tables.sortedGroups.Copy() // a copy takes the same time for any number of them
+	groups := r.tables.copySortedGroups()
 	r.tables.mu.RUnlock()
 	nextGroup, stop := iter.Pull(func(yield func(*roster) bool) {
 		groups.Ascend(&roster{key: group.Key{Mountpoint: mountpoint, Filter: filter}}, yield)

@@ -25,7 +25,9 @@ func (t *tables) deleteIfEmpty(g *roster) {
 	groups := t.getOrCreate(g.key.Mountpoint).groups
 	if now, _ := groups.Get(g.key.Filter, g.key); now == g && g.isEmpty() {
 		groups.Delete(g.key.Filter, g.key)
+		t.sortedMu.Lock()
 		t.sortedGroups.Delete(g)
+		t.sortedMu.Unlock()
 	}
 }
 
@@ -36,7 +38,9 @@ func (t *tables) openRoster(key group.Key) *roster {
 	if !ok {
 		g = &roster{key: key}
 		groups.Set(key.Filter, key, g)
+		t.sortedMu.Lock()
 		t.sortedGroups.Set(g)
+		t.sortedMu.Unlock()
 	}
 	return g
 }

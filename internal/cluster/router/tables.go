@@ -28,7 +28,9 @@ type tables struct {
 	self         message.NodeID
 	mu           sync.RWMutex // taken after sessionsMu
 	byMountpoint map[string]*table
-	sortedGroups sorted.Set[*roster] // those of all mountpoints, for lists; has its own lock
+
+	sortedMu     sync.Mutex          // taken last
+	sortedGroups sorted.Set[*roster] // those of all mountpoints, for lists
 
 	sessionsMu    sync.Mutex                      // guards the fields below
 	presences     map[message.SessionID]*presence // sessions that are members of shared groups
@@ -40,7 +42,7 @@ type tables struct {
 
 func (t *tables) init(self message.NodeID) {
 	t.self = self
-	t.byMountpoint, t.sortedGroups = map[string]*table{}, sorted.NewLockedSet((*roster).isBefore)
+	t.byMountpoint, t.sortedGroups = map[string]*table{}, sorted.NewSet((*roster).isBefore)
 	t.presences, t.registrations = map[message.SessionID]*presence{}, map[message.SessionID]*registration{}
 }
 
@@ -75,6 +77,13 @@ func (t *tables) each(fn func(mountpoint string, tb *table)) {
 	for mp, tb := range t.byMountpoint {
 		fn(mp, tb)
 	}
+}
+
+// copySortedGroups takes the same time for any number of groups.
+func (t *tables) copySortedGroups() sorted.Set[*roster] {
+	t.sortedMu.Lock()
+	defer t.sortedMu.Unlock()
+	return t.sortedGroups.Copy()
 }
 
 func (t *tables) countEntries() int64 {
@@ -221,6 +230,8 @@ func (t *tables) replace(fresh *tables) {
 	defer t.sessionsMu.Unlock()
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.sortedMu.Lock()
+	defer t.sortedMu.Unlock()
 	t.byMountpoint, t.sortedGroups = fresh.byMountpoint, fresh.sortedGroups
 	t.presences, t.registrations = fresh.presences, fresh.registrations
 	t.retainedBytes.Store(fresh.retainedBytes.Load())

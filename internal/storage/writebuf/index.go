@@ -79,14 +79,11 @@ func (ranges keyRanges) contain(key []byte) bool {
 	})
 }
 
-// degree keeps the nodes of the tree small, because a change after a scan copies those that it touches.
-const degree = 16
-
 // keepOnly removes all records but the given ones.
 func (x *index) keepOnly(kept []*record) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.byKey, x.sorted = make(map[string]*record, min(len(x.byKey), maxRecords)), sorted.NewMapOfDegree[string, sortedRecord](degree)
+	x.byKey, x.sorted = make(map[string]*record, min(len(x.byKey), maxRecords)), sorted.NewMap[string, sortedRecord]()
 	x.unsorted, x.deleted = kept, nil
 	for i, r := range kept {
 		r.slot, r.wasKept = i, true

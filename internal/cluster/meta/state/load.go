@@ -116,14 +116,11 @@ func (l *loader) loadSubscription(p *metapb.SubscriptionRecord) error {
 
 // insertRoutes inserts the collected routes into the state.
 func (l *loader) insertRoutes() {
-	l.subs.compact()
 	for _, r := range l.gathered {
 		if len(r.nodes) > 0 {
 			l.routes.Load(r.key, route{r.key, slices.Clone(r.nodes)}) // without spare capacity
 		}
 	}
-	l.routes = l.routes.Copy()
-	l.routes.ScanMut(func(string, route) bool { return true })
 	for _, s := range l.sharing {
 		l.enlargeIfNeeded(s.Session, 0)
 	}

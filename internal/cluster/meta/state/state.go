@@ -70,7 +70,7 @@ func New(payloads message.PayloadStore) *State {
 		usage:         sorted.NewMap[string, Usage](),
 		connections:   sorted.NewMap[string, int32](),
 		routes:        sorted.NewMap[string, route](),
-		memberships:   sorted.NewMap[string, memberships](),
+		memberships:   sorted.NewMapOfMutables[string](memberships.Copy),
 		retained:      newRetainedTree(),
 		tombstones:    sorted.NewMap[string, tombstone](),
 		origins:       sorted.NewMap[message.NodeID, Origin](),

@@ -127,13 +127,6 @@ func (s *subTable) appendSession(session string, all []stampedSub) {
 	}
 }
 
-// compact frees the half of each tree node that loading in order leaves empty: a copied node has no
-// spare capacity.
-func (s *subTable) compact() {
-	s.runs = s.runs.Copy()
-	s.runs.ScanMut(func(subRun) bool { return true })
-}
-
 // runsOf iterates over the runs of a session, in order.
 func (s *subTable) runsOf(session string) iter.Seq[[]stampedSub] {
 	return func(yield func([]stampedSub) bool) {

@@ -65,7 +65,6 @@ func TestSubTableLoad(t *testing.T) {
 		}
 		s.appendSession(session, all)
 	}
-	s.compact()
 	for i := range 6*maxRun + 2 {
 		if _, ok := s.get("b", fmt.Sprintf("%04d", i)); ok != (i%2 == 0) {
 			t.Fatalf("subscription %d: %v", i, ok)
