@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"os/user"
+	"slices"
 	"strconv"
 
 	"google.golang.org/grpc/credentials"
@@ -52,10 +53,8 @@ func unixIdentity(uid int, gids []int, own, group int) Identity {
 // inGroup asks the user database too: the kernel reports the primary group
 // only.
 func inGroup(uid int, gids []int, group int) bool {
-	for _, g := range gids {
-		if g == group {
-			return true
-		}
+	if slices.Contains(gids, group) {
+		return true
 	}
 	u, err := user.LookupId(strconv.Itoa(uid))
 	if err != nil {

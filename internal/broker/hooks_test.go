@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -28,12 +29,7 @@ func (r *recorder) note(p hook.Point, words ...string) {
 func (r *recorder) has(line string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, l := range r.log {
-		if l == line {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(r.log, line)
 }
 
 func (r *recorder) AuthOnRegister(_ context.Context, g *hook.Register) (*hook.RegisterModifiers, hook.Result) {

@@ -52,7 +52,7 @@ func expandLabels(text string) []string {
 	var out []string
 	for set := range strings.SplitSeq(text, " ; ") {
 		combos := []string{""}
-		for _, label := range strings.Fields(set) {
+		for label := range strings.FieldsSeq(set) {
 			name, values, _ := strings.Cut(label, "=")
 			var next []string
 			for _, c := range combos {
@@ -195,7 +195,7 @@ func metricsDoc(reference []theirs, kinds map[string]string, labels map[string][
 func labelNames(sets []string) string {
 	var out []string
 	for _, set := range sets {
-		for _, label := range strings.Fields(set) {
+		for label := range strings.FieldsSeq(set) {
 			name, _, _ := strings.Cut(label, "=")
 			if !slices.Contains(out, name) {
 				out = append(out, name)

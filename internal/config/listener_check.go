@@ -91,8 +91,7 @@ func (b *builder) optionHasListener(key string, e *entry) {
 // own stays, so that sameAddress refuses it: its clients would get the rules of the other one.
 func (b *builder) dropCoveredListeners() {
 	c := b.c
-	for i := len(c.listeners) - 1; i >= 0; i-- {
-		l := c.listeners[i]
+	for i, l := range slices.Backward(c.listeners) {
 		by := slices.IndexFunc(c.listeners, func(o Listener) bool { return o.Type == l.Type && o.Name != l.Name && o.covers(l) })
 		if by < 0 || c.hasOptions(l.key()) {
 			continue

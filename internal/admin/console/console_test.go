@@ -6,6 +6,7 @@ import (
 	"html"
 	"io"
 	"log/slog"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -97,9 +98,7 @@ func (v *visitor) send(method, target string, form url.Values) *http.Response {
 	v.t.Helper()
 	r := httptest.NewRequest(method, target, strings.NewReader(form.Encode()))
 	r.Header = http.Header{"Content-Type": {"application/x-www-form-urlencoded"}}
-	for name, values := range v.header {
-		r.Header[name] = values
-	}
+	maps.Copy(r.Header, v.header)
 	if v.cookie != nil {
 		r.AddCookie(v.cookie)
 	}

@@ -95,9 +95,9 @@ func explainSyntax(text []byte, err error) *Error {
 	isIndentation := strings.Contains(problem, "expected key") || strings.Contains(problem, "expected '-'")
 	e := &Error{Line: line, Message: "invalid YAML: " + problem}
 	content := bytes.TrimLeft(lines[min(line, len(lines))-1], " ")
-	switch noBreak := bytes.Index(text, []byte(":\u00a0")); {
-	case noBreak >= 0: // the parser notices it only in a later line
-		return &Error{Line: 1 + bytes.Count(text[:noBreak], []byte("\n")), Message: "the colon is followed by a no-break space; use an ordinary space"}
+	switch before, _, hasNoBreak := bytes.Cut(text, []byte(":\u00a0")); {
+	case hasNoBreak: // the parser notices it only in a later line
+		return &Error{Line: 1 + bytes.Count(before, []byte("\n")), Message: "the colon is followed by a no-break space; use an ordinary space"}
 	case bytes.HasPrefix(content, []byte("\t")):
 		e.Message += "; indent with spaces, not with tabs"
 	case bytes.HasPrefix(content, []byte("```")):

@@ -45,8 +45,7 @@ func (p *proposer) unjournalledOps(seen uint64) []*op {
 		return nil
 	}
 	var out []*op
-	for i := len(p.ops) - 1; i >= 0; i-- { // journalled ops are at the front
-		o := p.ops[i]
+	for _, o := range slices.Backward(p.ops) { // journalled ops are at the front
 		if o.journalled {
 			break
 		}

@@ -242,7 +242,8 @@ func (s *scratch) isOwned(m *message.Message, w wake.Waker) bool {
 func (s *scratch) isResultOf(m *message.Message, key matchKey, edition uint64) bool {
 	in := &s.input
 	isSameMatch := in.edition == edition && in.key == key && in.topic == m.Topic && in.mountpoint == m.Mountpoint
-	return isSameMatch && s.withheld == 0 && (!s.hasNoLocal || in.publisher == m.Publisher)
+	isForPublisher := !s.hasNoLocal || in.publisher == m.Publisher
+	return isSameMatch && isForPublisher && s.withheld == 0
 }
 
 // isOwn reports whether the session published m itself and has set No Local.

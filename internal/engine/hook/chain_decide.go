@@ -225,7 +225,8 @@ func (c *Chain) authOnSubscribe(ctx context.Context, t *table, s *Subscribe) (re
 		return refuseDenied(), false // the other filters are then decided one by one
 	}
 	if t.asksPlugins(&s.Client) {
-		if res, decided = c.askSubscribePlugins(ctx, t, s); !res.Allowed() || t.interests.Topics != AsksInterceptor {
+		res, decided = c.askSubscribePlugins(ctx, t, s)
+		if !res.Allowed() || t.interests.Topics != AsksInterceptor {
 			return res, decided
 		}
 	}

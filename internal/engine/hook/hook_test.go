@@ -245,12 +245,13 @@ func TestPermit(t *testing.T) {
 	}
 }
 
-func ptr[T any](v T) *T { return &v }
+//go:fix inline
+func ptr[T any](v T) *T { return new(v) }
 
 func TestRegisterModifiers(t *testing.T) {
 	m := &RegisterModifiers{
-		SubscriberID: &message.SessionID{Mountpoint: "mp", ClientID: "new"}, Username: ptr("bob"),
-		CleanStart: ptr(false), SessionExpiry: ptr(uint32(60)), MaxMessageSize: ptr(10), QueueType: ptr("lifo"),
+		SubscriberID: &message.SessionID{Mountpoint: "mp", ClientID: "new"}, Username: new("bob"),
+		CleanStart: new(false), SessionExpiry: new(uint32(60)), MaxMessageSize: new(10), QueueType: new("lifo"),
 	}
 	r := New(Options{})
 	attach(t, r, "p", &fake{register: func(*Register) (*RegisterModifiers, Result) { return m, Allow() }})
@@ -270,7 +271,7 @@ func TestRegisterModifiers(t *testing.T) {
 func TestModifiersOfOthersThanOKDoNotCount(t *testing.T) {
 	r := New(Options{})
 	attach(t, r, "p", &fake{publish: func(*Publish) (*PublishModifiers, Result) {
-		return &PublishModifiers{Topic: ptr("changed")}, Pass()
+		return &PublishModifiers{Topic: new("changed")}, Pass()
 	}})
 	attach(t, r, "permit", Permit{})
 	p := &Publish{Topic: "a"}
@@ -281,11 +282,11 @@ func TestModifiersOfOthersThanOKDoNotCount(t *testing.T) {
 
 func TestPublishModifiers(t *testing.T) {
 	m := &PublishModifiers{
-		Topic: ptr("t"), Payload: ptr([]byte("p")), QoS: ptr(byte(2)), Retain: ptr(true), Mountpoint: ptr("mp"),
-		Throttle: ptr(time.Second), MessageExpiry: ptr(uint32(9)), WillDelay: ptr(uint32(8)),
+		Topic: new("t"), Payload: new([]byte("p")), QoS: new(byte(2)), Retain: new(true), Mountpoint: new("mp"),
+		Throttle: ptr(time.Second), MessageExpiry: new(uint32(9)), WillDelay: new(uint32(8)),
 		PropertyModifiers: PropertyModifiers{
-			User: ptr([]message.UserProperty{{Name: "a", Value: "b"}}), ContentType: ptr("ct"), PayloadFormat: ptr(byte(1)),
-			ResponseTopic: ptr("r"), CorrelationData: ptr([]byte{1}),
+			User: new([]message.UserProperty{{Name: "a", Value: "b"}}), ContentType: new("ct"), PayloadFormat: new(byte(1)),
+			ResponseTopic: new("r"), CorrelationData: new([]byte{1}),
 		},
 	}
 	r := New(Options{})
@@ -309,7 +310,7 @@ func TestPublishModifiers(t *testing.T) {
 		t.Error("the shared properties were written to")
 	}
 
-	m = &PublishModifiers{PropertyModifiers: PropertyModifiers{Replace: true, ResponseTopic: ptr("r")}}
+	m = &PublishModifiers{PropertyModifiers: PropertyModifiers{Replace: true, ResponseTopic: new("r")}}
 	p = &Publish{Topic: "x", Properties: original}
 	r.Default().AuthOnPublish(t.Context(), p)
 	if d := cmp.Diff(&message.Properties{ResponseTopic: "r"}, p.Properties); d != "" {
@@ -407,22 +408,22 @@ func TestInvalidModifiersRefuse(t *testing.T) {
 			return &RegisterModifiers{SubscriberID: &message.SessionID{}}, Allow()
 		}}, "client_id is empty"},
 		{"register queue", fake{register: func(*Register) (*RegisterModifiers, Result) {
-			return &RegisterModifiers{QueueType: ptr("heap")}, Allow()
+			return &RegisterModifiers{QueueType: new("heap")}, Allow()
 		}}, "queue_type"},
 		{"register limit", fake{register: func(*Register) (*RegisterModifiers, Result) {
-			return &RegisterModifiers{MaxOfflineMessages: ptr(-2)}, Allow()
+			return &RegisterModifiers{MaxOfflineMessages: new(-2)}, Allow()
 		}}, "max_offline_messages"},
 		{"register user", fake{register: func(*Register) (*RegisterModifiers, Result) {
-			return &RegisterModifiers{Username: ptr("\xff")}, Allow()
+			return &RegisterModifiers{Username: new("\xff")}, Allow()
 		}}, "username"},
 		{"publish topic", fake{publish: func(*Publish) (*PublishModifiers, Result) {
-			return &PublishModifiers{Topic: ptr("a/#")}, Allow()
+			return &PublishModifiers{Topic: new("a/#")}, Allow()
 		}}, "topic"},
 		{"publish qos", fake{publish: func(*Publish) (*PublishModifiers, Result) {
-			return &PublishModifiers{QoS: ptr(byte(3))}, Allow()
+			return &PublishModifiers{QoS: new(byte(3))}, Allow()
 		}}, "qos is 3"},
 		{"publish format", fake{publish: func(*Publish) (*PublishModifiers, Result) {
-			return &PublishModifiers{PropertyModifiers: PropertyModifiers{PayloadFormat: ptr(byte(2))}}, Allow()
+			return &PublishModifiers{PropertyModifiers: PropertyModifiers{PayloadFormat: new(byte(2))}}, Allow()
 		}}, "payload_format_indicator"},
 		{"publish throttle", fake{publish: func(*Publish) (*PublishModifiers, Result) {
 			return &PublishModifiers{Throttle: ptr(-time.Second)}, Allow()
@@ -550,7 +551,7 @@ func TestMethodNeedsNoPlugin(t *testing.T) {
 func TestChangingHooks(t *testing.T) {
 	f := &fake{
 		deliver: func(d *Deliver) (*DeliverModifiers, Result) {
-			return &DeliverModifiers{Topic: ptr("new/" + d.Topic), Payload: ptr([]byte("new"))}, Allow()
+			return &DeliverModifiers{Topic: new("new/" + d.Topic), Payload: new([]byte("new"))}, Allow()
 		},
 		unsub: func(u *Unsubscribe) ([]string, Result) { return []string{"mine/" + u.Filters[0]}, Allow() },
 	}
@@ -565,7 +566,7 @@ func TestChangingHooks(t *testing.T) {
 	// What cannot be, or is refused, leaves message and filters as they are.
 	for _, bad := range []*fake{
 		{
-			deliver: func(*Deliver) (*DeliverModifiers, Result) { return &DeliverModifiers{Topic: ptr("+")}, Allow() },
+			deliver: func(*Deliver) (*DeliverModifiers, Result) { return &DeliverModifiers{Topic: new("+")}, Allow() },
 			unsub:   func(*Unsubscribe) ([]string, Result) { return []string{"a", "b#"}, Allow() },
 		},
 		{
@@ -623,10 +624,10 @@ func TestListenerChains(t *testing.T) {
 	allow := func(id byte) *fake {
 		return &fake{
 			register: func(*Register) (*RegisterModifiers, Result) {
-				return &RegisterModifiers{Username: ptr(string(id))}, Allow()
+				return &RegisterModifiers{Username: new(string(id))}, Allow()
 			},
 			publish: func(*Publish) (*PublishModifiers, Result) {
-				return &PublishModifiers{Mountpoint: ptr(string(id))}, Allow()
+				return &PublishModifiers{Mountpoint: new(string(id))}, Allow()
 			},
 		}
 	}

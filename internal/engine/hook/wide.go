@@ -62,7 +62,8 @@ func narrowFilter(sources []ReadRuleSource, client *Client, filter string) *narr
 		if err != nil {
 			return nil
 		}
-		if n.rules = append(n.rules, rules); rules == nil {
+		n.rules = append(n.rules, rules)
+		if rules == nil {
 			continue
 		}
 		n.allowsSome = n.allowsSome || rules.AllowsSome(client, "", filter)

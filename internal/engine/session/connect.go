@@ -145,7 +145,8 @@ func (c *conn) newRegisterHook(p *packet.Connect) *hook.Register {
 		Gone: func() bool { return netio.PeerClosed(c.NetConn()) }, Connect: p,
 	}
 	if c.listener.Identity != "" {
-		r.Client.Username, r.Client.HasUsername, r.HasCertifiedName = c.listener.Identity, true, true
+		r.Client.Username, r.Client.HasUsername = c.listener.Identity, true
+		r.HasCertifiedName = true
 	}
 	if x := c.auth; x != nil {
 		r.Method = x.method

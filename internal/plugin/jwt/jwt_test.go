@@ -13,6 +13,7 @@ import (
 	"encoding/json"
 	"encoding/pem"
 	"io/fs"
+	"maps"
 	"math/big"
 	"strings"
 	"sync"
@@ -184,9 +185,7 @@ func TestWrongTokens(t *testing.T) {
 	tomorrow, yesterday := time.Now().Add(24*time.Hour).Unix(), time.Now().Add(-24*time.Hour).Unix()
 	good := func(more map[string]any) map[string]any {
 		claims := map[string]any{"sub": "ann", "iss": "https://id.example.com", "aud": []string{"mqtt", "web"}}
-		for k, v := range more {
-			claims[k] = v
-		}
+		maps.Copy(claims, more)
 		return claims
 	}
 	signed := func(more map[string]any) string { return sign(t, "RS256", "", rsaKey, good(more)) }

@@ -7,6 +7,7 @@ import (
 	"crypto/rsa"
 	"encoding/base64"
 	"encoding/json"
+	"maps"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -24,9 +25,7 @@ func withMembers(jwk, members string) string { return "{" + members + "," + jwk[
 func signWithHeader(t *testing.T, header map[string]any) string {
 	t.Helper()
 	token := jwtlib.NewWithClaims(jwtlib.SigningMethodHS256, jwtlib.MapClaims{"sub": "ann"})
-	for name, value := range header {
-		token.Header[name] = value
-	}
+	maps.Copy(token.Header, header)
 	text, err := token.SignedString([]byte(secret))
 	if err != nil {
 		t.Fatal(err)

@@ -177,8 +177,7 @@ func explainTransportError(ctx context.Context, e *endpoint, err error) *fault {
 	case errors.As(err, &record):
 		return &fault{isDown: true, text: "the endpoint does not use TLS: use http:// in its URL, or another port"}
 	}
-	var op *net.OpError
-	if errors.As(err, &op) { // without the ports, which differ each time
+	if op, ok := errors.AsType[*net.OpError](err); ok { // without the ports, which differ each time
 		err = fmt.Errorf("%s: %w", op.Op, op.Err)
 	}
 	return &fault{isDown: true, text: "the endpoint cannot be reached: " + err.Error() + "; check that it is running and that its URL is correct"}

@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -118,9 +119,7 @@ func TestTornWrite(t *testing.T) {
 		}
 		for what, rest := range map[string][]byte{"nothing": nil, "zeros": make([]byte, last-cut), "former content": former[min(cut, len(former)):]} {
 			im := image{}
-			for n, b := range whole {
-				im[n] = b
-			}
+			maps.Copy(im, whole)
 			im[syncedFile] = synced[stored]
 			im[name] = append(slices.Clone(whole[name][:cut]), rest...)
 			if err := checkTorn(im.write(t, "log"), uint64(stored)); err != nil {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -193,10 +194,8 @@ func (c *client) refused(reasons ...packet.Reason) {
 
 func (c *client) oneOf(got packet.Reason, reasons ...packet.Reason) {
 	c.t.Helper()
-	for _, r := range reasons {
-		if r == got {
-			return
-		}
+	if slices.Contains(reasons, got) {
+		return
 	}
 	if len(reasons) > 0 || !got.Failed() {
 		c.t.Fatalf("reason %v (0x%02X), want %v", got, byte(got), reasons)

@@ -101,8 +101,7 @@ func (r *contender) contend(group int) {
 		node := r.rng.IntN(len(r.w.c.Nodes))
 		op := r.l.call(id, r.number, connecting{conn: conn, node: node + 1, clean: cl.CleanStart || !cl.Durable, durable: cl.Durable})
 		there, err := cl.Connect(r.w.c.Nodes[node])
-		var unreachable *net.OpError
-		if errors.As(err, &unreachable) {
+		if _, ok := errors.AsType[*net.OpError](err); ok {
 			r.l.retract(id, op)
 		}
 		if err != nil {

@@ -14,7 +14,7 @@ import (
 func newPool(members string, room int) *Pool {
 	p := &Pool{Self: 1}
 	var list []Member
-	for _, id := range strings.Split(members, "") {
+	for id := range strings.SplitSeq(members, "") {
 		list = append(list, Member{ClientID: id, Node: 1 + message.NodeID(fields.Flag(id < "a")), IsOnline: id != "x"})
 	}
 	for _, w := range p.Replace(list) {

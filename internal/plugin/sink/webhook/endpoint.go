@@ -109,7 +109,7 @@ func isReserved(name string) bool {
 
 func parseKeys(text string) ([][]byte, error) {
 	var keys [][]byte
-	for _, secret := range strings.Fields(text) {
+	for secret := range strings.FieldsSeq(text) {
 		key, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(secret, secretPrefix))
 		if err != nil || len(key) < minKeySize {
 			return nil, fmt.Errorf(`must be %s followed by at least %d random bytes in Base64, as from: echo "%[1]s$(openssl rand -base64 32)"`,

@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"mime"
 	"net/http"
 	"net/url"
@@ -35,9 +36,7 @@ func (e *endpoint) encodeJob(job *sink.Job, now time.Time) (http.Header, []byte,
 	if err != nil {
 		return nil, nil, err
 	}
-	for name, values := range e.header {
-		header[name] = values
-	}
+	maps.Copy(header, e.header)
 	timestamp := strconv.FormatInt(now.Unix(), 10)
 	header.Set("Webhook-Id", job.ID)
 	header.Set("Webhook-Timestamp", timestamp)
