@@ -23,7 +23,8 @@ func oidcSettings() []Setting {
 			Key: "oidc.scopes", Form: list, Default: "openid, profile",
 			Doc: "The scopes that a sign-in asks for. Some providers send the groups only with `groups`, and renew tokens only with `offline_access`.",
 		},
-		{Key: "oidc.name_claim", Default: "preferred_username", Doc: "The claim that names an account in the audit log. A token without it is named by the claim sub."},
+		{Key: "oidc.name_claim", Default: "preferred_username", Doc: "The claim that names an account in the audit log. " +
+			"A token without it is named by the claim sub."},
 		{Key: "oidc.role_claim", Default: "groups", Doc: "The claim whose values grant roles. It may be a path, such as `realm_access.roles`."},
 		{Key: "oidc.admins", Form: list, Doc: "The values of oidc.role_claim that grant the role admin."},
 		{Key: "oidc.operators", Form: list, Doc: "The values of oidc.role_claim that grant the role operator."},

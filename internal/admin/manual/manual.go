@@ -60,7 +60,7 @@ func Open(ref Reference) (*Document, error) {
 		return nil, fmt.Errorf("the manual has no page %q", ref.Page)
 	}
 	d := &Document{source: source, file: file}
-	for block := parser.New(parser.WithExtensions(extension.TableParser)).Parse(source).FirstChild(); block != nil; block = block.NextSibling() {
+	for block := parser.New(parser.WithExtensions(extension.NewTableParser())).Parse(source).FirstChild(); block != nil; block = block.NextSibling() {
 		if block.Kind() != ast.KindHTMLBlock { // a comment for tests and generators
 			d.Blocks = append(d.Blocks, block)
 		}

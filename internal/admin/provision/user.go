@@ -76,7 +76,9 @@ func (s *Service) putUser(ctx context.Context, r *pb.AddUserRequest, isNew bool)
 }
 
 // putPassword keeps the client id pattern and the quotas of the user that r leaves empty.
-func (s *Service) putPassword(ctx context.Context, r *pb.AddUserRequest, password string, isNew bool, newHash func() (string, error)) (*pb.ChangeReport, error) {
+func (s *Service) putPassword(
+	ctx context.Context, r *pb.AddUserRequest, password string, isNew bool, newHash func() (string, error),
+) (*pb.ChangeReport, error) {
 	name, clientID := r.GetName(), r.GetClientId()
 	if err := cmp.Or(checkName(name), checkIDPattern(clientID)); err != nil {
 		return nil, invalidArgument(err)

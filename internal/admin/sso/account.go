@@ -61,7 +61,7 @@ func (p *Provider) verifyToken(ctx context.Context, token string) (_ Account, no
 		err = t.Claims(&claims)
 	}
 	if err != nil {
-		return Account{}, "", fmt.Errorf("the token is not a valid one of %s: %.200s", p.cfg.Issuer, err)
+		return Account{}, "", fmt.Errorf("the token is not a valid one of %s: %.200s", p.cfg.Issuer, err.Error())
 	}
 	if err := p.checkAudience(t); err != nil {
 		return Account{}, "", err

@@ -58,7 +58,8 @@ func (p Provider) newClient() (*http.Client, error) {
 	if err != nil {
 		return nil, fmt.Errorf("loading the CA of the identity provider: %w", err)
 	}
-	return &http.Client{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: secured, DisableKeepAlives: true}, Timeout: requestTimeout}, nil
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: secured, DisableKeepAlives: true}
+	return &http.Client{Transport: transport, Timeout: requestTimeout}, nil
 }
 
 func (p Provider) newOAuthConfig(endpoint oauth2.Endpoint) *oauth2.Config {

@@ -245,9 +245,6 @@ func TestPermit(t *testing.T) {
 	}
 }
 
-//go:fix inline
-func ptr[T any](v T) *T { return new(v) }
-
 func TestRegisterModifiers(t *testing.T) {
 	m := &RegisterModifiers{
 		SubscriberID: &message.SessionID{Mountpoint: "mp", ClientID: "new"}, Username: new("bob"),
@@ -283,7 +280,7 @@ func TestModifiersOfOthersThanOKDoNotCount(t *testing.T) {
 func TestPublishModifiers(t *testing.T) {
 	m := &PublishModifiers{
 		Topic: new("t"), Payload: new([]byte("p")), QoS: new(byte(2)), Retain: new(true), Mountpoint: new("mp"),
-		Throttle: ptr(time.Second), MessageExpiry: new(uint32(9)), WillDelay: new(uint32(8)),
+		Throttle: new(time.Second), MessageExpiry: new(uint32(9)), WillDelay: new(uint32(8)),
 		PropertyModifiers: PropertyModifiers{
 			User: new([]message.UserProperty{{Name: "a", Value: "b"}}), ContentType: new("ct"), PayloadFormat: new(byte(1)),
 			ResponseTopic: new("r"), CorrelationData: new([]byte{1}),
@@ -426,7 +423,7 @@ func TestInvalidModifiersRefuse(t *testing.T) {
 			return &PublishModifiers{PropertyModifiers: PropertyModifiers{PayloadFormat: new(byte(2))}}, Allow()
 		}}, "payload_format_indicator"},
 		{"publish throttle", fake{publish: func(*Publish) (*PublishModifiers, Result) {
-			return &PublishModifiers{Throttle: ptr(-time.Second)}, Allow()
+			return &PublishModifiers{Throttle: new(-time.Second)}, Allow()
 		}}, "throttle"},
 		{"subscribe count", fake{subs: func(*Subscribe) (*SubscribeModifiers, Result) {
 			return &SubscribeModifiers{}, Allow()

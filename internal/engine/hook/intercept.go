@@ -13,7 +13,8 @@ import (
 // that allows an operation ends the chain, allow_anonymous skips the chain, and no hook reports the end of each connection.
 
 // Interceptor is called before all other plugins, whatever allow_anonymous and the listener's choice of plugins say. Bans, deny
-// rules, and the passwords and rules of stored users still apply. Its methods may wait. A Registry has at most one, which is attached before the first client connects.
+// rules, and the passwords and rules of stored users still apply. Its methods may wait. A Registry has at most one,
+// which is attached before the first client connects.
 type Interceptor interface {
 	ConnectInterceptor
 	TopicInterceptor

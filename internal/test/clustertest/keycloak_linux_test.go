@@ -154,7 +154,7 @@ func (l *signOnLab) open(address, part string) {
 func (l *signOnLab) newCommand(address, line string, env ...string) *exec.Cmd {
 	args := append([]string{"--address", address, "--server-name=localhost", "--cacert=" + filepath.Join(l.home, "ca.crt")}, strings.Fields(line)...)
 	cmd := exec.CommandContext(l.t.Context(), filepath.Join(bin(), "mqadmin"), args...)
-	cmd.Env = append(env, "HOME="+l.home)
+	cmd.Env = append([]string{"HOME=" + l.home}, env...)
 	return cmd
 }
 
@@ -234,9 +234,11 @@ func TestSystemKeycloak(t *testing.T) {
 		t.Fatalf("a stream has ended although its token was renewed; %d of the command line", len(streamed))
 	}
 
-	submitForm(t, b, strings.TrimPrefix(second, "http://127.0.0.1:")+"users", browser.Type("#new-user", "dev"), browser.Type("[type=password]", "secret"+browser.Enter))
+	submitForm(t, b, strings.TrimPrefix(second, "http://127.0.0.1:")+"users",
+		browser.Type("#new-user", "dev"), browser.Type("[type=password]", "secret"+browser.Enter))
 	l.expectOutput(l.newCommand(l.listeners[1], "ban add user=guest"), "")
-	if audit := l.nodes[1].Admin(t.Context(), "audit", "show", "--caller", "ann", "-o", "json").Stdout; !strings.Contains(audit, "AddUser") || !strings.Contains(audit, "AddBan") {
+	audit := l.nodes[1].Admin(t.Context(), "audit", "show", "--caller", "ann", "-o", "json").Stdout
+	if !strings.Contains(audit, "AddUser") || !strings.Contains(audit, "AddBan") {
 		t.Errorf("the audit log does not name ann for both changes:\n%s", audit)
 	}
 
