@@ -64,7 +64,7 @@ func TestPluginsAreTurnedUnderLoad(t *testing.T) {
 				t.Fatalf("%s on: %v, %v", p.name, changed, err)
 			}
 			c := dialClient(t, "tcp", address)
-			if r := c.connect(5, "new", p.user, p.password); r != 0 {
+			if r := c.connect(5, p.name, p.user, p.password); r != 0 {
 				t.Fatalf("%s on, round %d: %v", p.name, i, r)
 			}
 			if r := c.publish(p.topic); r.Failed() {

@@ -155,6 +155,9 @@ func TestExamplesWork(t *testing.T) {
 		for i, w := range words {
 			words[i] = strings.Trim(w, "'")
 		}
+		if words[1] == "login" || words[1] == "logout" { // they need an identity provider; see sign_on_test.go in package broker
+			continue
+		}
 		if words[1] == "bench" { // it would run for minutes, so it gets only as far as its first connection
 			if code, trace := traceCalls(t, strings.Join(words[1:], " ")); code != command.ExitUnreachable {
 				t.Errorf("%s: exit %d: %s", line, code, trace)

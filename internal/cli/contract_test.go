@@ -83,6 +83,7 @@ func completeCases(t *testing.T) []contractCase {
 		case !cmd.Runnable() || command.IsGroup(cmd) || cmd.Name() == "help" || hasCase[cmd]:
 		case command.SameAs(cmd) != "": // TestSpellingsAreEqual compares it with its original
 		case pathOf(cmd) == "group work": // its output is that of another program; see TestGroupWork in test/workers
+		case pathOf(cmd) == "login", pathOf(cmd) == "logout": // they need an identity provider; see sign_on_test.go in package broker
 		case pathOf(cmd) == "bench": // it does not use the admin API; see bench_test.go in test/clustertest
 		case cmd.Flag("dry-run") != nil:
 			t.Errorf(howToAddCase, pathOf(cmd))

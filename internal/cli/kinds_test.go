@@ -56,7 +56,7 @@ func TestEveryKindSurvives(t *testing.T) {
 		}
 	}
 	notes := regexp.MustCompile(`(?m)^warning: .*\n`) // run returns stderr too
-	export := func(n *realNode) string { return notes.ReplaceAllString(run(t, n, "export"), "") }
+	export := func(n *realNode) string { return notes.ReplaceAllString(run(t, n, "export", "--include-secrets"), "") }
 	want := export(source)
 	expectAll := func(after string, n *realNode) {
 		t.Helper()

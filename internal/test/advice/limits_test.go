@@ -46,7 +46,7 @@ func listConsumerRows() []row {
 
 func (s *site) newMeter(i int) *simulation.Client {
 	cl := s.newClient(fmt.Sprint("meter", i))
-	cl.User = "ann"
+	cl.User, cl.Password = "ann", "yes" // the input of every command
 	return cl
 }
 

@@ -45,7 +45,8 @@ func expectRefusedID(t *testing.T, n *clustertest.Node, user, id string) {
 }
 
 const accessManifest = `
-users: [{name: ann, client_id: ann-*, password_hash: $7$101$c2FsdHNhbHRzYWx0$c2l4dGVlbiBieXRlcyBvciBtb3Jl}]
+users: [{name: ann, client_id: ann-*,
+  password_hash: "$7$101$c2FsdHNhbHRzYWx0$Hd71hnNoKcARd6Fkl1rUE+opfs3V78ZJB2AgXXC1kaKQiWfi5S5qX7D1mY5b+bIzvyidWMnS8VA+YAsAygq9EA=="}]
 rules: [{user: ann, topic: +/secret, access: deny}]
 settings: {reserve_sessions: "on"}
 `

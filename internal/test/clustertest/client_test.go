@@ -43,7 +43,7 @@ type who struct {
 	// or an expiry.
 	Durable bool
 	Will    *will
-	// User name of an MQTT 5 client, if not "".
+	// User name of an MQTT 5 client, if not "". Its password is "secret".
 	User string
 }
 
@@ -160,6 +160,7 @@ func (c *client) connect5(ctx context.Context) error {
 		cp.Properties.SessionExpiryInterval = &expiry
 	}
 	cp.Username, cp.UsernameFlag = c.User, c.User != ""
+	cp.Password, cp.PasswordFlag = []byte("secret"), c.User != ""
 	if w := c.Will; w != nil {
 		cp.WillMessage = &paho.WillMessage{Topic: w.Topic, Payload: []byte(w.Payload), QoS: w.QoS, Retain: w.Retain}
 	}

@@ -68,7 +68,7 @@ func TestQuotasCountTheWholeCluster(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		q.expectOverQuota(third, b)
 		q.expectAdmitted(second, b)
-	}, "user_quota.max_connections", "2", "user_quota.max_sessions", "3")
+	}, "user_quota.max_connections", "2", "user_quota.max_sessions", "3", "reserve_sessions", "off")
 }
 
 func TestQuotaHoldsForConcurrentClients(t *testing.T) {
