@@ -46,8 +46,10 @@ type CreateApiKeyRequest struct {
 	// If true, nothing is changed, and the response reports what would be done.
 	DryRun bool `protobuf:"varint,7,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	// Names of the groups whose jobs a key with the role worker may take. That role needs at least
-	// one, and the other roles allow none.
-	Groups        []string `protobuf:"bytes,8,rep,name=groups,proto3" json:"groups,omitempty"`
+	// one group or topic, and the other roles allow none.
+	Groups []string `protobuf:"bytes,8,rep,name=groups,proto3" json:"groups,omitempty"`
+	// Topic filters to which a key with the role worker may publish jobs.
+	Topics        []string `protobuf:"bytes,9,rep,name=topics,proto3" json:"topics,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -134,6 +136,13 @@ func (x *CreateApiKeyRequest) GetDryRun() bool {
 func (x *CreateApiKeyRequest) GetGroups() []string {
 	if x != nil {
 		return x.Groups
+	}
+	return nil
+}
+
+func (x *CreateApiKeyRequest) GetTopics() []string {
+	if x != nil {
+		return x.Topics
 	}
 	return nil
 }
@@ -226,7 +235,9 @@ type ApiKey struct {
 	// Name of the key; empty if it has none.
 	Name string `protobuf:"bytes,8,opt,name=name,proto3" json:"name,omitempty"`
 	// Names of the groups whose jobs a key with the role worker may take.
-	Groups        []string `protobuf:"bytes,9,rep,name=groups,proto3" json:"groups,omitempty"`
+	Groups []string `protobuf:"bytes,9,rep,name=groups,proto3" json:"groups,omitempty"`
+	// Topic filters to which a key with the role worker may publish jobs.
+	Topics        []string `protobuf:"bytes,10,rep,name=topics,proto3" json:"topics,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -320,6 +331,13 @@ func (x *ApiKey) GetName() string {
 func (x *ApiKey) GetGroups() []string {
 	if x != nil {
 		return x.Groups
+	}
+	return nil
+}
+
+func (x *ApiKey) GetTopics() []string {
+	if x != nil {
+		return x.Topics
 	}
 	return nil
 }
@@ -541,7 +559,7 @@ var File_mqadmin_v1_api_key_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_api_key_proto_rawDesc = "" +
 	"\n" +
 	"\x18mqadmin/v1/api_key.proto\x12\n" +
-	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\"\x9d\x02\n" +
+	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\"\xbb\x02\n" +
 	"\x13CreateApiKeyRequest\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x19\n" +
 	"\bkey_role\x18\x02 \x01(\tR\akeyRole\x129\n" +
@@ -552,11 +570,12 @@ const file_mqadmin_v1_api_key_proto_rawDesc = "" +
 	"\n" +
 	"expires_in\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\texpiresIn\x12\x17\n" +
 	"\adry_run\x18\a \x01(\bR\x06dryRun\x12\x16\n" +
-	"\x06groups\x18\b \x03(\tR\x06groups\"\x85\x01\n" +
+	"\x06groups\x18\b \x03(\tR\x06groups\x12\x1c\n" +
+	"\x06topics\x18\t \x03(\tB\x04\xe8\xc1\x18\x06R\x06topics\"\x85\x01\n" +
 	"\x14CreateApiKeyResponse\x12\x1b\n" +
 	"\x06secret\x18\x01 \x01(\tB\x03\x80\x01\x01R\x06secret\x12$\n" +
 	"\x03key\x18\x02 \x01(\v2\x12.mqadmin.v1.ApiKeyR\x03key\x12*\n" +
-	"\x06effect\x18\x03 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\xa4\x02\n" +
+	"\x06effect\x18\x03 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\xbc\x02\n" +
 	"\x06ApiKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x19\n" +
@@ -569,7 +588,9 @@ const file_mqadmin_v1_api_key_proto_rawDesc = "" +
 	"\n" +
 	"created_by\x18\a \x01(\tR\tcreatedBy\x12\x12\n" +
 	"\x04name\x18\b \x01(\tR\x04name\x12\x16\n" +
-	"\x06groups\x18\t \x03(\tR\x06groups\"[\n" +
+	"\x06groups\x18\t \x03(\tR\x06groups\x12\x16\n" +
+	"\x06topics\x18\n" +
+	" \x03(\tR\x06topics\"[\n" +
 	"\x13DeleteApiKeyRequest\x12\x15\n" +
 	"\x03key\x18\x01 \x01(\tB\x03\x80\x01\x01R\x03key\x12\x14\n" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x17\n" +

@@ -1235,10 +1235,12 @@ type GroupJob struct {
 	// When a retrying job gets its next attempt.
 	DueAt *timestamppb.Timestamp `protobuf:"bytes,19,opt,name=due_at,json=dueAt,proto3" json:"due_at,omitempty"`
 	// What the broker knows about the last delivery of a dead letter. With failed, the job reached no
-	// worker, failed, was taken back by an operator, or its receipt was never confirmed. With completed,
+	// worker, failed, or was taken back by an operator. With completed,
 	// the worker completed the QoS 2 exchange on a later connection, so it has done the job unless it was
 	// restarted in between. With unknown, the work may have been done.
-	Outcome       string `protobuf:"bytes,20,opt,name=outcome,proto3" json:"outcome,omitempty"`
+	Outcome string `protobuf:"bytes,20,opt,name=outcome,proto3" json:"outcome,omitempty"`
+	// The ID under which workers get the job, and with which FindJob finds it.
+	JobId         string `protobuf:"bytes,21,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1409,6 +1411,13 @@ func (x *GroupJob) GetDueAt() *timestamppb.Timestamp {
 func (x *GroupJob) GetOutcome() string {
 	if x != nil {
 		return x.Outcome
+	}
+	return ""
+}
+
+func (x *GroupJob) GetJobId() string {
+	if x != nil {
+		return x.JobId
 	}
 	return ""
 }
@@ -3528,6 +3537,279 @@ func (x *ReleaseJobsResponse) GetFailures() []*NodeFailure {
 	return nil
 }
 
+// FindJobRequest names a job.
+type FindJobRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ID that the producer and the workers know, in 32 hexadecimal digits.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// Searches only the groups with this name, and the delayed messages.
+	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	// If true, the call covers only this node. Nodes set this field when they call each other.
+	LocalOnly     bool `protobuf:"varint,3,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindJobRequest) Reset() {
+	*x = FindJobRequest{}
+	mi := &file_mqadmin_v1_group_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindJobRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindJobRequest) ProtoMessage() {}
+
+func (x *FindJobRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_group_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindJobRequest.ProtoReflect.Descriptor instead.
+func (*FindJobRequest) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *FindJobRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *FindJobRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *FindJobRequest) GetLocalOnly() bool {
+	if x != nil {
+		return x.LocalOnly
+	}
+	return false
+}
+
+// FindJobResponse has the places of a job.
+type FindJobResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The places, ordered by group.
+	Places []*JobPlace `protobuf:"bytes,1,rep,name=places,proto3" json:"places,omitempty"`
+	// Nodes that were not searched, or not completely.
+	Failures      []*NodeFailure `protobuf:"bytes,2,rep,name=failures,proto3" json:"failures,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindJobResponse) Reset() {
+	*x = FindJobResponse{}
+	mi := &file_mqadmin_v1_group_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindJobResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindJobResponse) ProtoMessage() {}
+
+func (x *FindJobResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_group_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindJobResponse.ProtoReflect.Descriptor instead.
+func (*FindJobResponse) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *FindJobResponse) GetPlaces() []*JobPlace {
+	if x != nil {
+		return x.Places
+	}
+	return nil
+}
+
+func (x *FindJobResponse) GetFailures() []*NodeFailure {
+	if x != nil {
+		return x.Failures
+	}
+	return nil
+}
+
+// JobPlace describes a job where it is at present.
+type JobPlace struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// One of delayed, waiting, with_worker, retrying, dead_letter and history.
+	State string `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
+	// Name of the group. It is empty for a delayed message.
+	Group string `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
+	// Topic filter of the group.
+	GroupTopic string `protobuf:"bytes,3,opt,name=group_topic,json=groupTopic,proto3" json:"group_topic,omitempty"`
+	// Mountpoint of the group.
+	Mountpoint string `protobuf:"bytes,4,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
+	// The node that has the job.
+	Node string `protobuf:"bytes,5,opt,name=node,proto3" json:"node,omitempty"`
+	// The ID of the job. It differs from that of the request for a copy from a history.
+	JobId string `protobuf:"bytes,6,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	// Topic to which the message was published.
+	Topic string `protobuf:"bytes,7,opt,name=topic,proto3" json:"topic,omitempty"`
+	// Number of failed attempts.
+	Attempts uint32 `protobuf:"varint,8,opt,name=attempts,proto3" json:"attempts,omitempty"`
+	// Client id of the worker that has the job, or that had the dead letter last.
+	Member string `protobuf:"bytes,9,opt,name=member,proto3" json:"member,omitempty"`
+	// When a job that is delayed or retrying is due.
+	DueAt *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=due_at,json=dueAt,proto3" json:"due_at,omitempty"`
+	// The id with which the calls about dead letters select this one.
+	DeadLetterId string `protobuf:"bytes,11,opt,name=dead_letter_id,json=deadLetterId,proto3" json:"dead_letter_id,omitempty"`
+	// Why the job has become a dead letter.
+	Reason string `protobuf:"bytes,12,opt,name=reason,proto3" json:"reason,omitempty"`
+	// The error of the dead letter's last attempt.
+	Error         string `protobuf:"bytes,13,opt,name=error,proto3" json:"error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobPlace) Reset() {
+	*x = JobPlace{}
+	mi := &file_mqadmin_v1_group_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobPlace) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobPlace) ProtoMessage() {}
+
+func (x *JobPlace) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_group_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobPlace.ProtoReflect.Descriptor instead.
+func (*JobPlace) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{34}
+}
+
+func (x *JobPlace) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *JobPlace) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *JobPlace) GetGroupTopic() string {
+	if x != nil {
+		return x.GroupTopic
+	}
+	return ""
+}
+
+func (x *JobPlace) GetMountpoint() string {
+	if x != nil {
+		return x.Mountpoint
+	}
+	return ""
+}
+
+func (x *JobPlace) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *JobPlace) GetJobId() string {
+	if x != nil {
+		return x.JobId
+	}
+	return ""
+}
+
+func (x *JobPlace) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *JobPlace) GetAttempts() uint32 {
+	if x != nil {
+		return x.Attempts
+	}
+	return 0
+}
+
+func (x *JobPlace) GetMember() string {
+	if x != nil {
+		return x.Member
+	}
+	return ""
+}
+
+func (x *JobPlace) GetDueAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.DueAt
+	}
+	return nil
+}
+
+func (x *JobPlace) GetDeadLetterId() string {
+	if x != nil {
+		return x.DeadLetterId
+	}
+	return ""
+}
+
+func (x *JobPlace) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *JobPlace) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
 var File_mqadmin_v1_group_proto protoreflect.FileDescriptor
 
 const file_mqadmin_v1_group_proto_rawDesc = "" +
@@ -3680,7 +3962,7 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	" \x01(\rH\x00R\x03qos\x88\x01\x01\x12#\n" +
 	"\ris_publishing\x18\v \x01(\bR\fisPublishing\x12\x14\n" +
 	"\x05error\x18\f \x01(\tR\x05errorB\x06\n" +
-	"\x04_qos\"\xb6\x05\n" +
+	"\x04_qos\"\xcd\x05\n" +
 	"\bGroupJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x14\n" +
@@ -3709,7 +3991,8 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"mountpoint\x12\x14\n" +
 	"\x05error\x18\x12 \x01(\tR\x05error\x121\n" +
 	"\x06due_at\x18\x13 \x01(\v2\x1a.google.protobuf.TimestampR\x05dueAt\x12\x18\n" +
-	"\aoutcome\x18\x14 \x01(\tR\aoutcome\"\x92\x01\n" +
+	"\aoutcome\x18\x14 \x01(\tR\aoutcome\x12\x15\n" +
+	"\x06job_id\x18\x15 \x01(\tR\x05jobId\"\x92\x01\n" +
 	"\vGroupSample\x12\x1f\n" +
 	"\vage_seconds\x18\x01 \x01(\rR\n" +
 	"ageSeconds\x12\x17\n" +
@@ -3925,7 +4208,33 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"local_only\x18\x06 \x01(\bR\tlocalOnly\"v\n" +
 	"\x13ReleaseJobsResponse\x12*\n" +
 	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\x123\n" +
-	"\bfailures\x18\x02 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures2\x80\r\n" +
+	"\bfailures\x18\x02 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"S\n" +
+	"\x0eFindJobRequest\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1d\n" +
+	"\n" +
+	"local_only\x18\x03 \x01(\bR\tlocalOnly\"t\n" +
+	"\x0fFindJobResponse\x12,\n" +
+	"\x06places\x18\x01 \x03(\v2\x14.mqadmin.v1.JobPlaceR\x06places\x123\n" +
+	"\bfailures\x18\x02 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\xf8\x02\n" +
+	"\bJobPlace\x12\x14\n" +
+	"\x05state\x18\x01 \x01(\tR\x05state\x12\x14\n" +
+	"\x05group\x18\x02 \x01(\tR\x05group\x12\x1f\n" +
+	"\vgroup_topic\x18\x03 \x01(\tR\n" +
+	"groupTopic\x12\x1e\n" +
+	"\n" +
+	"mountpoint\x18\x04 \x01(\tR\n" +
+	"mountpoint\x12\x12\n" +
+	"\x04node\x18\x05 \x01(\tR\x04node\x12\x15\n" +
+	"\x06job_id\x18\x06 \x01(\tR\x05jobId\x12\x14\n" +
+	"\x05topic\x18\a \x01(\tR\x05topic\x12\x1a\n" +
+	"\battempts\x18\b \x01(\rR\battempts\x12\x16\n" +
+	"\x06member\x18\t \x01(\tR\x06member\x121\n" +
+	"\x06due_at\x18\n" +
+	" \x01(\v2\x1a.google.protobuf.TimestampR\x05dueAt\x12$\n" +
+	"\x0edead_letter_id\x18\v \x01(\tR\fdeadLetterId\x12\x16\n" +
+	"\x06reason\x18\f \x01(\tR\x06reason\x12\x19\n" +
+	"\x05error\x18\r \x01(\tB\x03\x80\x01\x01R\x05error2\xdc\r\n" +
 	"\fGroupService\x12`\n" +
 	"\n" +
 	"ShowGroups\x12\x1d.mqadmin.v1.ShowGroupsRequest\x1a\x1e.mqadmin.v1.ShowGroupsResponse\"\x13\xc8\xc1\x18\x01\xd2\xc1\x18\vGET /groups\x12m\n" +
@@ -3937,7 +4246,8 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"PurgeGroup\x12\x1d.mqadmin.v1.PurgeGroupRequest\x1a\x1e.mqadmin.v1.PurgeGroupResponse\"\"\xc8\xc1\x18\x02\xd2\xc1\x18\x1aDELETE /groups/{name}/jobs\x12l\n" +
 	"\bMoveJobs\x12\x1b.mqadmin.v1.MoveJobsRequest\x1a\x1c.mqadmin.v1.MoveJobsResponse\"%\xc8\xc1\x18\x02\xd2\xc1\x18\x1dPOST /groups/{name}/jobs/move\x12{\n" +
 	"\vCopyHistory\x12\x1e.mqadmin.v1.CopyHistoryRequest\x1a\x1f.mqadmin.v1.CopyHistoryResponse\")\xc8\xc1\x18\x02\xd2\xc1\x18!POST /groups/{name}/messages/copy0\x01\x12s\n" +
-	"\vReadHistory\x12\x1e.mqadmin.v1.ReadHistoryRequest\x1a\x1f.mqadmin.v1.ReadHistoryResponse\"#\xc8\xc1\x18\x01\xd2\xc1\x18\x1bGET /groups/{name}/messages\x12x\n" +
+	"\vReadHistory\x12\x1e.mqadmin.v1.ReadHistoryRequest\x1a\x1f.mqadmin.v1.ReadHistoryResponse\"#\xc8\xc1\x18\x01\xd2\xc1\x18\x1bGET /groups/{name}/messages\x12Z\n" +
+	"\aFindJob\x12\x1a.mqadmin.v1.FindJobRequest\x1a\x1b.mqadmin.v1.FindJobResponse\"\x16\xc8\xc1\x18\x01\xd2\xc1\x18\x0eGET /jobs/{id}\x12x\n" +
 	"\vReleaseJobs\x12\x1e.mqadmin.v1.ReleaseJobsRequest\x1a\x1f.mqadmin.v1.ReleaseJobsResponse\"(\xc8\xc1\x18\x02\xd2\xc1\x18 POST /groups/{name}/jobs/release\x12{\n" +
 	"\x11SearchDeadLetters\x12$.mqadmin.v1.SearchDeadLettersRequest\x1a%.mqadmin.v1.SearchDeadLettersResponse\"\x19\xc8\xc1\x18\x01\xd2\xc1\x18\x11GET /dead-letters\x12\x83\x01\n" +
 	"\x0fShowDeadLetters\x12\".mqadmin.v1.ShowDeadLettersRequest\x1a#.mqadmin.v1.ShowDeadLettersResponse\"'\xc8\xc1\x18\x01\xd2\xc1\x18\x1fGET /groups/{name}/dead-letters\x12\x91\x01\n" +
@@ -3956,7 +4266,7 @@ func file_mqadmin_v1_group_proto_rawDescGZIP() []byte {
 	return file_mqadmin_v1_group_proto_rawDescData
 }
 
-var file_mqadmin_v1_group_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
+var file_mqadmin_v1_group_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
 var file_mqadmin_v1_group_proto_goTypes = []any{
 	(*GroupSettings)(nil),             // 0: mqadmin.v1.GroupSettings
 	(*Group)(nil),                     // 1: mqadmin.v1.Group
@@ -3990,25 +4300,28 @@ var file_mqadmin_v1_group_proto_goTypes = []any{
 	(*MoveJobsResponse)(nil),          // 29: mqadmin.v1.MoveJobsResponse
 	(*ReleaseJobsRequest)(nil),        // 30: mqadmin.v1.ReleaseJobsRequest
 	(*ReleaseJobsResponse)(nil),       // 31: mqadmin.v1.ReleaseJobsResponse
-	(*durationpb.Duration)(nil),       // 32: google.protobuf.Duration
-	(*HistoryGap)(nil),                // 33: mqadmin.v1.HistoryGap
-	(*Step)(nil),                      // 34: mqadmin.v1.Step
-	(*Wait)(nil),                      // 35: mqadmin.v1.Wait
-	(*timestamppb.Timestamp)(nil),     // 36: google.protobuf.Timestamp
-	(*MessageProperties)(nil),         // 37: mqadmin.v1.MessageProperties
-	(*NodeFailure)(nil),               // 38: mqadmin.v1.NodeFailure
-	(*Effect)(nil),                    // 39: mqadmin.v1.Effect
-	(*CopyHistoryRequest)(nil),        // 40: mqadmin.v1.CopyHistoryRequest
-	(*ReadHistoryRequest)(nil),        // 41: mqadmin.v1.ReadHistoryRequest
-	(*CopyHistoryResponse)(nil),       // 42: mqadmin.v1.CopyHistoryResponse
-	(*ReadHistoryResponse)(nil),       // 43: mqadmin.v1.ReadHistoryResponse
+	(*FindJobRequest)(nil),            // 32: mqadmin.v1.FindJobRequest
+	(*FindJobResponse)(nil),           // 33: mqadmin.v1.FindJobResponse
+	(*JobPlace)(nil),                  // 34: mqadmin.v1.JobPlace
+	(*durationpb.Duration)(nil),       // 35: google.protobuf.Duration
+	(*HistoryGap)(nil),                // 36: mqadmin.v1.HistoryGap
+	(*Step)(nil),                      // 37: mqadmin.v1.Step
+	(*Wait)(nil),                      // 38: mqadmin.v1.Wait
+	(*timestamppb.Timestamp)(nil),     // 39: google.protobuf.Timestamp
+	(*MessageProperties)(nil),         // 40: mqadmin.v1.MessageProperties
+	(*NodeFailure)(nil),               // 41: mqadmin.v1.NodeFailure
+	(*Effect)(nil),                    // 42: mqadmin.v1.Effect
+	(*CopyHistoryRequest)(nil),        // 43: mqadmin.v1.CopyHistoryRequest
+	(*ReadHistoryRequest)(nil),        // 44: mqadmin.v1.ReadHistoryRequest
+	(*CopyHistoryResponse)(nil),       // 45: mqadmin.v1.CopyHistoryResponse
+	(*ReadHistoryResponse)(nil),       // 46: mqadmin.v1.ReadHistoryResponse
 }
 var file_mqadmin_v1_group_proto_depIdxs = []int32{
-	32, // 0: mqadmin.v1.GroupSettings.ack_timeout:type_name -> google.protobuf.Duration
-	32, // 1: mqadmin.v1.GroupSettings.message_expiry:type_name -> google.protobuf.Duration
-	32, // 2: mqadmin.v1.GroupSettings.retry_delay:type_name -> google.protobuf.Duration
-	32, // 3: mqadmin.v1.GroupSettings.max_retry_delay:type_name -> google.protobuf.Duration
-	32, // 4: mqadmin.v1.GroupSettings.history:type_name -> google.protobuf.Duration
+	35, // 0: mqadmin.v1.GroupSettings.ack_timeout:type_name -> google.protobuf.Duration
+	35, // 1: mqadmin.v1.GroupSettings.message_expiry:type_name -> google.protobuf.Duration
+	35, // 2: mqadmin.v1.GroupSettings.retry_delay:type_name -> google.protobuf.Duration
+	35, // 3: mqadmin.v1.GroupSettings.max_retry_delay:type_name -> google.protobuf.Duration
+	35, // 4: mqadmin.v1.GroupSettings.history:type_name -> google.protobuf.Duration
 	0,  // 5: mqadmin.v1.Group.settings:type_name -> mqadmin.v1.GroupSettings
 	4,  // 6: mqadmin.v1.Group.partitions:type_name -> mqadmin.v1.GroupPartition
 	5,  // 7: mqadmin.v1.Group.stalled_members:type_name -> mqadmin.v1.GroupMember
@@ -4016,82 +4329,87 @@ var file_mqadmin_v1_group_proto_depIdxs = []int32{
 	5,  // 9: mqadmin.v1.Group.qos0_members:type_name -> mqadmin.v1.GroupMember
 	2,  // 10: mqadmin.v1.Group.sink_runners:type_name -> mqadmin.v1.SinkRunner
 	5,  // 11: mqadmin.v1.Group.failing_members:type_name -> mqadmin.v1.GroupMember
-	33, // 12: mqadmin.v1.Group.history_gap:type_name -> mqadmin.v1.HistoryGap
-	34, // 13: mqadmin.v1.GroupFinding.steps:type_name -> mqadmin.v1.Step
-	35, // 14: mqadmin.v1.GroupPartition.waits:type_name -> mqadmin.v1.Wait
-	36, // 15: mqadmin.v1.GroupJob.accepted_at:type_name -> google.protobuf.Timestamp
-	36, // 16: mqadmin.v1.GroupJob.dead_at:type_name -> google.protobuf.Timestamp
-	36, // 17: mqadmin.v1.GroupJob.expires_at:type_name -> google.protobuf.Timestamp
-	37, // 18: mqadmin.v1.GroupJob.properties:type_name -> mqadmin.v1.MessageProperties
-	36, // 19: mqadmin.v1.GroupJob.due_at:type_name -> google.protobuf.Timestamp
+	36, // 12: mqadmin.v1.Group.history_gap:type_name -> mqadmin.v1.HistoryGap
+	37, // 13: mqadmin.v1.GroupFinding.steps:type_name -> mqadmin.v1.Step
+	38, // 14: mqadmin.v1.GroupPartition.waits:type_name -> mqadmin.v1.Wait
+	39, // 15: mqadmin.v1.GroupJob.accepted_at:type_name -> google.protobuf.Timestamp
+	39, // 16: mqadmin.v1.GroupJob.dead_at:type_name -> google.protobuf.Timestamp
+	39, // 17: mqadmin.v1.GroupJob.expires_at:type_name -> google.protobuf.Timestamp
+	40, // 18: mqadmin.v1.GroupJob.properties:type_name -> mqadmin.v1.MessageProperties
+	39, // 19: mqadmin.v1.GroupJob.due_at:type_name -> google.protobuf.Timestamp
 	1,  // 20: mqadmin.v1.ShowGroupsResponse.groups:type_name -> mqadmin.v1.Group
-	38, // 21: mqadmin.v1.ShowGroupsResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	41, // 21: mqadmin.v1.ShowGroupsResponse.failures:type_name -> mqadmin.v1.NodeFailure
 	1,  // 22: mqadmin.v1.InspectGroupResponse.group:type_name -> mqadmin.v1.Group
 	5,  // 23: mqadmin.v1.InspectGroupResponse.members:type_name -> mqadmin.v1.GroupMember
 	6,  // 24: mqadmin.v1.InspectGroupResponse.oldest_jobs:type_name -> mqadmin.v1.GroupJob
 	7,  // 25: mqadmin.v1.InspectGroupResponse.history:type_name -> mqadmin.v1.GroupSample
-	38, // 26: mqadmin.v1.InspectGroupResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	41, // 26: mqadmin.v1.InspectGroupResponse.failures:type_name -> mqadmin.v1.NodeFailure
 	6,  // 27: mqadmin.v1.InspectGroupResponse.retrying_jobs:type_name -> mqadmin.v1.GroupJob
 	0,  // 28: mqadmin.v1.AddGroupRequest.settings:type_name -> mqadmin.v1.GroupSettings
-	39, // 29: mqadmin.v1.AddGroupResponse.effect:type_name -> mqadmin.v1.Effect
+	42, // 29: mqadmin.v1.AddGroupResponse.effect:type_name -> mqadmin.v1.Effect
 	0,  // 30: mqadmin.v1.SetGroupRequest.settings:type_name -> mqadmin.v1.GroupSettings
-	39, // 31: mqadmin.v1.SetGroupResponse.effect:type_name -> mqadmin.v1.Effect
-	39, // 32: mqadmin.v1.DeleteGroupResponse.effect:type_name -> mqadmin.v1.Effect
-	39, // 33: mqadmin.v1.PurgeGroupResponse.effect:type_name -> mqadmin.v1.Effect
-	38, // 34: mqadmin.v1.PurgeGroupResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	36, // 35: mqadmin.v1.ShowDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	36, // 36: mqadmin.v1.ShowDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	42, // 31: mqadmin.v1.SetGroupResponse.effect:type_name -> mqadmin.v1.Effect
+	42, // 32: mqadmin.v1.DeleteGroupResponse.effect:type_name -> mqadmin.v1.Effect
+	42, // 33: mqadmin.v1.PurgeGroupResponse.effect:type_name -> mqadmin.v1.Effect
+	41, // 34: mqadmin.v1.PurgeGroupResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	39, // 35: mqadmin.v1.ShowDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	39, // 36: mqadmin.v1.ShowDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
 	6,  // 37: mqadmin.v1.ShowDeadLettersResponse.dead_letters:type_name -> mqadmin.v1.GroupJob
-	38, // 38: mqadmin.v1.ShowDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	36, // 39: mqadmin.v1.ReplayDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	36, // 40: mqadmin.v1.ReplayDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	39, // 41: mqadmin.v1.ReplayDeadLettersResponse.effect:type_name -> mqadmin.v1.Effect
-	38, // 42: mqadmin.v1.ReplayDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	36, // 43: mqadmin.v1.DeleteDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	36, // 44: mqadmin.v1.DeleteDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	39, // 45: mqadmin.v1.DeleteDeadLettersResponse.effect:type_name -> mqadmin.v1.Effect
-	38, // 46: mqadmin.v1.DeleteDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	36, // 47: mqadmin.v1.SearchDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	36, // 48: mqadmin.v1.SearchDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	41, // 38: mqadmin.v1.ShowDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	39, // 39: mqadmin.v1.ReplayDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	39, // 40: mqadmin.v1.ReplayDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	42, // 41: mqadmin.v1.ReplayDeadLettersResponse.effect:type_name -> mqadmin.v1.Effect
+	41, // 42: mqadmin.v1.ReplayDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	39, // 43: mqadmin.v1.DeleteDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	39, // 44: mqadmin.v1.DeleteDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	42, // 45: mqadmin.v1.DeleteDeadLettersResponse.effect:type_name -> mqadmin.v1.Effect
+	41, // 46: mqadmin.v1.DeleteDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	39, // 47: mqadmin.v1.SearchDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	39, // 48: mqadmin.v1.SearchDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
 	6,  // 49: mqadmin.v1.SearchDeadLettersResponse.dead_letters:type_name -> mqadmin.v1.GroupJob
-	38, // 50: mqadmin.v1.SearchDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	39, // 51: mqadmin.v1.MoveJobsResponse.effect:type_name -> mqadmin.v1.Effect
-	38, // 52: mqadmin.v1.MoveJobsResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	39, // 53: mqadmin.v1.ReleaseJobsResponse.effect:type_name -> mqadmin.v1.Effect
-	38, // 54: mqadmin.v1.ReleaseJobsResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	8,  // 55: mqadmin.v1.GroupService.ShowGroups:input_type -> mqadmin.v1.ShowGroupsRequest
-	10, // 56: mqadmin.v1.GroupService.InspectGroup:input_type -> mqadmin.v1.InspectGroupRequest
-	12, // 57: mqadmin.v1.GroupService.AddGroup:input_type -> mqadmin.v1.AddGroupRequest
-	14, // 58: mqadmin.v1.GroupService.SetGroup:input_type -> mqadmin.v1.SetGroupRequest
-	16, // 59: mqadmin.v1.GroupService.DeleteGroup:input_type -> mqadmin.v1.DeleteGroupRequest
-	18, // 60: mqadmin.v1.GroupService.PurgeGroup:input_type -> mqadmin.v1.PurgeGroupRequest
-	28, // 61: mqadmin.v1.GroupService.MoveJobs:input_type -> mqadmin.v1.MoveJobsRequest
-	40, // 62: mqadmin.v1.GroupService.CopyHistory:input_type -> mqadmin.v1.CopyHistoryRequest
-	41, // 63: mqadmin.v1.GroupService.ReadHistory:input_type -> mqadmin.v1.ReadHistoryRequest
-	30, // 64: mqadmin.v1.GroupService.ReleaseJobs:input_type -> mqadmin.v1.ReleaseJobsRequest
-	26, // 65: mqadmin.v1.GroupService.SearchDeadLetters:input_type -> mqadmin.v1.SearchDeadLettersRequest
-	20, // 66: mqadmin.v1.GroupService.ShowDeadLetters:input_type -> mqadmin.v1.ShowDeadLettersRequest
-	22, // 67: mqadmin.v1.GroupService.ReplayDeadLetters:input_type -> mqadmin.v1.ReplayDeadLettersRequest
-	24, // 68: mqadmin.v1.GroupService.DeleteDeadLetters:input_type -> mqadmin.v1.DeleteDeadLettersRequest
-	9,  // 69: mqadmin.v1.GroupService.ShowGroups:output_type -> mqadmin.v1.ShowGroupsResponse
-	11, // 70: mqadmin.v1.GroupService.InspectGroup:output_type -> mqadmin.v1.InspectGroupResponse
-	13, // 71: mqadmin.v1.GroupService.AddGroup:output_type -> mqadmin.v1.AddGroupResponse
-	15, // 72: mqadmin.v1.GroupService.SetGroup:output_type -> mqadmin.v1.SetGroupResponse
-	17, // 73: mqadmin.v1.GroupService.DeleteGroup:output_type -> mqadmin.v1.DeleteGroupResponse
-	19, // 74: mqadmin.v1.GroupService.PurgeGroup:output_type -> mqadmin.v1.PurgeGroupResponse
-	29, // 75: mqadmin.v1.GroupService.MoveJobs:output_type -> mqadmin.v1.MoveJobsResponse
-	42, // 76: mqadmin.v1.GroupService.CopyHistory:output_type -> mqadmin.v1.CopyHistoryResponse
-	43, // 77: mqadmin.v1.GroupService.ReadHistory:output_type -> mqadmin.v1.ReadHistoryResponse
-	31, // 78: mqadmin.v1.GroupService.ReleaseJobs:output_type -> mqadmin.v1.ReleaseJobsResponse
-	27, // 79: mqadmin.v1.GroupService.SearchDeadLetters:output_type -> mqadmin.v1.SearchDeadLettersResponse
-	21, // 80: mqadmin.v1.GroupService.ShowDeadLetters:output_type -> mqadmin.v1.ShowDeadLettersResponse
-	23, // 81: mqadmin.v1.GroupService.ReplayDeadLetters:output_type -> mqadmin.v1.ReplayDeadLettersResponse
-	25, // 82: mqadmin.v1.GroupService.DeleteDeadLetters:output_type -> mqadmin.v1.DeleteDeadLettersResponse
-	69, // [69:83] is the sub-list for method output_type
-	55, // [55:69] is the sub-list for method input_type
-	55, // [55:55] is the sub-list for extension type_name
-	55, // [55:55] is the sub-list for extension extendee
-	0,  // [0:55] is the sub-list for field type_name
+	41, // 50: mqadmin.v1.SearchDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	42, // 51: mqadmin.v1.MoveJobsResponse.effect:type_name -> mqadmin.v1.Effect
+	41, // 52: mqadmin.v1.MoveJobsResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	42, // 53: mqadmin.v1.ReleaseJobsResponse.effect:type_name -> mqadmin.v1.Effect
+	41, // 54: mqadmin.v1.ReleaseJobsResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	34, // 55: mqadmin.v1.FindJobResponse.places:type_name -> mqadmin.v1.JobPlace
+	41, // 56: mqadmin.v1.FindJobResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	39, // 57: mqadmin.v1.JobPlace.due_at:type_name -> google.protobuf.Timestamp
+	8,  // 58: mqadmin.v1.GroupService.ShowGroups:input_type -> mqadmin.v1.ShowGroupsRequest
+	10, // 59: mqadmin.v1.GroupService.InspectGroup:input_type -> mqadmin.v1.InspectGroupRequest
+	12, // 60: mqadmin.v1.GroupService.AddGroup:input_type -> mqadmin.v1.AddGroupRequest
+	14, // 61: mqadmin.v1.GroupService.SetGroup:input_type -> mqadmin.v1.SetGroupRequest
+	16, // 62: mqadmin.v1.GroupService.DeleteGroup:input_type -> mqadmin.v1.DeleteGroupRequest
+	18, // 63: mqadmin.v1.GroupService.PurgeGroup:input_type -> mqadmin.v1.PurgeGroupRequest
+	28, // 64: mqadmin.v1.GroupService.MoveJobs:input_type -> mqadmin.v1.MoveJobsRequest
+	43, // 65: mqadmin.v1.GroupService.CopyHistory:input_type -> mqadmin.v1.CopyHistoryRequest
+	44, // 66: mqadmin.v1.GroupService.ReadHistory:input_type -> mqadmin.v1.ReadHistoryRequest
+	32, // 67: mqadmin.v1.GroupService.FindJob:input_type -> mqadmin.v1.FindJobRequest
+	30, // 68: mqadmin.v1.GroupService.ReleaseJobs:input_type -> mqadmin.v1.ReleaseJobsRequest
+	26, // 69: mqadmin.v1.GroupService.SearchDeadLetters:input_type -> mqadmin.v1.SearchDeadLettersRequest
+	20, // 70: mqadmin.v1.GroupService.ShowDeadLetters:input_type -> mqadmin.v1.ShowDeadLettersRequest
+	22, // 71: mqadmin.v1.GroupService.ReplayDeadLetters:input_type -> mqadmin.v1.ReplayDeadLettersRequest
+	24, // 72: mqadmin.v1.GroupService.DeleteDeadLetters:input_type -> mqadmin.v1.DeleteDeadLettersRequest
+	9,  // 73: mqadmin.v1.GroupService.ShowGroups:output_type -> mqadmin.v1.ShowGroupsResponse
+	11, // 74: mqadmin.v1.GroupService.InspectGroup:output_type -> mqadmin.v1.InspectGroupResponse
+	13, // 75: mqadmin.v1.GroupService.AddGroup:output_type -> mqadmin.v1.AddGroupResponse
+	15, // 76: mqadmin.v1.GroupService.SetGroup:output_type -> mqadmin.v1.SetGroupResponse
+	17, // 77: mqadmin.v1.GroupService.DeleteGroup:output_type -> mqadmin.v1.DeleteGroupResponse
+	19, // 78: mqadmin.v1.GroupService.PurgeGroup:output_type -> mqadmin.v1.PurgeGroupResponse
+	29, // 79: mqadmin.v1.GroupService.MoveJobs:output_type -> mqadmin.v1.MoveJobsResponse
+	45, // 80: mqadmin.v1.GroupService.CopyHistory:output_type -> mqadmin.v1.CopyHistoryResponse
+	46, // 81: mqadmin.v1.GroupService.ReadHistory:output_type -> mqadmin.v1.ReadHistoryResponse
+	33, // 82: mqadmin.v1.GroupService.FindJob:output_type -> mqadmin.v1.FindJobResponse
+	31, // 83: mqadmin.v1.GroupService.ReleaseJobs:output_type -> mqadmin.v1.ReleaseJobsResponse
+	27, // 84: mqadmin.v1.GroupService.SearchDeadLetters:output_type -> mqadmin.v1.SearchDeadLettersResponse
+	21, // 85: mqadmin.v1.GroupService.ShowDeadLetters:output_type -> mqadmin.v1.ShowDeadLettersResponse
+	23, // 86: mqadmin.v1.GroupService.ReplayDeadLetters:output_type -> mqadmin.v1.ReplayDeadLettersResponse
+	25, // 87: mqadmin.v1.GroupService.DeleteDeadLetters:output_type -> mqadmin.v1.DeleteDeadLettersResponse
+	73, // [73:88] is the sub-list for method output_type
+	58, // [58:73] is the sub-list for method input_type
+	58, // [58:58] is the sub-list for extension type_name
+	58, // [58:58] is the sub-list for extension extendee
+	0,  // [0:58] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_group_proto_init() }
@@ -4122,7 +4440,7 @@ func file_mqadmin_v1_group_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_mqadmin_v1_group_proto_rawDesc), len(file_mqadmin_v1_group_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   32,
+			NumMessages:   35,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -28,6 +28,7 @@ const (
 	GroupService_MoveJobs_FullMethodName          = "/mqadmin.v1.GroupService/MoveJobs"
 	GroupService_CopyHistory_FullMethodName       = "/mqadmin.v1.GroupService/CopyHistory"
 	GroupService_ReadHistory_FullMethodName       = "/mqadmin.v1.GroupService/ReadHistory"
+	GroupService_FindJob_FullMethodName           = "/mqadmin.v1.GroupService/FindJob"
 	GroupService_ReleaseJobs_FullMethodName       = "/mqadmin.v1.GroupService/ReleaseJobs"
 	GroupService_SearchDeadLetters_FullMethodName = "/mqadmin.v1.GroupService/SearchDeadLetters"
 	GroupService_ShowDeadLetters_FullMethodName   = "/mqadmin.v1.GroupService/ShowDeadLetters"
@@ -125,6 +126,14 @@ type GroupServiceClient interface {
 	//   - UNAVAILABLE, with the error reason NODE_DOWN
 	//   - RESOURCE_EXHAUSTED, with the error reason LIMIT_REACHED
 	ReadHistory(ctx context.Context, in *ReadHistoryRequest, opts ...grpc.CallOption) (*ReadHistoryResponse, error)
+	// FindJob says where the job with an ID is, in each group that has it. A job that is done is
+	// found only in a history. The call reads the jobs of all selected groups, so it takes time
+	// with a large backlog, and can miss a job that moves meanwhile.
+	//
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	FindJob(ctx context.Context, in *FindJobRequest, opts ...grpc.CallOption) (*FindJobResponse, error)
 	// ReleaseJobs takes back all jobs of a group that one member holds, and closes that member's
 	// connection. A job that the member may have received with QoS 2 becomes a dead letter, and the
 	// others return to the group. If the client holds no job, the call changes nothing.
@@ -282,6 +291,16 @@ func (c *groupServiceClient) ReadHistory(ctx context.Context, in *ReadHistoryReq
 	return out, nil
 }
 
+func (c *groupServiceClient) FindJob(ctx context.Context, in *FindJobRequest, opts ...grpc.CallOption) (*FindJobResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FindJobResponse)
+	err := c.cc.Invoke(ctx, GroupService_FindJob_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *groupServiceClient) ReleaseJobs(ctx context.Context, in *ReleaseJobsRequest, opts ...grpc.CallOption) (*ReleaseJobsResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ReleaseJobsResponse)
@@ -422,6 +441,14 @@ type GroupServiceServer interface {
 	//   - UNAVAILABLE, with the error reason NODE_DOWN
 	//   - RESOURCE_EXHAUSTED, with the error reason LIMIT_REACHED
 	ReadHistory(context.Context, *ReadHistoryRequest) (*ReadHistoryResponse, error)
+	// FindJob says where the job with an ID is, in each group that has it. A job that is done is
+	// found only in a history. The call reads the jobs of all selected groups, so it takes time
+	// with a large backlog, and can miss a job that moves meanwhile.
+	//
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	FindJob(context.Context, *FindJobRequest) (*FindJobResponse, error)
 	// ReleaseJobs takes back all jobs of a group that one member holds, and closes that member's
 	// connection. A job that the member may have received with QoS 2 becomes a dead letter, and the
 	// others return to the group. If the client holds no job, the call changes nothing.
@@ -506,6 +533,9 @@ func (UnimplementedGroupServiceServer) CopyHistory(*CopyHistoryRequest, grpc.Ser
 }
 func (UnimplementedGroupServiceServer) ReadHistory(context.Context, *ReadHistoryRequest) (*ReadHistoryResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReadHistory not implemented")
+}
+func (UnimplementedGroupServiceServer) FindJob(context.Context, *FindJobRequest) (*FindJobResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method FindJob not implemented")
 }
 func (UnimplementedGroupServiceServer) ReleaseJobs(context.Context, *ReleaseJobsRequest) (*ReleaseJobsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReleaseJobs not implemented")
@@ -698,6 +728,24 @@ func _GroupService_ReadHistory_Handler(srv interface{}, ctx context.Context, dec
 	return interceptor(ctx, in, info, handler)
 }
 
+func _GroupService_FindJob_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FindJobRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(GroupServiceServer).FindJob(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: GroupService_FindJob_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(GroupServiceServer).FindJob(ctx, req.(*FindJobRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _GroupService_ReleaseJobs_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ReleaseJobsRequest)
 	if err := dec(in); err != nil {
@@ -826,6 +874,10 @@ var GroupService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ReadHistory",
 			Handler:    _GroupService_ReadHistory_Handler,
+		},
+		{
+			MethodName: "FindJob",
+			Handler:    _GroupService_FindJob_Handler,
 		},
 		{
 			MethodName: "ReleaseJobs",

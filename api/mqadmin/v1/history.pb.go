@@ -22,6 +22,59 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// CopyStep is a part of a copy on one node.
+type CopyStep int32
+
+const (
+	// Add the messages.
+	CopyStep_COPY_STEP_UNSPECIFIED CopyStep = 0
+	// Return the record of an unfinished copy.
+	CopyStep_COPY_STEP_INSPECT CopyStep = 1
+	// Delete that record.
+	CopyStep_COPY_STEP_FORGET CopyStep = 2
+)
+
+// Enum value maps for CopyStep.
+var (
+	CopyStep_name = map[int32]string{
+		0: "COPY_STEP_UNSPECIFIED",
+		1: "COPY_STEP_INSPECT",
+		2: "COPY_STEP_FORGET",
+	}
+	CopyStep_value = map[string]int32{
+		"COPY_STEP_UNSPECIFIED": 0,
+		"COPY_STEP_INSPECT":     1,
+		"COPY_STEP_FORGET":      2,
+	}
+)
+
+func (x CopyStep) Enum() *CopyStep {
+	p := new(CopyStep)
+	*p = x
+	return p
+}
+
+func (x CopyStep) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (CopyStep) Descriptor() protoreflect.EnumDescriptor {
+	return file_mqadmin_v1_history_proto_enumTypes[0].Descriptor()
+}
+
+func (CopyStep) Type() protoreflect.EnumType {
+	return &file_mqadmin_v1_history_proto_enumTypes[0]
+}
+
+func (x CopyStep) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use CopyStep.Descriptor instead.
+func (CopyStep) EnumDescriptor() ([]byte, []int) {
+	return file_mqadmin_v1_history_proto_rawDescGZIP(), []int{0}
+}
+
 // HistoryGap describes the newest message that a history has dropped before its time.
 type HistoryGap struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -461,7 +514,14 @@ type CopyHistoryRequest struct {
 	// If true, nothing is changed, and the response reports what would be done.
 	DryRun bool `protobuf:"varint,10,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	// If true, the call covers only this node. Nodes set this field when they call each other.
-	LocalOnly     bool `protobuf:"varint,11,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
+	LocalOnly bool `protobuf:"varint,11,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
+	// If true, the call also adds the messages that an interrupted copy has added. Otherwise it
+	// continues that copy, if it had the same groups and the same message_topic.
+	Restart bool `protobuf:"varint,12,opt,name=restart,proto3" json:"restart,omitempty"`
+	// What a call with local_only does. Nodes set this field when they call each other.
+	Step CopyStep `protobuf:"varint,13,opt,name=step,proto3,enum=mqadmin.v1.CopyStep" json:"step,omitempty"`
+	// The records of the interrupted copy. Nodes set this field when they call each other.
+	Records       [][]byte `protobuf:"bytes,14,rep,name=records,proto3" json:"records,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -573,6 +633,27 @@ func (x *CopyHistoryRequest) GetLocalOnly() bool {
 	return false
 }
 
+func (x *CopyHistoryRequest) GetRestart() bool {
+	if x != nil {
+		return x.Restart
+	}
+	return false
+}
+
+func (x *CopyHistoryRequest) GetStep() CopyStep {
+	if x != nil {
+		return x.Step
+	}
+	return CopyStep_COPY_STEP_UNSPECIFIED
+}
+
+func (x *CopyHistoryRequest) GetRecords() [][]byte {
+	if x != nil {
+		return x.Records
+	}
+	return nil
+}
+
 // CopyHistoryResponse is a report of progress, or the result.
 type CopyHistoryResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -666,7 +747,9 @@ type CopyHistoryProgress struct {
 	// Number of messages that have been read.
 	Done uint64 `protobuf:"varint,1,opt,name=done,proto3" json:"done,omitempty"`
 	// Number of messages to read. It grows until all nodes have begun.
-	Total         uint64 `protobuf:"varint,2,opt,name=total,proto3" json:"total,omitempty"`
+	Total uint64 `protobuf:"varint,2,opt,name=total,proto3" json:"total,omitempty"`
+	// Number of messages that the node has added. It is set only with local_only.
+	Copied        uint64 `protobuf:"varint,3,opt,name=copied,proto3" json:"copied,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -715,6 +798,13 @@ func (x *CopyHistoryProgress) GetTotal() uint64 {
 	return 0
 }
 
+func (x *CopyHistoryProgress) GetCopied() uint64 {
+	if x != nil {
+		return x.Copied
+	}
+	return 0
+}
+
 // CopyHistoryResult reports the change.
 type CopyHistoryResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -734,7 +824,13 @@ type CopyHistoryResult struct {
 	Left uint64 `protobuf:"varint,7,opt,name=left,proto3" json:"left,omitempty"`
 	// True if the history does not cover the selected period, if the clocks of the nodes make that doubtful, or
 	// if messages were missed. The warnings of the effect say why.
-	Incomplete    bool `protobuf:"varint,8,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
+	Incomplete bool `protobuf:"varint,8,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
+	// Number of selected messages that were left out, because an interrupted copy had added them.
+	CopiedBefore uint64 `protobuf:"varint,9,opt,name=copied_before,json=copiedBefore,proto3" json:"copied_before,omitempty"`
+	// After COPY_STEP_INSPECT, the node's record in an internal format. It is empty if there is none.
+	Record []byte `protobuf:"bytes,10,opt,name=record,proto3" json:"record,omitempty"`
+	// After COPY_STEP_INSPECT, says that the node has begun its part, and has not finished it.
+	Interrupted   bool `protobuf:"varint,11,opt,name=interrupted,proto3" json:"interrupted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -825,12 +921,33 @@ func (x *CopyHistoryResult) GetIncomplete() bool {
 	return false
 }
 
+func (x *CopyHistoryResult) GetCopiedBefore() uint64 {
+	if x != nil {
+		return x.CopiedBefore
+	}
+	return 0
+}
+
+func (x *CopyHistoryResult) GetRecord() []byte {
+	if x != nil {
+		return x.Record
+	}
+	return nil
+}
+
+func (x *CopyHistoryResult) GetInterrupted() bool {
+	if x != nil {
+		return x.Interrupted
+	}
+	return false
+}
+
 var File_mqadmin_v1_history_proto protoreflect.FileDescriptor
 
 const file_mqadmin_v1_history_proto_rawDesc = "" +
 	"\n" +
 	"\x18mqadmin/v1/history.proto\x12\n" +
-	"mqadmin.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x16mqadmin/v1/query.proto\x1a\x17mqadmin/v1/retain.proto\"W\n" +
+	"mqadmin.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\x1a\x17mqadmin/v1/retain.proto\"W\n" +
 	"\n" +
 	"HistoryGap\x12\x1f\n" +
 	"\vage_seconds\x18\x01 \x01(\x01R\n" +
@@ -877,7 +994,7 @@ const file_mqadmin_v1_history_proto_rawDesc = "" +
 	"\bwarnings\x18\x05 \x03(\tR\bwarnings\x12\x1e\n" +
 	"\n" +
 	"incomplete\x18\x06 \x01(\bR\n" +
-	"incomplete\"\xfe\x02\n" +
+	"incomplete\"\xee\x03\n" +
 	"\x12CopyHistoryRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -893,15 +1010,19 @@ const file_mqadmin_v1_history_proto_rawDesc = "" +
 	"\adry_run\x18\n" +
 	" \x01(\bR\x06dryRun\x12\x1d\n" +
 	"\n" +
-	"local_only\x18\v \x01(\bR\tlocalOnlyB\x10\n" +
+	"local_only\x18\v \x01(\bR\tlocalOnly\x12\x1e\n" +
+	"\arestart\x18\f \x01(\bB\x04\xe8\xc1\x18\x06R\arestart\x12.\n" +
+	"\x04step\x18\r \x01(\x0e2\x14.mqadmin.v1.CopyStepB\x04\xe8\xc1\x18\x06R\x04step\x12\x1e\n" +
+	"\arecords\x18\x0e \x03(\fB\x04\xe8\xc1\x18\x06R\arecordsB\x10\n" +
 	"\x0e_message_topic\"\x96\x01\n" +
 	"\x13CopyHistoryResponse\x12=\n" +
 	"\bprogress\x18\x01 \x01(\v2\x1f.mqadmin.v1.CopyHistoryProgressH\x00R\bprogress\x127\n" +
 	"\x06result\x18\x02 \x01(\v2\x1d.mqadmin.v1.CopyHistoryResultH\x00R\x06resultB\a\n" +
-	"\x05event\"?\n" +
+	"\x05event\"W\n" +
 	"\x13CopyHistoryProgress\x12\x12\n" +
 	"\x04done\x18\x01 \x01(\x04R\x04done\x12\x14\n" +
-	"\x05total\x18\x02 \x01(\x04R\x05total\"\x9e\x02\n" +
+	"\x05total\x18\x02 \x01(\x04R\x05total\x12\x16\n" +
+	"\x06copied\x18\x03 \x01(\x04R\x06copied\"\xfd\x02\n" +
 	"\x11CopyHistoryResult\x12*\n" +
 	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\x123\n" +
 	"\bfailures\x18\x02 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\x12(\n" +
@@ -912,7 +1033,15 @@ const file_mqadmin_v1_history_proto_rawDesc = "" +
 	"\x04left\x18\a \x01(\x04R\x04left\x12\x1e\n" +
 	"\n" +
 	"incomplete\x18\b \x01(\bR\n" +
-	"incompleteB5Z3github.com/mqadmin/mqadmin/api/mqadmin/v1;mqadminv1b\x06proto3"
+	"incomplete\x12#\n" +
+	"\rcopied_before\x18\t \x01(\x04R\fcopiedBefore\x12\x16\n" +
+	"\x06record\x18\n" +
+	" \x01(\fR\x06record\x12 \n" +
+	"\vinterrupted\x18\v \x01(\bR\vinterrupted*R\n" +
+	"\bCopyStep\x12\x19\n" +
+	"\x15COPY_STEP_UNSPECIFIED\x10\x00\x12\x15\n" +
+	"\x11COPY_STEP_INSPECT\x10\x01\x12\x14\n" +
+	"\x10COPY_STEP_FORGET\x10\x02B5Z3github.com/mqadmin/mqadmin/api/mqadmin/v1;mqadminv1b\x06proto3"
 
 var (
 	file_mqadmin_v1_history_proto_rawDescOnce sync.Once
@@ -926,40 +1055,43 @@ func file_mqadmin_v1_history_proto_rawDescGZIP() []byte {
 	return file_mqadmin_v1_history_proto_rawDescData
 }
 
+var file_mqadmin_v1_history_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
 var file_mqadmin_v1_history_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_mqadmin_v1_history_proto_goTypes = []any{
-	(*HistoryGap)(nil),            // 0: mqadmin.v1.HistoryGap
-	(*HistoryMessage)(nil),        // 1: mqadmin.v1.HistoryMessage
-	(*ReadHistoryRequest)(nil),    // 2: mqadmin.v1.ReadHistoryRequest
-	(*ReadHistoryResponse)(nil),   // 3: mqadmin.v1.ReadHistoryResponse
-	(*CopyHistoryRequest)(nil),    // 4: mqadmin.v1.CopyHistoryRequest
-	(*CopyHistoryResponse)(nil),   // 5: mqadmin.v1.CopyHistoryResponse
-	(*CopyHistoryProgress)(nil),   // 6: mqadmin.v1.CopyHistoryProgress
-	(*CopyHistoryResult)(nil),     // 7: mqadmin.v1.CopyHistoryResult
-	(*timestamppb.Timestamp)(nil), // 8: google.protobuf.Timestamp
-	(*MessageProperties)(nil),     // 9: mqadmin.v1.MessageProperties
-	(*NodeFailure)(nil),           // 10: mqadmin.v1.NodeFailure
-	(*Effect)(nil),                // 11: mqadmin.v1.Effect
+	(CopyStep)(0),                 // 0: mqadmin.v1.CopyStep
+	(*HistoryGap)(nil),            // 1: mqadmin.v1.HistoryGap
+	(*HistoryMessage)(nil),        // 2: mqadmin.v1.HistoryMessage
+	(*ReadHistoryRequest)(nil),    // 3: mqadmin.v1.ReadHistoryRequest
+	(*ReadHistoryResponse)(nil),   // 4: mqadmin.v1.ReadHistoryResponse
+	(*CopyHistoryRequest)(nil),    // 5: mqadmin.v1.CopyHistoryRequest
+	(*CopyHistoryResponse)(nil),   // 6: mqadmin.v1.CopyHistoryResponse
+	(*CopyHistoryProgress)(nil),   // 7: mqadmin.v1.CopyHistoryProgress
+	(*CopyHistoryResult)(nil),     // 8: mqadmin.v1.CopyHistoryResult
+	(*timestamppb.Timestamp)(nil), // 9: google.protobuf.Timestamp
+	(*MessageProperties)(nil),     // 10: mqadmin.v1.MessageProperties
+	(*NodeFailure)(nil),           // 11: mqadmin.v1.NodeFailure
+	(*Effect)(nil),                // 12: mqadmin.v1.Effect
 }
 var file_mqadmin_v1_history_proto_depIdxs = []int32{
-	8,  // 0: mqadmin.v1.HistoryMessage.accepted_at:type_name -> google.protobuf.Timestamp
-	8,  // 1: mqadmin.v1.HistoryMessage.expires_at:type_name -> google.protobuf.Timestamp
-	9,  // 2: mqadmin.v1.HistoryMessage.properties:type_name -> mqadmin.v1.MessageProperties
-	8,  // 3: mqadmin.v1.ReadHistoryRequest.since:type_name -> google.protobuf.Timestamp
-	8,  // 4: mqadmin.v1.ReadHistoryRequest.until:type_name -> google.protobuf.Timestamp
-	1,  // 5: mqadmin.v1.ReadHistoryResponse.messages:type_name -> mqadmin.v1.HistoryMessage
-	10, // 6: mqadmin.v1.ReadHistoryResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	8,  // 7: mqadmin.v1.CopyHistoryRequest.since:type_name -> google.protobuf.Timestamp
-	8,  // 8: mqadmin.v1.CopyHistoryRequest.until:type_name -> google.protobuf.Timestamp
-	6,  // 9: mqadmin.v1.CopyHistoryResponse.progress:type_name -> mqadmin.v1.CopyHistoryProgress
-	7,  // 10: mqadmin.v1.CopyHistoryResponse.result:type_name -> mqadmin.v1.CopyHistoryResult
-	11, // 11: mqadmin.v1.CopyHistoryResult.effect:type_name -> mqadmin.v1.Effect
-	10, // 12: mqadmin.v1.CopyHistoryResult.failures:type_name -> mqadmin.v1.NodeFailure
-	13, // [13:13] is the sub-list for method output_type
-	13, // [13:13] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	9,  // 0: mqadmin.v1.HistoryMessage.accepted_at:type_name -> google.protobuf.Timestamp
+	9,  // 1: mqadmin.v1.HistoryMessage.expires_at:type_name -> google.protobuf.Timestamp
+	10, // 2: mqadmin.v1.HistoryMessage.properties:type_name -> mqadmin.v1.MessageProperties
+	9,  // 3: mqadmin.v1.ReadHistoryRequest.since:type_name -> google.protobuf.Timestamp
+	9,  // 4: mqadmin.v1.ReadHistoryRequest.until:type_name -> google.protobuf.Timestamp
+	2,  // 5: mqadmin.v1.ReadHistoryResponse.messages:type_name -> mqadmin.v1.HistoryMessage
+	11, // 6: mqadmin.v1.ReadHistoryResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	9,  // 7: mqadmin.v1.CopyHistoryRequest.since:type_name -> google.protobuf.Timestamp
+	9,  // 8: mqadmin.v1.CopyHistoryRequest.until:type_name -> google.protobuf.Timestamp
+	0,  // 9: mqadmin.v1.CopyHistoryRequest.step:type_name -> mqadmin.v1.CopyStep
+	7,  // 10: mqadmin.v1.CopyHistoryResponse.progress:type_name -> mqadmin.v1.CopyHistoryProgress
+	8,  // 11: mqadmin.v1.CopyHistoryResponse.result:type_name -> mqadmin.v1.CopyHistoryResult
+	12, // 12: mqadmin.v1.CopyHistoryResult.effect:type_name -> mqadmin.v1.Effect
+	11, // 13: mqadmin.v1.CopyHistoryResult.failures:type_name -> mqadmin.v1.NodeFailure
+	14, // [14:14] is the sub-list for method output_type
+	14, // [14:14] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_history_proto_init() }
@@ -968,6 +1100,7 @@ func file_mqadmin_v1_history_proto_init() {
 		return
 	}
 	file_mqadmin_v1_effect_proto_init()
+	file_mqadmin_v1_options_proto_init()
 	file_mqadmin_v1_query_proto_init()
 	file_mqadmin_v1_retain_proto_init()
 	file_mqadmin_v1_history_proto_msgTypes[2].OneofWrappers = []any{}
@@ -981,13 +1114,14 @@ func file_mqadmin_v1_history_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_mqadmin_v1_history_proto_rawDesc), len(file_mqadmin_v1_history_proto_rawDesc)),
-			NumEnums:      0,
+			NumEnums:      1,
 			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
 		GoTypes:           file_mqadmin_v1_history_proto_goTypes,
 		DependencyIndexes: file_mqadmin_v1_history_proto_depIdxs,
+		EnumInfos:         file_mqadmin_v1_history_proto_enumTypes,
 		MessageInfos:      file_mqadmin_v1_history_proto_msgTypes,
 	}.Build()
 	File_mqadmin_v1_history_proto = out.File

@@ -102,6 +102,8 @@ const (
 	MessageFate_MESSAGE_FATE_ARRIVED MessageFate = 9
 	// The node dropped the message for one receiver. ShowLosses counts it too.
 	MessageFate_MESSAGE_FATE_LOST MessageFate = 10
+	// A job has left a worker. The receivers are its group and that worker, and the reason is the result.
+	MessageFate_MESSAGE_FATE_ANSWERED MessageFate = 11
 )
 
 // Enum value maps for MessageFate.
@@ -118,6 +120,7 @@ var (
 		8:  "MESSAGE_FATE_CONSUMED",
 		9:  "MESSAGE_FATE_ARRIVED",
 		10: "MESSAGE_FATE_LOST",
+		11: "MESSAGE_FATE_ANSWERED",
 	}
 	MessageFate_value = map[string]int32{
 		"MESSAGE_FATE_UNSPECIFIED": 0,
@@ -131,6 +134,7 @@ var (
 		"MESSAGE_FATE_CONSUMED":    8,
 		"MESSAGE_FATE_ARRIVED":     9,
 		"MESSAGE_FATE_LOST":        10,
+		"MESSAGE_FATE_ANSWERED":    11,
 	}
 )
 
@@ -813,7 +817,9 @@ type TracedMessage struct {
 	// When a delayed message is due.
 	Due *timestamppb.Timestamp `protobuf:"bytes,17,opt,name=due,proto3" json:"due,omitempty"`
 	// The node from which the message has arrived.
-	FromNode      string `protobuf:"bytes,18,opt,name=from_node,json=fromNode,proto3" json:"from_node,omitempty"`
+	FromNode string `protobuf:"bytes,18,opt,name=from_node,json=fromNode,proto3" json:"from_node,omitempty"`
+	// The ID under which workers get the message, if it is a job.
+	JobId         string `protobuf:"bytes,19,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -970,6 +976,13 @@ func (x *TracedMessage) GetDue() *timestamppb.Timestamp {
 func (x *TracedMessage) GetFromNode() string {
 	if x != nil {
 		return x.FromNode
+	}
+	return ""
+}
+
+func (x *TracedMessage) GetJobId() string {
+	if x != nil {
+		return x.JobId
 	}
 	return ""
 }
@@ -1211,7 +1224,7 @@ const file_mqadmin_v1_trace_proto_rawDesc = "" +
 	"\amessage\x18\x05 \x01(\v2\x19.mqadmin.v1.TracedMessageR\amessage\x12\x18\n" +
 	"\astarted\x18\x06 \x01(\bR\astarted\x12\x18\n" +
 	"\amissing\x18\a \x01(\bR\amissing\x12\x1a\n" +
-	"\boutdated\x18\b \x01(\bR\boutdated\"\xff\x04\n" +
+	"\boutdated\x18\b \x01(\bR\boutdated\"\x96\x05\n" +
 	"\rTracedMessage\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x18\n" +
@@ -1232,7 +1245,8 @@ const file_mqadmin_v1_trace_proto_rawDesc = "" +
 	"\x0emore_receivers\x18\x0f \x01(\rR\rmoreReceivers\x129\n" +
 	"\asimilar\x18\x10 \x01(\v2\x1f.mqadmin.v1.SimilarSubscriptionR\asimilar\x12,\n" +
 	"\x03due\x18\x11 \x01(\v2\x1a.google.protobuf.TimestampR\x03due\x12\x1b\n" +
-	"\tfrom_node\x18\x12 \x01(\tR\bfromNodeB\x06\n" +
+	"\tfrom_node\x18\x12 \x01(\tR\bfromNode\x12\x15\n" +
+	"\x06job_id\x18\x13 \x01(\tR\x05jobIdB\x06\n" +
 	"\x04_qosB\n" +
 	"\n" +
 	"\b_payload\"\xcf\x01\n" +
@@ -1251,7 +1265,7 @@ const file_mqadmin_v1_trace_proto_rawDesc = "" +
 	"\x0eTraceDirection\x12\x1f\n" +
 	"\x1bTRACE_DIRECTION_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18TRACE_DIRECTION_RECEIVED\x10\x01\x12\x18\n" +
-	"\x14TRACE_DIRECTION_SENT\x10\x02*\xae\x02\n" +
+	"\x14TRACE_DIRECTION_SENT\x10\x02*\xc9\x02\n" +
 	"\vMessageFate\x12\x1c\n" +
 	"\x18MESSAGE_FATE_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13MESSAGE_FATE_ROUTED\x10\x01\x12\x1a\n" +
@@ -1264,7 +1278,8 @@ const file_mqadmin_v1_trace_proto_rawDesc = "" +
 	"\x15MESSAGE_FATE_CONSUMED\x10\b\x12\x18\n" +
 	"\x14MESSAGE_FATE_ARRIVED\x10\t\x12\x15\n" +
 	"\x11MESSAGE_FATE_LOST\x10\n" +
-	"*\x81\x01\n" +
+	"\x12\x19\n" +
+	"\x15MESSAGE_FATE_ANSWERED\x10\v*\x81\x01\n" +
 	"\rRetainOutcome\x12\x1e\n" +
 	"\x1aRETAIN_OUTCOME_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15RETAIN_OUTCOME_STORED\x10\x01\x12\x1a\n" +

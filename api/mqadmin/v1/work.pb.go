@@ -9,6 +9,7 @@ package mqadminv1
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	durationpb "google.golang.org/protobuf/types/known/durationpb"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
@@ -44,9 +45,18 @@ type TakeJobsRequest struct {
 	// If true in the first request, window is the number of jobs that the caller works on at once.
 	// While its jobs are quick, the caller gets up to 1,024 further ones in advance, as an MQTT
 	// worker does. It must begin them in the order of their arrival.
-	Prefetch      bool `protobuf:"varint,8,opt,name=prefetch,proto3" json:"prefetch,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Prefetch bool `protobuf:"varint,8,opt,name=prefetch,proto3" json:"prefetch,omitempty"`
+	// If true in the first request, each job has its properties.
+	WantsProperties bool `protobuf:"varint,9,opt,name=wants_properties,json=wantsProperties,proto3" json:"wants_properties,omitempty"`
+	// If true in the first request, the broker may recall the jobs that the caller has got in advance.
+	ReturnsJobs bool `protobuf:"varint,10,opt,name=returns_jobs,json=returnsJobs,proto3" json:"returns_jobs,omitempty"`
+	// The numbers of jobs that the caller will not begin, in a later request. They return to the
+	// group without a failed attempt.
+	ReturnedNumbers []uint64 `protobuf:"varint,11,rep,packed,name=returned_numbers,json=returnedNumbers,proto3" json:"returned_numbers,omitempty"`
+	// The number of a running job whose ack timeout starts again, in a later request.
+	ExtendedNumber uint64 `protobuf:"varint,12,opt,name=extended_number,json=extendedNumber,proto3" json:"extended_number,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *TakeJobsRequest) Reset() {
@@ -135,6 +145,34 @@ func (x *TakeJobsRequest) GetPrefetch() bool {
 	return false
 }
 
+func (x *TakeJobsRequest) GetWantsProperties() bool {
+	if x != nil {
+		return x.WantsProperties
+	}
+	return false
+}
+
+func (x *TakeJobsRequest) GetReturnsJobs() bool {
+	if x != nil {
+		return x.ReturnsJobs
+	}
+	return false
+}
+
+func (x *TakeJobsRequest) GetReturnedNumbers() []uint64 {
+	if x != nil {
+		return x.ReturnedNumbers
+	}
+	return nil
+}
+
+func (x *TakeJobsRequest) GetExtendedNumber() uint64 {
+	if x != nil {
+		return x.ExtendedNumber
+	}
+	return 0
+}
+
 // WorkResult reports the end of an attempt.
 type WorkResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -143,7 +181,13 @@ type WorkResult struct {
 	// Why the attempt has failed. An empty value completes the job.
 	Error string `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
 	// If true, the error makes the job a dead letter at once.
-	Rejected      bool `protobuf:"varint,3,opt,name=rejected,proto3" json:"rejected,omitempty"`
+	Rejected bool `protobuf:"varint,3,opt,name=rejected,proto3" json:"rejected,omitempty"`
+	// With an error, the time before the next attempt. It replaces the retry delay of the group, and
+	// is limited to a year.
+	RetryDelay *durationpb.Duration `protobuf:"bytes,4,opt,name=retry_delay,json=retryDelay,proto3" json:"retry_delay,omitempty"`
+	// With an error, says that the work was told to stop because it was overdue, and has reported a
+	// success all the same. The job becomes a dead letter with the outcome unknown.
+	SucceededLate bool `protobuf:"varint,5,opt,name=succeeded_late,json=succeededLate,proto3" json:"succeeded_late,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -199,7 +243,21 @@ func (x *WorkResult) GetRejected() bool {
 	return false
 }
 
-// TakeJobsResponse has exactly one of its fields.
+func (x *WorkResult) GetRetryDelay() *durationpb.Duration {
+	if x != nil {
+		return x.RetryDelay
+	}
+	return nil
+}
+
+func (x *WorkResult) GetSucceededLate() bool {
+	if x != nil {
+		return x.SucceededLate
+	}
+	return false
+}
+
+// TakeJobsResponse has exactly one of its fields, unless it answers a heartbeat.
 type TakeJobsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Client id under which the caller appears among the members of the group.
@@ -211,6 +269,8 @@ type TakeJobsResponse struct {
 	// The number of a job that has exceeded the ack timeout. The caller has 15 seconds to stop the
 	// work and report a result. After that time the call ends with ABORTED.
 	OverdueNumber uint64 `protobuf:"varint,4,opt,name=overdue_number,json=overdueNumber,proto3" json:"overdue_number,omitempty"`
+	// If true, the caller should name the jobs that it has not begun in returned_numbers.
+	Recall        bool `protobuf:"varint,5,opt,name=recall,proto3" json:"recall,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -273,12 +333,20 @@ func (x *TakeJobsResponse) GetOverdueNumber() uint64 {
 	return 0
 }
 
+func (x *TakeJobsResponse) GetRecall() bool {
+	if x != nil {
+		return x.Recall
+	}
+	return false
+}
+
 // WorkJob is one attempt at a job.
 type WorkJob struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Identifies the attempt within the call.
 	Number uint64 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
 	// Identifies the message. It is the same in every attempt, and after the replay of a dead letter.
+	// Each copy from a history has its own.
 	Id string `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
 	// When the group first accepted the message.
 	ReceivedAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=received_at,json=receivedAt,proto3" json:"received_at,omitempty"`
@@ -295,8 +363,12 @@ type WorkJob struct {
 	Payload []byte `protobuf:"bytes,8,opt,name=payload,proto3" json:"payload,omitempty"`
 	// Size of the whole payload in bytes.
 	PayloadSize int64 `protobuf:"varint,9,opt,name=payload_size,json=payloadSize,proto3" json:"payload_size,omitempty"`
-	// Whether an operator has copied the job from a history. The worker should then do it, even if it
-	// has recently completed a job with the same id.
+	// The MQTT 5 properties of the message, if the caller has asked for them.
+	Properties *MessageProperties `protobuf:"bytes,10,opt,name=properties,proto3" json:"properties,omitempty"`
+	// The id of the job from which an operator has copied this one, or empty.
+	OriginalId string `protobuf:"bytes,11,opt,name=original_id,json=originalId,proto3" json:"original_id,omitempty"`
+	// Whether an operator has copied the job from a history. A copy that was made before the cluster
+	// had the formats of this release has the id of its original, and the worker should do it anyway.
 	IsCopy        bool `protobuf:"varint,70,opt,name=is_copy,json=isCopy,proto3" json:"is_copy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -395,6 +467,20 @@ func (x *WorkJob) GetPayloadSize() int64 {
 	return 0
 }
 
+func (x *WorkJob) GetProperties() *MessageProperties {
+	if x != nil {
+		return x.Properties
+	}
+	return nil
+}
+
+func (x *WorkJob) GetOriginalId() string {
+	if x != nil {
+		return x.OriginalId
+	}
+	return ""
+}
+
 func (x *WorkJob) GetIsCopy() bool {
 	if x != nil {
 		return x.IsCopy
@@ -402,12 +488,369 @@ func (x *WorkJob) GetIsCopy() bool {
 	return false
 }
 
+// ProduceJobsRequest begins a call, or has jobs and releases.
+type ProduceJobsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// In the first request, at least 16 random bytes that identify the session in all its calls.
+	ProducerSecret []byte `protobuf:"bytes,1,opt,name=producer_secret,json=producerSecret,proto3" json:"producer_secret,omitempty"`
+	// In the first request, the mountpoint of the jobs.
+	Mountpoint string `protobuf:"bytes,2,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
+	// Jobs, which are published in this order. Only the last one may lack a part of its payload.
+	Jobs []*NewJob `protobuf:"bytes,3,rep,name=jobs,proto3" json:"jobs,omitempty"`
+	// The next part of the payload of the last job.
+	PayloadPart []byte `protobuf:"bytes,4,opt,name=payload_part,json=payloadPart,proto3" json:"payload_part,omitempty"`
+	// Slots whose jobs have been answered.
+	ReleasedSlots []uint32 `protobuf:"varint,5,rep,packed,name=released_slots,json=releasedSlots,proto3" json:"released_slots,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProduceJobsRequest) Reset() {
+	*x = ProduceJobsRequest{}
+	mi := &file_mqadmin_v1_work_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProduceJobsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProduceJobsRequest) ProtoMessage() {}
+
+func (x *ProduceJobsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_work_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProduceJobsRequest.ProtoReflect.Descriptor instead.
+func (*ProduceJobsRequest) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_work_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *ProduceJobsRequest) GetProducerSecret() []byte {
+	if x != nil {
+		return x.ProducerSecret
+	}
+	return nil
+}
+
+func (x *ProduceJobsRequest) GetMountpoint() string {
+	if x != nil {
+		return x.Mountpoint
+	}
+	return ""
+}
+
+func (x *ProduceJobsRequest) GetJobs() []*NewJob {
+	if x != nil {
+		return x.Jobs
+	}
+	return nil
+}
+
+func (x *ProduceJobsRequest) GetPayloadPart() []byte {
+	if x != nil {
+		return x.PayloadPart
+	}
+	return nil
+}
+
+func (x *ProduceJobsRequest) GetReleasedSlots() []uint32 {
+	if x != nil {
+		return x.ReleasedSlots
+	}
+	return nil
+}
+
+// NewJob is a job to publish.
+type NewJob struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A number from 1 to 65,535 that no other job of the session is using.
+	Slot uint32 `protobuf:"varint,1,opt,name=slot,proto3" json:"slot,omitempty"`
+	// True if the job was sent in an earlier call. All other fields must then be the same.
+	Repeat bool `protobuf:"varint,2,opt,name=repeat,proto3" json:"repeat,omitempty"`
+	// A number that no other job of the session has had. It and sent_at determine the job's ID.
+	Number uint64 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`
+	// When the job was first sent, by the clock of the broker.
+	SentAt *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=sent_at,json=sentAt,proto3" json:"sent_at,omitempty"`
+	// The topic.
+	Topic string `protobuf:"bytes,5,opt,name=topic,proto3" json:"topic,omitempty"`
+	// The beginning of the payload.
+	Payload []byte `protobuf:"bytes,6,opt,name=payload,proto3" json:"payload,omitempty"`
+	// Size of the whole payload in bytes.
+	PayloadSize int64 `protobuf:"varint,7,opt,name=payload_size,json=payloadSize,proto3" json:"payload_size,omitempty"`
+	// The MQTT 5 properties.
+	Properties *MessageProperties `protobuf:"bytes,8,opt,name=properties,proto3" json:"properties,omitempty"`
+	// Number of seconds for which the job waits. A delay needs the setting delayed_publish.
+	DelaySeconds  uint32 `protobuf:"varint,9,opt,name=delay_seconds,json=delaySeconds,proto3" json:"delay_seconds,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NewJob) Reset() {
+	*x = NewJob{}
+	mi := &file_mqadmin_v1_work_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NewJob) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NewJob) ProtoMessage() {}
+
+func (x *NewJob) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_work_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NewJob.ProtoReflect.Descriptor instead.
+func (*NewJob) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_work_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *NewJob) GetSlot() uint32 {
+	if x != nil {
+		return x.Slot
+	}
+	return 0
+}
+
+func (x *NewJob) GetRepeat() bool {
+	if x != nil {
+		return x.Repeat
+	}
+	return false
+}
+
+func (x *NewJob) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *NewJob) GetSentAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.SentAt
+	}
+	return nil
+}
+
+func (x *NewJob) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *NewJob) GetPayload() []byte {
+	if x != nil {
+		return x.Payload
+	}
+	return nil
+}
+
+func (x *NewJob) GetPayloadSize() int64 {
+	if x != nil {
+		return x.PayloadSize
+	}
+	return 0
+}
+
+func (x *NewJob) GetProperties() *MessageProperties {
+	if x != nil {
+		return x.Properties
+	}
+	return nil
+}
+
+func (x *NewJob) GetDelaySeconds() uint32 {
+	if x != nil {
+		return x.DelaySeconds
+	}
+	return 0
+}
+
+// ProduceJobsResponse confirms the session, or has answers.
+type ProduceJobsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// In the first response, the client id of the session.
+	ClientId string `protobuf:"bytes,1,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
+	// In the first response, the time on the broker's clock.
+	Now *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=now,proto3" json:"now,omitempty"`
+	// In the first response, says that the session of an earlier call still exists. Without it, the
+	// broker cannot recognize a repeat.
+	Resumed bool `protobuf:"varint,3,opt,name=resumed,proto3" json:"resumed,omitempty"`
+	// The answers to jobs.
+	Answers []*JobAnswer `protobuf:"bytes,4,rep,name=answers,proto3" json:"answers,omitempty"`
+	// Slots that may be used again.
+	FreedSlots    []uint32 `protobuf:"varint,5,rep,packed,name=freed_slots,json=freedSlots,proto3" json:"freed_slots,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProduceJobsResponse) Reset() {
+	*x = ProduceJobsResponse{}
+	mi := &file_mqadmin_v1_work_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProduceJobsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProduceJobsResponse) ProtoMessage() {}
+
+func (x *ProduceJobsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_work_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProduceJobsResponse.ProtoReflect.Descriptor instead.
+func (*ProduceJobsResponse) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_work_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *ProduceJobsResponse) GetClientId() string {
+	if x != nil {
+		return x.ClientId
+	}
+	return ""
+}
+
+func (x *ProduceJobsResponse) GetNow() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Now
+	}
+	return nil
+}
+
+func (x *ProduceJobsResponse) GetResumed() bool {
+	if x != nil {
+		return x.Resumed
+	}
+	return false
+}
+
+func (x *ProduceJobsResponse) GetAnswers() []*JobAnswer {
+	if x != nil {
+		return x.Answers
+	}
+	return nil
+}
+
+func (x *ProduceJobsResponse) GetFreedSlots() []uint32 {
+	if x != nil {
+		return x.FreedSlots
+	}
+	return nil
+}
+
+// JobAnswer says whether a job is stored. Its slot has to be released in either case.
+type JobAnswer struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The slot of the job.
+	Slot uint32 `protobuf:"varint,1,opt,name=slot,proto3" json:"slot,omitempty"`
+	// The ID under which workers get the job, if it is stored.
+	Id string `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	// Otherwise a gRPC status code: INVALID_ARGUMENT, PERMISSION_DENIED, RESOURCE_EXHAUSTED if a
+	// receiver is full, or NOT_FOUND if nobody subscribes to the topic.
+	Code uint32 `protobuf:"varint,3,opt,name=code,proto3" json:"code,omitempty"`
+	// Why the job is not stored.
+	Error         string `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobAnswer) Reset() {
+	*x = JobAnswer{}
+	mi := &file_mqadmin_v1_work_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobAnswer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobAnswer) ProtoMessage() {}
+
+func (x *JobAnswer) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_work_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobAnswer.ProtoReflect.Descriptor instead.
+func (*JobAnswer) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_work_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *JobAnswer) GetSlot() uint32 {
+	if x != nil {
+		return x.Slot
+	}
+	return 0
+}
+
+func (x *JobAnswer) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *JobAnswer) GetCode() uint32 {
+	if x != nil {
+		return x.Code
+	}
+	return 0
+}
+
+func (x *JobAnswer) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
 var File_mqadmin_v1_work_proto protoreflect.FileDescriptor
 
 const file_mqadmin_v1_work_proto_rawDesc = "" +
 	"\n" +
 	"\x15mqadmin/v1/work.proto\x12\n" +
-	"mqadmin.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18mqadmin/v1/options.proto\"\x83\x02\n" +
+	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18mqadmin/v1/options.proto\x1a\x17mqadmin/v1/retain.proto\"\xbd\x03\n" +
 	"\x0fTakeJobsRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -418,17 +861,26 @@ const file_mqadmin_v1_work_proto_rawDesc = "" +
 	"\x06result\x18\x05 \x01(\v2\x16.mqadmin.v1.WorkResultR\x06result\x12\x14\n" +
 	"\x05drain\x18\x06 \x01(\bR\x05drain\x12,\n" +
 	"\x12stops_overdue_jobs\x18\a \x01(\bR\x10stopsOverdueJobs\x12\x1a\n" +
-	"\bprefetch\x18\b \x01(\bR\bprefetch\"V\n" +
+	"\bprefetch\x18\b \x01(\bR\bprefetch\x12/\n" +
+	"\x10wants_properties\x18\t \x01(\bB\x04\xe8\xc1\x18\x06R\x0fwantsProperties\x12'\n" +
+	"\freturns_jobs\x18\n" +
+	" \x01(\bB\x04\xe8\xc1\x18\x06R\vreturnsJobs\x12/\n" +
+	"\x10returned_numbers\x18\v \x03(\x04B\x04\xe8\xc1\x18\x06R\x0freturnedNumbers\x12-\n" +
+	"\x0fextended_number\x18\f \x01(\x04B\x04\xe8\xc1\x18\x06R\x0eextendedNumber\"\xc5\x01\n" +
 	"\n" +
 	"WorkResult\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12\x1a\n" +
-	"\brejected\x18\x03 \x01(\bR\brejected\"\xa0\x01\n" +
+	"\brejected\x18\x03 \x01(\bR\brejected\x12@\n" +
+	"\vretry_delay\x18\x04 \x01(\v2\x19.google.protobuf.DurationB\x04\xe8\xc1\x18\x06R\n" +
+	"retryDelay\x12+\n" +
+	"\x0esucceeded_late\x18\x05 \x01(\bB\x04\xe8\xc1\x18\x06R\rsucceededLate\"\xb8\x01\n" +
 	"\x10TakeJobsResponse\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12%\n" +
 	"\x03job\x18\x02 \x01(\v2\x13.mqadmin.v1.WorkJobR\x03job\x12!\n" +
 	"\fpayload_part\x18\x03 \x01(\fR\vpayloadPart\x12%\n" +
-	"\x0eoverdue_number\x18\x04 \x01(\x04R\roverdueNumber\"\xa3\x02\n" +
+	"\x0eoverdue_number\x18\x04 \x01(\x04R\roverdueNumber\x12\x16\n" +
+	"\x06recall\x18\x05 \x01(\bR\x06recall\"\x83\x03\n" +
 	"\aWorkJob\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12;\n" +
@@ -439,10 +891,49 @@ const file_mqadmin_v1_work_proto_rawDesc = "" +
 	"\tclient_id\x18\x06 \x01(\tR\bclientId\x12\x18\n" +
 	"\aattempt\x18\a \x01(\rR\aattempt\x12\x18\n" +
 	"\apayload\x18\b \x01(\fR\apayload\x12!\n" +
-	"\fpayload_size\x18\t \x01(\x03R\vpayloadSize\x12\x17\n" +
-	"\ais_copy\x18F \x01(\bR\x06isCopy2^\n" +
+	"\fpayload_size\x18\t \x01(\x03R\vpayloadSize\x12=\n" +
+	"\n" +
+	"properties\x18\n" +
+	" \x01(\v2\x1d.mqadmin.v1.MessagePropertiesR\n" +
+	"properties\x12\x1f\n" +
+	"\voriginal_id\x18\v \x01(\tR\n" +
+	"originalId\x12\x17\n" +
+	"\ais_copy\x18F \x01(\bR\x06isCopy\"\xd9\x01\n" +
+	"\x12ProduceJobsRequest\x12,\n" +
+	"\x0fproducer_secret\x18\x01 \x01(\fB\x03\x80\x01\x01R\x0eproducerSecret\x12\x1e\n" +
+	"\n" +
+	"mountpoint\x18\x02 \x01(\tR\n" +
+	"mountpoint\x12&\n" +
+	"\x04jobs\x18\x03 \x03(\v2\x12.mqadmin.v1.NewJobR\x04jobs\x12&\n" +
+	"\fpayload_part\x18\x04 \x01(\fB\x03\x80\x01\x01R\vpayloadPart\x12%\n" +
+	"\x0ereleased_slots\x18\x05 \x03(\rR\rreleasedSlots\"\xbd\x02\n" +
+	"\x06NewJob\x12\x12\n" +
+	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x16\n" +
+	"\x06repeat\x18\x02 \x01(\bR\x06repeat\x12\x16\n" +
+	"\x06number\x18\x03 \x01(\x04R\x06number\x123\n" +
+	"\asent_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x06sentAt\x12\x14\n" +
+	"\x05topic\x18\x05 \x01(\tR\x05topic\x12\x1d\n" +
+	"\apayload\x18\x06 \x01(\fB\x03\x80\x01\x01R\apayload\x12!\n" +
+	"\fpayload_size\x18\a \x01(\x03R\vpayloadSize\x12=\n" +
+	"\n" +
+	"properties\x18\b \x01(\v2\x1d.mqadmin.v1.MessagePropertiesR\n" +
+	"properties\x12#\n" +
+	"\rdelay_seconds\x18\t \x01(\rR\fdelaySeconds\"\xcc\x01\n" +
+	"\x13ProduceJobsResponse\x12\x1b\n" +
+	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12,\n" +
+	"\x03now\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x03now\x12\x18\n" +
+	"\aresumed\x18\x03 \x01(\bR\aresumed\x12/\n" +
+	"\aanswers\x18\x04 \x03(\v2\x15.mqadmin.v1.JobAnswerR\aanswers\x12\x1f\n" +
+	"\vfreed_slots\x18\x05 \x03(\rR\n" +
+	"freedSlots\"Y\n" +
+	"\tJobAnswer\x12\x12\n" +
+	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\x12\x12\n" +
+	"\x04code\x18\x03 \x01(\rR\x04code\x12\x14\n" +
+	"\x05error\x18\x04 \x01(\tR\x05error2\xb8\x01\n" +
 	"\vWorkService\x12O\n" +
-	"\bTakeJobs\x12\x1b.mqadmin.v1.TakeJobsRequest\x1a\x1c.mqadmin.v1.TakeJobsResponse\"\x04\xc8\xc1\x18\x02(\x010\x01B5Z3github.com/mqadmin/mqadmin/api/mqadmin/v1;mqadminv1b\x06proto3"
+	"\bTakeJobs\x12\x1b.mqadmin.v1.TakeJobsRequest\x1a\x1c.mqadmin.v1.TakeJobsResponse\"\x04\xc8\xc1\x18\x02(\x010\x01\x12X\n" +
+	"\vProduceJobs\x12\x1e.mqadmin.v1.ProduceJobsRequest\x1a\x1f.mqadmin.v1.ProduceJobsResponse\"\x04\xc8\xc1\x18\x02(\x010\x01B5Z3github.com/mqadmin/mqadmin/api/mqadmin/v1;mqadminv1b\x06proto3"
 
 var (
 	file_mqadmin_v1_work_proto_rawDescOnce sync.Once
@@ -456,25 +947,40 @@ func file_mqadmin_v1_work_proto_rawDescGZIP() []byte {
 	return file_mqadmin_v1_work_proto_rawDescData
 }
 
-var file_mqadmin_v1_work_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_mqadmin_v1_work_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_mqadmin_v1_work_proto_goTypes = []any{
 	(*TakeJobsRequest)(nil),       // 0: mqadmin.v1.TakeJobsRequest
 	(*WorkResult)(nil),            // 1: mqadmin.v1.WorkResult
 	(*TakeJobsResponse)(nil),      // 2: mqadmin.v1.TakeJobsResponse
 	(*WorkJob)(nil),               // 3: mqadmin.v1.WorkJob
-	(*timestamppb.Timestamp)(nil), // 4: google.protobuf.Timestamp
+	(*ProduceJobsRequest)(nil),    // 4: mqadmin.v1.ProduceJobsRequest
+	(*NewJob)(nil),                // 5: mqadmin.v1.NewJob
+	(*ProduceJobsResponse)(nil),   // 6: mqadmin.v1.ProduceJobsResponse
+	(*JobAnswer)(nil),             // 7: mqadmin.v1.JobAnswer
+	(*durationpb.Duration)(nil),   // 8: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 9: google.protobuf.Timestamp
+	(*MessageProperties)(nil),     // 10: mqadmin.v1.MessageProperties
 }
 var file_mqadmin_v1_work_proto_depIdxs = []int32{
-	1, // 0: mqadmin.v1.TakeJobsRequest.result:type_name -> mqadmin.v1.WorkResult
-	3, // 1: mqadmin.v1.TakeJobsResponse.job:type_name -> mqadmin.v1.WorkJob
-	4, // 2: mqadmin.v1.WorkJob.received_at:type_name -> google.protobuf.Timestamp
-	0, // 3: mqadmin.v1.WorkService.TakeJobs:input_type -> mqadmin.v1.TakeJobsRequest
-	2, // 4: mqadmin.v1.WorkService.TakeJobs:output_type -> mqadmin.v1.TakeJobsResponse
-	4, // [4:5] is the sub-list for method output_type
-	3, // [3:4] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	1,  // 0: mqadmin.v1.TakeJobsRequest.result:type_name -> mqadmin.v1.WorkResult
+	8,  // 1: mqadmin.v1.WorkResult.retry_delay:type_name -> google.protobuf.Duration
+	3,  // 2: mqadmin.v1.TakeJobsResponse.job:type_name -> mqadmin.v1.WorkJob
+	9,  // 3: mqadmin.v1.WorkJob.received_at:type_name -> google.protobuf.Timestamp
+	10, // 4: mqadmin.v1.WorkJob.properties:type_name -> mqadmin.v1.MessageProperties
+	5,  // 5: mqadmin.v1.ProduceJobsRequest.jobs:type_name -> mqadmin.v1.NewJob
+	9,  // 6: mqadmin.v1.NewJob.sent_at:type_name -> google.protobuf.Timestamp
+	10, // 7: mqadmin.v1.NewJob.properties:type_name -> mqadmin.v1.MessageProperties
+	9,  // 8: mqadmin.v1.ProduceJobsResponse.now:type_name -> google.protobuf.Timestamp
+	7,  // 9: mqadmin.v1.ProduceJobsResponse.answers:type_name -> mqadmin.v1.JobAnswer
+	0,  // 10: mqadmin.v1.WorkService.TakeJobs:input_type -> mqadmin.v1.TakeJobsRequest
+	4,  // 11: mqadmin.v1.WorkService.ProduceJobs:input_type -> mqadmin.v1.ProduceJobsRequest
+	2,  // 12: mqadmin.v1.WorkService.TakeJobs:output_type -> mqadmin.v1.TakeJobsResponse
+	6,  // 13: mqadmin.v1.WorkService.ProduceJobs:output_type -> mqadmin.v1.ProduceJobsResponse
+	12, // [12:14] is the sub-list for method output_type
+	10, // [10:12] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_work_proto_init() }
@@ -483,13 +989,14 @@ func file_mqadmin_v1_work_proto_init() {
 		return
 	}
 	file_mqadmin_v1_options_proto_init()
+	file_mqadmin_v1_retain_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_mqadmin_v1_work_proto_rawDesc), len(file_mqadmin_v1_work_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

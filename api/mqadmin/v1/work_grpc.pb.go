@@ -19,14 +19,15 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	WorkService_TakeJobs_FullMethodName = "/mqadmin.v1.WorkService/TakeJobs"
+	WorkService_TakeJobs_FullMethodName    = "/mqadmin.v1.WorkService/TakeJobs"
+	WorkService_ProduceJobs_FullMethodName = "/mqadmin.v1.WorkService/ProduceJobs"
 )
 
 // WorkServiceClient is the client API for WorkService service.
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// WorkService lets a program do the jobs of a declared group without an MQTT connection.
+// WorkService lets a program publish jobs, and do those of a declared group, without an MQTT connection.
 type WorkServiceClient interface {
 	// TakeJobs makes the caller a member of a declared group for as long as the call lasts. The first
 	// request names the group, and the first response confirms the membership. The further responses
@@ -36,6 +37,9 @@ type WorkServiceClient interface {
 	// If the caller closes its side of the stream, its unfinished jobs return to the group without a
 	// failed attempt. If it cancels the call or loses its connection, the oldest of them is charged
 	// one. After UNAVAILABLE or ABORTED the jobs have returned too, and the caller should call again.
+	//
+	// A proxy may end a call that is silent during a long job. The caller prevents that with a
+	// heartbeat, which is a request without any field. The broker answers it with such a response.
 	//
 	// An API key with the role worker may make this call too, for the groups that the key names.
 	//
@@ -48,6 +52,23 @@ type WorkServiceClient interface {
 	//   - UNAVAILABLE, with the error reason NOT_READY or NODE_DOWN
 	//   - ABORTED, if a job has exceeded the ack timeout, or an operator has ended the membership
 	TakeJobs(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[TakeJobsRequest, TakeJobsResponse], error)
+	// ProduceJobs publishes jobs, each of them once. It carries the exchange of MQTT's QoS 2 for a
+	// durable session, which the first request opens or continues on any node.
+	//
+	// The caller gives each job a free slot. The broker answers when the job is on disk, and in its
+	// second copy. The caller then releases the slot, and may use it again when the broker has freed
+	// it. After a broken call, the caller sends the unanswered jobs again as repeats, and releases
+	// the answered ones again. Closing its side of the stream ends the session. Otherwise the session
+	// lasts for another hour. Heartbeats are those of TakeJobs.
+	//
+	// An API key with the role worker may make this call too, for the topics that the key names.
+	//
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - RESOURCE_EXHAUSTED, with the error reason LIMIT_REACHED
+	//   - UNAVAILABLE, with the error reason NOT_READY or NODE_DOWN
+	ProduceJobs(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ProduceJobsRequest, ProduceJobsResponse], error)
 }
 
 type workServiceClient struct {
@@ -71,11 +92,24 @@ func (c *workServiceClient) TakeJobs(ctx context.Context, opts ...grpc.CallOptio
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type WorkService_TakeJobsClient = grpc.BidiStreamingClient[TakeJobsRequest, TakeJobsResponse]
 
+func (c *workServiceClient) ProduceJobs(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ProduceJobsRequest, ProduceJobsResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &WorkService_ServiceDesc.Streams[1], WorkService_ProduceJobs_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[ProduceJobsRequest, ProduceJobsResponse]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type WorkService_ProduceJobsClient = grpc.BidiStreamingClient[ProduceJobsRequest, ProduceJobsResponse]
+
 // WorkServiceServer is the server API for WorkService service.
 // All implementations must embed UnimplementedWorkServiceServer
 // for forward compatibility.
 //
-// WorkService lets a program do the jobs of a declared group without an MQTT connection.
+// WorkService lets a program publish jobs, and do those of a declared group, without an MQTT connection.
 type WorkServiceServer interface {
 	// TakeJobs makes the caller a member of a declared group for as long as the call lasts. The first
 	// request names the group, and the first response confirms the membership. The further responses
@@ -85,6 +119,9 @@ type WorkServiceServer interface {
 	// If the caller closes its side of the stream, its unfinished jobs return to the group without a
 	// failed attempt. If it cancels the call or loses its connection, the oldest of them is charged
 	// one. After UNAVAILABLE or ABORTED the jobs have returned too, and the caller should call again.
+	//
+	// A proxy may end a call that is silent during a long job. The caller prevents that with a
+	// heartbeat, which is a request without any field. The broker answers it with such a response.
 	//
 	// An API key with the role worker may make this call too, for the groups that the key names.
 	//
@@ -97,6 +134,23 @@ type WorkServiceServer interface {
 	//   - UNAVAILABLE, with the error reason NOT_READY or NODE_DOWN
 	//   - ABORTED, if a job has exceeded the ack timeout, or an operator has ended the membership
 	TakeJobs(grpc.BidiStreamingServer[TakeJobsRequest, TakeJobsResponse]) error
+	// ProduceJobs publishes jobs, each of them once. It carries the exchange of MQTT's QoS 2 for a
+	// durable session, which the first request opens or continues on any node.
+	//
+	// The caller gives each job a free slot. The broker answers when the job is on disk, and in its
+	// second copy. The caller then releases the slot, and may use it again when the broker has freed
+	// it. After a broken call, the caller sends the unanswered jobs again as repeats, and releases
+	// the answered ones again. Closing its side of the stream ends the session. Otherwise the session
+	// lasts for another hour. Heartbeats are those of TakeJobs.
+	//
+	// An API key with the role worker may make this call too, for the topics that the key names.
+	//
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - RESOURCE_EXHAUSTED, with the error reason LIMIT_REACHED
+	//   - UNAVAILABLE, with the error reason NOT_READY or NODE_DOWN
+	ProduceJobs(grpc.BidiStreamingServer[ProduceJobsRequest, ProduceJobsResponse]) error
 	mustEmbedUnimplementedWorkServiceServer()
 }
 
@@ -109,6 +163,9 @@ type UnimplementedWorkServiceServer struct{}
 
 func (UnimplementedWorkServiceServer) TakeJobs(grpc.BidiStreamingServer[TakeJobsRequest, TakeJobsResponse]) error {
 	return status.Error(codes.Unimplemented, "method TakeJobs not implemented")
+}
+func (UnimplementedWorkServiceServer) ProduceJobs(grpc.BidiStreamingServer[ProduceJobsRequest, ProduceJobsResponse]) error {
+	return status.Error(codes.Unimplemented, "method ProduceJobs not implemented")
 }
 func (UnimplementedWorkServiceServer) mustEmbedUnimplementedWorkServiceServer() {}
 func (UnimplementedWorkServiceServer) testEmbeddedByValue()                     {}
@@ -138,6 +195,13 @@ func _WorkService_TakeJobs_Handler(srv interface{}, stream grpc.ServerStream) er
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type WorkService_TakeJobsServer = grpc.BidiStreamingServer[TakeJobsRequest, TakeJobsResponse]
 
+func _WorkService_ProduceJobs_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(WorkServiceServer).ProduceJobs(&grpc.GenericServerStream[ProduceJobsRequest, ProduceJobsResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type WorkService_ProduceJobsServer = grpc.BidiStreamingServer[ProduceJobsRequest, ProduceJobsResponse]
+
 // WorkService_ServiceDesc is the grpc.ServiceDesc for WorkService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -149,6 +213,12 @@ var WorkService_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "TakeJobs",
 			Handler:       _WorkService_TakeJobs_Handler,
+			ServerStreams: true,
+			ClientStreams: true,
+		},
+		{
+			StreamName:    "ProduceJobs",
+			Handler:       _WorkService_ProduceJobs_Handler,
 			ServerStreams: true,
 			ClientStreams: true,
 		},

@@ -24,7 +24,10 @@ import (
 )
 
 // notREST are the calls without a path: two need not end, and the others transfer files.
-var notREST = []string{"TraceClient", "TraceTopic", "WatchEvents", "ProfileNode", "ReportNode", "CreateBackup", "RestoreBackup", "TakeJobs", "ImportQueue"}
+var notREST = []string{
+	"TraceClient", "TraceTopic", "WatchEvents", "ProfileNode", "ReportNode", "CreateBackup", "RestoreBackup", "TakeJobs",
+	"ProduceJobs", "ImportQueue",
+}
 
 // Every call is in the REST API and in its document, and reads with GET only.
 func TestEveryCallHasARoute(t *testing.T) {
@@ -182,7 +185,7 @@ func TestAnswers(t *testing.T) {
 		},
 		{
 			&pb.ApiKey{Id: "x", ExpiresAt: timestamppb.New(time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC))},
-			`{"id":"x","scope":"","key_role":"","expires_at":"2026-01-02T03:04:05Z","expired":false,"created_by":"","name":"","groups":[]}`,
+			`{"id":"x","scope":"","key_role":"","expires_at":"2026-01-02T03:04:05Z","expired":false,"created_by":"","name":"","groups":[],"topics":[]}`,
 		},
 	} {
 		b, err := marshal(c.m.ProtoReflect())
