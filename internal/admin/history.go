@@ -17,7 +17,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
-	"github.com/mqadmin/mqadmin/internal/plugin/worker"
 )
 
 // This file has ReadHistory, and the parts that it shares with CopyHistory.
@@ -172,7 +171,7 @@ func (v groupService) readOwnHistory(ctx context.Context, req *pb.ReadHistoryReq
 func (v groupService) describeHistoryMessage(h groupinfo.HistoryMessage) *pb.HistoryMessage {
 	m := h.Message
 	out := &pb.HistoryMessage{
-		Id: worker.FindJobID(m, h.ReceivedAt), AcceptedAt: timestamp(h.Accepted), Node: v.s.cfg.Name, Topic: m.Topic, Payload: m.Payload,
+		Id: m.FindJobID(int64(h.ReceivedAt)).String(), AcceptedAt: timestamp(h.Accepted), Node: v.s.cfg.Name, Topic: m.Topic, Payload: m.Payload,
 		Qos: uint32(m.QoS), Retain: m.Retain, ClientId: m.Publisher, Properties: describeProperties(m.Properties), Position: h.Position,
 	}
 	if m.Expires != 0 {

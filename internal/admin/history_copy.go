@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
@@ -30,13 +31,16 @@ func (v groupService) CopyHistory(req *pb.CopyHistoryRequest, stream grpc.Server
 		return err
 	}
 	send := newProgress(stream)
+	var copied atomic.Uint64 // for the calling node, which needs the number if the result does not reach it
 	c := historyCopy{v: v, req: req, period: period, filter: filter, tally: &tally{report: func(p *pb.JobProgress) {
-		send.progress(&pb.CopyHistoryResponse{Event: &pb.CopyHistoryResponse_Progress{Progress: &pb.CopyHistoryProgress{Done: p.GetDone(), Total: p.GetTotal()}}})
+		send.progress(&pb.CopyHistoryResponse{Event: &pb.CopyHistoryResponse_Progress{Progress: &pb.CopyHistoryProgress{
+			Done: p.GetDone(), Total: p.GetTotal(), Copied: copied.Load(),
+		}}})
 	}}}
 	var result *pb.CopyHistoryResult
 	if req.GetLocalOnly() {
 		c.tally.add(0, 0) // the other node waits only briefly for the first response
-		result = c.runHere(stream.Context())
+		result = c.runHere(stream.Context(), func(n int) { copied.Store(uint64(n)) })
 	} else {
 		result, err = c.runOnNodes(stream.Context())
 	}
@@ -72,38 +76,93 @@ func (c historyCopy) runOnNodes(ctx context.Context) (*pb.CopyHistoryResult, err
 	c.req = proto.CloneOf(c.req)
 	c.req.Name, c.req.Topic, c.req.Mountpoint = from.Name, from.Filter, from.Mountpoint
 	c.req.ToTopic, c.req.LocalOnly = target.GetTopic(), true
-	parts, failures := fanout.Split(fanout.Ask(names, func(name string) (*pb.CopyHistoryResult, error) {
-		if name == c.v.s.cfg.Name {
-			return c.runHere(ctx), nil
-		}
-		if i := slices.IndexFunc(from.failed, func(f *pb.NodeFailure) bool { return f.GetNode() == name }); i >= 0 {
-			return nil, errors.New(from.failed[i].GetMessage())
-		}
-		return c.runOn(ctx, name)
-	}))
-	sum := c.sumResults(parts, failures)
-	sum.Effect.Warnings = slices.Concat(doubts, listCopyWarnings(sum, failures))
+	c.req.Step, c.req.Records = pb.CopyStep_COPY_STEP_UNSPECIFIED, nil
+	isLastPart := c.prepareRecords(ctx, from.failed)
+	parts, failures, unconfirmed := c.askNodes(ctx, names, from.failed)
+	sum := c.sumResults(parts, failures, unconfirmed)
+	if isLastPart && len(sum.GetFailures()) == 0 && !c.req.GetDryRun() {
+		c.runStep(ctx, pb.CopyStep_COPY_STEP_FORGET, from.failed) // a record that remains makes the next copy warn
+	}
+	sum.Effect.Warnings = slices.Concat(doubts, c.listWarnings(sum, failures))
 	sum.Incomplete = len(doubts) > 0 || sum.GetMissed() > 0
 	return sum, nil
 }
 
-func (c historyCopy) listNodes() ([]string, error) {
-	s, only := c.v.s, c.req.GetFromNode()
-	names := []string{s.cfg.Name}
-	if s.cfg.Peers != nil {
-		names = append(names, s.cfg.Peers.DataNames()...)
+// prepareRecords adds the records of an unfinished copy to the request. It reports whether a success of this call finishes that copy.
+func (c historyCopy) prepareRecords(ctx context.Context, down []*pb.NodeFailure) (isLastPart bool) {
+	switch {
+	case !c.v.s.cfg.IsFinalized():
+		return false
+	case c.req.GetRestart() && !c.req.GetDryRun():
+		c.runStep(ctx, pb.CopyStep_COPY_STEP_FORGET, down)
+		return true
+	case c.req.GetRestart():
+		return true
 	}
+	isLastPart = true
+	for node, found := range c.runStep(ctx, pb.CopyStep_COPY_STEP_INSPECT, down) {
+		if len(found.GetRecord()) > 0 {
+			c.req.Records = append(c.req.Records, found.GetRecord())
+		}
+		isLeftOut := c.req.GetFromNode() != "" && c.req.GetFromNode() != node
+		isLastPart = isLastPart && !(isLeftOut && found.GetInterrupted())
+	}
+	return isLastPart
+}
+
+// runStep returns the results of the nodes that have answered. The other ones fail again when they are asked for their messages.
+func (c historyCopy) runStep(ctx context.Context, step pb.CopyStep, down []*pb.NodeFailure) map[string]*pb.CopyHistoryResult {
+	c.req, c.tally = proto.CloneOf(c.req), &tally{report: func(*pb.JobProgress) {}}
+	c.req.Step, c.req.Records = step, nil
+	results := map[string]*pb.CopyHistoryResult{}
+	for _, name := range c.listDataNodes() {
+		if parts, _, _ := c.askNodes(ctx, []string{name}, down); len(parts) > 0 {
+			results[name] = parts[0]
+		}
+	}
+	return results
+}
+
+// askNodes also returns the number of messages that the failed nodes had last reported as added.
+func (c historyCopy) askNodes(ctx context.Context, names []string, down []*pb.NodeFailure) ([]*pb.CopyHistoryResult, []*pb.NodeFailure, int) {
+	var unconfirmed atomic.Uint64
+	parts, failures := fanout.Split(fanout.Ask(names, func(name string) (*pb.CopyHistoryResult, error) {
+		if name == c.v.s.cfg.Name {
+			return c.runHere(ctx, func(int) {}), nil
+		}
+		if i := slices.IndexFunc(down, func(f *pb.NodeFailure) bool { return f.GetNode() == name }); i >= 0 {
+			return nil, errors.New(down[i].GetMessage())
+		}
+		result, copied, err := c.runOn(ctx, name)
+		if err != nil {
+			unconfirmed.Add(copied)
+		}
+		return result, err
+	}))
+	return parts, failures, int(unconfirmed.Load())
+}
+
+func (c historyCopy) listDataNodes() []string {
+	names := []string{c.v.s.cfg.Name}
+	if peers := c.v.s.cfg.Peers; peers != nil {
+		names = append(names, peers.DataNames()...)
+	}
+	return slices.Compact(slices.Sorted(slices.Values(names)))
+}
+
+func (c historyCopy) listNodes() ([]string, error) {
+	names, only := c.listDataNodes(), c.req.GetFromNode()
 	switch {
 	case only == "":
-		return slices.Compact(slices.Sorted(slices.Values(names))), nil
+		return names, nil
 	case !slices.Contains(names, only):
 		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNKNOWN, fmt.Sprintf("the cluster has no data node named %.200q", only), "node", only)
 	}
 	return []string{only}, nil
 }
 
-func (c historyCopy) sumResults(parts []*pb.CopyHistoryResult, unanswered []*pb.NodeFailure) *pb.CopyHistoryResult {
-	sum, copied := &pb.CopyHistoryResult{}, 0
+func (c historyCopy) sumResults(parts []*pb.CopyHistoryResult, unanswered []*pb.NodeFailure, copied int) *pb.CopyHistoryResult {
+	sum := &pb.CopyHistoryResult{}
 	for _, part := range parts {
 		copied += int(part.GetEffect().GetCounts()[messagesCopied])
 		sum.Failures = append(sum.Failures, part.GetFailures()...)
@@ -112,13 +171,14 @@ func (c historyCopy) sumResults(parts []*pb.CopyHistoryResult, unanswered []*pb.
 		sum.Expired += part.GetExpired()
 		sum.Missed += part.GetMissed()
 		sum.Left += part.GetLeft()
+		sum.CopiedBefore += part.GetCopiedBefore()
 	}
 	sum.Failures = append(sum.Failures, omitTakenOver(slices.Clone(unanswered), sum.GetTakenOverNodes())...)
 	sum.Effect = newEffect(c.req, counts{messagesCopied: copied})
 	return sum
 }
 
-func listCopyWarnings(sum *pb.CopyHistoryResult, unanswered []*pb.NodeFailure) (warnings []string) {
+func (c historyCopy) listWarnings(sum *pb.CopyHistoryResult, unanswered []*pb.NodeFailure) (warnings []string) {
 	warn := func(count uint64, format string) {
 		if count > 0 {
 			warnings = append(warnings, fmt.Sprintf(format, plural.Count(count, "message")))
@@ -127,26 +187,44 @@ func listCopyWarnings(sum *pb.CopyHistoryResult, unanswered []*pb.NodeFailure) (
 	warn(sum.GetSkipped(), "skipped %s whose topic does not match the filter of the other group")
 	warn(sum.GetExpired(), "skipped %s whose expiry interval has ended")
 	warn(sum.GetMissed(), "missed %s that expired, were dropped or moved to another node during the copy")
-	warn(sum.GetLeft(), "stopped with %s left; a repeated copy adds the earlier ones again")
+	warn(sum.GetCopiedBefore(), "continued an interrupted copy, which had added %s; to add those again, use --restart")
+	advice := "repeat the command to continue"
+	if !c.v.s.cfg.IsFinalized() {
+		advice = "until the cluster is finalized, a repeated copy adds the earlier ones again"
+	}
+	warn(sum.GetLeft(), "stopped with %s left; "+advice)
 	for _, f := range omitTakenOver(slices.Clone(unanswered), sum.GetTakenOverNodes()) {
-		warnings = append(warnings, fmt.Sprintf("the part of %s is missing or incomplete; when that node is back, repeat the copy with from-node=%[1]s", f.GetNode()))
+		warnings = append(warnings, fmt.Sprintf("the part of %s is missing or incomplete, and it may have added more than is counted; "+
+			"when that node is back, repeat the copy with from-node=%[1]s", f.GetNode()))
 	}
 	return warnings
 }
 
-func (c historyCopy) runHere(ctx context.Context) *pb.CopyHistoryResult {
+func (c historyCopy) runHere(ctx context.Context, onCopied func(total int)) *pb.CopyHistoryResult {
 	ctx, cancel := leaveTimeToAnswer(ctx)
 	defer cancel()
-	onProgress, listTakenOver := c.tally.follow(), c.v.s.watchTakenOver()
-	n, err := c.v.s.cfg.Groups.CopyHistory(ctx, groupinfo.Copy{
+	defer context.AfterFunc(c.v.s.stopping, cancel)() // so that the count still reaches the caller
+	groups, order := c.v.s.cfg.Groups, groupinfo.Copy{
 		From: groupspec.KeyOf(c.req), To: groupinfo.Key{Mountpoint: c.req.GetMountpoint(), Name: c.req.GetTo(), Filter: c.req.GetToTopic()},
-		Period: c.period, Topic: c.filter, IsDryRun: c.req.GetDryRun(),
-		OnProgress: func(n groupinfo.CopyCounts) {
-			onProgress(&pb.JobProgress{Done: uint64(n.Total - n.Left), Total: uint64(n.Total)})
-		},
-	})
+		Period: c.period, Topic: c.filter, IsDryRun: c.req.GetDryRun(), IsRecorded: c.v.s.cfg.IsFinalized(), Earlier: c.req.GetRecords(),
+	}
+	if c.req.GetStep() == pb.CopyStep_COPY_STEP_INSPECT {
+		record, isInterrupted := groups.FindCopy(order)
+		return &pb.CopyHistoryResult{Record: record, Interrupted: isInterrupted}
+	} else if c.req.GetStep() == pb.CopyStep_COPY_STEP_FORGET {
+		return &pb.CopyHistoryResult{Failures: c.v.describeOwnFailure(groups.ForgetCopy(ctx, order))}
+	}
+	onProgress, listTakenOver := c.tally.follow(), c.v.s.watchTakenOver()
+	order.OnProgress = func(n groupinfo.CopyCounts) {
+		onCopied(n.Copied)
+		onProgress(&pb.JobProgress{Done: uint64(n.Total - n.Left), Total: uint64(n.Total)})
+	}
+	n, err := groups.CopyHistory(ctx, order)
+	if err != nil && c.v.s.stopping.Err() != nil {
+		err = errors.New("the node is stopping")
+	}
 	result := &pb.CopyHistoryResult{
-		Effect: newEffect(c.req, counts{messagesCopied: n.Copied}), Failures: c.v.describeOwnFailure(err),
+		Effect: newEffect(c.req, counts{messagesCopied: n.Copied}), Failures: c.v.describeOwnFailure(err), CopiedBefore: uint64(n.CopiedBefore),
 		Skipped: uint64(n.Skipped), Expired: uint64(n.Expired), Missed: uint64(n.Missed), Left: uint64(n.Left),
 	}
 	if err == nil {
@@ -155,12 +233,13 @@ func (c historyCopy) runHere(ctx context.Context) *pb.CopyHistoryResult {
 	return result
 }
 
-func (c historyCopy) runOn(ctx context.Context, node string) (result *pb.CopyHistoryResult, err error) {
+func (c historyCopy) runOn(ctx context.Context, node string) (result *pb.CopyHistoryResult, copied uint64, err error) {
 	onProgress := c.tally.follow()
 	err = followStream(ctx, c.v.s, node, func(ctx context.Context, conn grpc.ClientConnInterface) (grpc.ServerStreamingClient[pb.CopyHistoryResponse], error) {
 		return pb.NewGroupServiceClient(conn).CopyHistory(ctx, c.req)
 	}, func(resp *pb.CopyHistoryResponse) error {
 		if p := resp.GetProgress(); p != nil {
+			copied = p.GetCopied()
 			onProgress(&pb.JobProgress{Done: p.GetDone(), Total: p.GetTotal()})
 		}
 		result = resp.GetResult()
@@ -169,5 +248,5 @@ func (c historyCopy) runOn(ctx context.Context, node string) (result *pb.CopyHis
 	if err == nil && result == nil {
 		err = errNoResult
 	}
-	return result, err
+	return result, copied, err
 }

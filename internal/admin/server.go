@@ -53,6 +53,8 @@ type Config struct {
 	Activity      Activity
 	Metrics       Metrics
 	Finalizer     Finalizer
+	// IsFinalized reports whether the cluster has the formats of this release.
+	IsFinalized func() bool
 	// History is shown with the metrics; nil: there is none.
 	History History
 	Peers   Peers // nil: a node alone
@@ -179,6 +181,8 @@ type Server struct {
 	local func() *inprocgrpc.Channel
 	// stoppedPeers maps the name of a node to the incarnation in which it accepted a StopNode call from this server.
 	stoppedPeers sync.Map
+	// workCalls has each running *workCall as a key.
+	workCalls sync.Map
 	// stopping ends when Shutdown begins, and with it the streams that have no end of their own.
 	stopping   context.Context //nolint:containedctx // it lasts as long as the server
 	endStreams context.CancelFunc

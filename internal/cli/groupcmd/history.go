@@ -54,12 +54,14 @@ func (h *historySelection) parseSelector() (groupspec.Selector, error) {
 func newCopy(f *command.Factory) *cobra.Command {
 	var h historySelection
 	var to, toTopic, fromNode string
+	var restarts bool
 	cmd := &cobra.Command{
 		Use:   "copy",
 		Short: "Give messages of a history to another group",
-		Long: "Adds messages of a history to another group in the same mountpoint, as new jobs with their original\n" +
-			"IDs. The history stays as it is, so a second copy repeats the jobs. The command skips messages that\n" +
-			"have expired, and those whose topic does not match the filter of the other group.\n\n" +
+		Long: "Adds messages of a history to another group in the same mountpoint, as new jobs. The history stays\n" +
+			"as it is, so a second copy repeats the jobs. The command skips messages that have expired, and those\n" +
+			"whose topic does not match the filter of the other group. If a copy was interrupted, the next one\n" +
+			"with the same groups and message-topic= continues it.\n\n" +
 			"A copy uses at most half of the other group's limit, and waits for room as long as that group has\n" +
 			"workers. There is no time limit, unless you set --timeout. If the part of a node is missing, the\n" +
 			"command copies the other parts and exits with code 3.\n\n" + historySelectionHelp,
@@ -73,7 +75,7 @@ func newCopy(f *command.Factory) *cobra.Command {
 			newRequest := func(isDryRun bool) *pb.CopyHistoryRequest {
 				return &pb.CopyHistoryRequest{
 					Name: h.name, Topic: h.topic, Mountpoint: h.mountpoint, To: to, ToTopic: toTopic, FromNode: fromNode,
-					MessageTopic: s.MessageTopic, Since: s.Since, Until: s.Until, DryRun: isDryRun,
+					MessageTopic: s.MessageTopic, Since: s.Since, Until: s.Until, DryRun: isDryRun, Restart: restarts,
 				}
 			}
 			var result *pb.CopyHistoryResult
@@ -92,6 +94,8 @@ func newCopy(f *command.Factory) *cobra.Command {
 		kv.Arg{Key: "to", Usage: "name of the group that receives the messages", Value: &to, Required: true, Complete: completeNames(f)},
 		kv.Arg{Key: "to-topic", Usage: "its topic filter, if several other groups have that name", Value: &toTopic},
 		kv.Arg{Key: "from-node", Usage: "copy only the part of this node, which an earlier copy has missed", Value: &fromNode})...)
+	cmd.Flags().BoolVar(&restarts, "restart", false, "also add the messages that an interrupted copy has added")
+	command.MarkHTTP(cmd, "restart")
 	command.MarkDestructive(cmd)
 	return cmd
 }

@@ -244,6 +244,45 @@ func TestCopyLeavesRoomForPublishers(t *testing.T) {
 	})
 }
 
+func TestInterruptedCopyContinues(t *testing.T) {
+	for _, isTakenOver := range []bool{false, true} {
+		withPair(t, func(c *testCluster, a, b *node) {
+			c.declareHistory(time.Hour, 0)
+			c.declare(groupinfo.Declaration{MaxMessages: 4})
+			a.record("1", "2", "3", "4", "5")
+			order := groupinfo.Copy{From: historyKey, To: workKey, IsRecorded: true}
+			_, err := a.copyHistory(order)
+			expectEqual(c.t, "the error", err, groupinfo.ErrHalfFull)
+			c.declare(groupinfo.Declaration{})
+			next := a
+			if isTakenOver {
+				a.crash()
+				b.adopt(a)
+				next = b
+			} else {
+				a.restart()
+				a.releaseHeld()
+			}
+			record, isInterrupted := next.FindCopy(order)
+			expectEqual(c.t, "interrupted", isInterrupted, true)
+			other, _ := next.FindCopy(groupinfo.Copy{From: historyKey, To: workKey, Topic: "1"})
+			expectEqual(c.t, "the record of another copy", len(other), 0)
+
+			order.Earlier = [][]byte{record}
+			n, err := next.copyHistory(order)
+			next.must(err)
+			expectEqual(c.t, "the counts", n, groupinfo.CopyCounts{Total: 5, Copied: 3, CopiedBefore: 2})
+			next.join("w", durable2).complete("1", "2", "3", "4", "5")
+			_, isInterrupted = next.FindCopy(order)
+			expectEqual(c.t, "interrupted at the end", isInterrupted, false)
+			next.must(next.ForgetCopy(c.t.Context(), order))
+			next.restart()
+			record, _ = next.FindCopy(order)
+			expectEqual(c.t, "the record at the end", len(record), 0)
+		})
+	}
+}
+
 func TestCopyCountsTheMessagesThatItMisses(t *testing.T) {
 	withNode(t, func(c *testCluster, a *node) {
 		c.declareHistory(time.Hour, 0)

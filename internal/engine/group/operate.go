@@ -184,10 +184,10 @@ func (m *Manager) ReplayDeadLetters(ctx context.Context, k Key, s groupinfo.Sele
 			return err
 		}
 		job := seg.take(tx, it).Stored
-		received, isCopy := job.Entry.Job.FirstReceived(), job.Entry.Job.IsCopy
-		job.Entry.Job = seg.p.newJob(tx, job.Entry.Job.Policy)
-		job.Entry.Job.IsCopy = isCopy
-		setReceived(&job.Entry.Job, received)
+		dead := job.Entry.Job
+		job.Entry.Job = seg.p.newJob(tx, dead.Policy)
+		job.Entry.Job.IsCopy, job.Entry.Job.CopiedAt = dead.IsCopy, dead.CopiedAt
+		setReceived(&job.Entry.Job, dead.FirstReceived())
 		seg.p.count(tx).Accepted++
 		m.cfg.Queues.CountJobIn()
 		if seg.p.isByTopic(&job.Entry.Job) {

@@ -17,6 +17,7 @@ const (
 	prefixSegment  = "\x00lane"   // class, id, group: a list of jobs, with a note for each resent one
 	prefixCounters = "\x00group"  // group: a note with its counters
 	prefixGap      = "\x00gap"    // group: a note with the gap of a history
+	prefixCopy     = "\x00copy"   // hash of the target, history: a note with a copyRecord
 	prefixTaken    = "\x00taken"  // name of a segment: a note with takenJobs
 	nameIntake     = "\x00intake" // a note with intake.settled
 	nameFormer     = "\x00former" // a note for each formerMember
@@ -85,6 +86,8 @@ func (m *Manager) restoreNote(name message.SessionID, r *fields.Reader) {
 		p := m.findPartition(k)
 		p.gap = readGap(r)
 		p.savedGap = p.gap
+	} else if strings.HasPrefix(name.ClientID, prefixCopy) {
+		m.ensureCopy(name).read(r)
 	} else if name.ClientID == nameFormer {
 		m.former.add(readFormerMember(r))
 	} else if name.ClientID == nameIntake {

@@ -66,6 +66,7 @@ func (t *takenJobs) save(tx *txn.Tx, segment message.SessionID) {
 // isDown makes sure that no job is taken after the node has asked. Unless isTrusted, the node may be dispatching its jobs too.
 func (m *Manager) AdoptReplica(node message.NodeID, store disklist.Store, isTrusted, isDown func() bool) error {
 	counters, gaps := map[Key]tallies{}, map[Key]gap{}
+	copies := map[message.SessionID][]byte{}
 	segments, err := readStore(store, func(name message.SessionID, r *fields.Reader) {
 		if k, ok := parseName(prefixCounters, name); ok {
 			own, t := readCounters(r), readTallies(r)
@@ -73,6 +74,8 @@ func (m *Manager) AdoptReplica(node message.NodeID, store disklist.Store, isTrus
 			counters[k] = t
 		} else if k, ok := parseName(prefixGap, name); ok {
 			gaps[k] = readGap(r)
+		} else if strings.HasPrefix(name.ClientID, prefixCopy) {
+			copies[name] = slices.Clone(r.Rest)
 		}
 	})
 	maps.DeleteFunc(segments, func(_ message.SessionID, on msgstore.QueueInfo) bool { return on.Messages == 0 })
@@ -87,6 +90,9 @@ func (m *Manager) AdoptReplica(node message.NodeID, store disklist.Store, isTrus
 		m.peers.recordAdoption(tx, node)
 		for k, c := range counters {
 			m.findPartition(k).adopted[node] = c
+		}
+		for name, record := range copies {
+			m.ensureCopy(name).read(&fields.Reader{Rest: record})
 		}
 		for k, g := range gaps {
 			m.findPartition(k).gap.extend(g)

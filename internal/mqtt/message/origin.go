@@ -14,8 +14,8 @@ type Sender struct {
 // Origin has the facts about a PUBLISH that only sinks and "mqadmin group work" need.
 type Origin struct {
 	Sender
-	// Due and Digest identify a delayed message, which gets a new ID each time that a node publishes it. Due is in Unix microseconds
-	// of the wall clock, and is 0 for other messages. Digest is that of the first ID.
+	// Due and Digest are the JobID of a message that can get several IDs: a delayed one each time that a node publishes it, and one of
+	// ProduceJobs each time that it is sent. Due is 0 for other messages.
 	Due    int64
 	Digest uint64
 }

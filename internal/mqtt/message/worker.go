@@ -7,3 +7,9 @@ const WorkerPrefix = "$worker/"
 
 // IsWorker reports whether the session belongs to a built-in member of a shared group.
 func (s SessionID) IsWorker() bool { return strings.HasPrefix(s.ClientID, WorkerPrefix) }
+
+// ProducerPrefix begins the client ids of the callers of ProduceJobs.
+const ProducerPrefix = WorkerPrefix + "producer/"
+
+// IsProducer reports whether the session belongs to such a caller.
+func (s SessionID) IsProducer() bool { return strings.HasPrefix(s.ClientID, ProducerPrefix) }

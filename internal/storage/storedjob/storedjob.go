@@ -6,6 +6,7 @@ import (
 	"cmp"
 
 	"github.com/mqadmin/mqadmin/internal/base/fields"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
@@ -15,6 +16,9 @@ type Job struct {
 	Since ticket.Time
 	// ReceivedAt is the result of FirstReceived, or 0 if that equals Since.
 	ReceivedAt ticket.Time
+	// CopiedAt is the time on the wall clock at which the job's copy from a history began. It is 0 for another job, and for a copy in
+	// a cluster that was not finalized.
+	CopiedAt ticket.Time
 	// Policy is the publisher's shared_subscription_policy.
 	Policy string
 	// DispatchID identifies the present attempt to deliver the job.
@@ -52,6 +56,11 @@ type Job struct {
 
 // FirstReceived returns the time on the wall clock at which a group first accepted the message. Unlike Since, it never changes.
 func (j *Job) FirstReceived() ticket.Time { return cmp.Or(j.ReceivedAt, j.Since) }
+
+// FindID returns the ID under which a worker gets the job of a message.
+func (j *Job) FindID(m *message.Message) message.JobID {
+	return m.FindJobID(int64(j.FirstReceived())).CopiedAt(int64(j.CopiedAt))
+}
 
 // WithoutAttempt returns the job without the fields that describe its present delivery and its members.
 func (j Job) WithoutAttempt() Job {
@@ -94,6 +103,7 @@ const (
 	jobUncounted
 	jobHistory
 	jobCopy
+	jobCopiedAt
 )
 
 // AppendBinary appends the encoding that Read reads.
@@ -129,6 +139,7 @@ func (j *Job) appendFate(b []byte) []byte {
 		fields.Flag(j.IsUncounted)*jobUncounted |
 		fields.Flag(j.IsHistory)*jobHistory |
 		fields.Flag(j.IsCopy)*jobCopy |
+		fields.Flag(j.CopiedAt != 0)*jobCopiedAt |
 		fields.Flag(j.Due != 0)*jobDue |
 		fields.Flag(j.Death != nil && j.Death.Code != 0)*jobCode |
 		fields.Flag(j.ReceivedAt != 0)*jobReceivedAt |
@@ -140,6 +151,9 @@ func (j *Job) appendFate(b []byte) []byte {
 	}
 	if flags&jobReceivedAt != 0 {
 		b = fields.AppendNumbers(b, uint64(j.ReceivedAt))
+	}
+	if flags&jobCopiedAt != 0 {
+		b = fields.AppendNumbers(b, uint64(j.CopiedAt))
 	}
 	if d := j.Death; d != nil {
 		b = fields.AppendNumbers(fields.AppendStrings(b, d.Reason, d.Member), uint64(d.At))
@@ -170,6 +184,9 @@ func (j *Job) readFate(r *fields.Reader) {
 	}
 	if flags&jobReceivedAt != 0 {
 		j.ReceivedAt = ticket.Time(r.Number())
+	}
+	if flags&jobCopiedAt != 0 {
+		j.CopiedAt = ticket.Time(r.Number())
 	}
 	if flags&jobDead == 0 {
 		return

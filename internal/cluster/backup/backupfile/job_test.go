@@ -41,7 +41,9 @@ func TestFileKeepsEveryFieldOfAJob(t *testing.T) {
 	var whole storedjob.Job
 	fill(reflect.ValueOf(&whole).Elem(), new(uint64))
 	whole.Request = 2 // it has two bits
-	for isFinalized, job := range map[bool]storedjob.Job{true: whole, false: whole.WithoutAttempt()} {
+	former := whole.WithoutAttempt()
+	former.CopiedAt = 0 // only a finalized cluster sets it
+	for isFinalized, job := range map[bool]storedjob.Job{true: whole, false: former} {
 		var file bytes.Buffer
 		w, err := NewWriter(&file, &Header{}, isFinalized)
 		if err != nil {

@@ -76,6 +76,10 @@ type Copy struct {
 	// Topic is a filter for the topics of the messages. It is empty for all.
 	Topic    string
 	IsDryRun bool
+	// IsRecorded gives the jobs IDs of their own, and lets a later copy continue this one. It needs a finalized cluster.
+	IsRecorded bool
+	// Earlier has the results of FindCopy on all nodes. The copy leaves out their messages.
+	Earlier [][]byte
 	// OnProgress is called before the first message, and after each page.
 	OnProgress func(CopyCounts)
 }
@@ -84,7 +88,8 @@ type Copy struct {
 type CopyCounts struct {
 	// Total is the number of messages in the period, and Left the part that has not been reached. Both ignore the topics.
 	Total, Left int
-	Copied      int
+	// CopiedBefore messages were left out, because Copy.Earlier has them.
+	Copied, CopiedBefore int
 	// Skipped messages do not match the filter of the other group, and Expired ones would be dropped there.
 	Skipped, Expired int
 	// Missed messages have left the history, or this node, before they were reached.
@@ -99,4 +104,8 @@ type Histories interface {
 	// CopyHistory adds the selected messages to a group as new jobs, the oldest first. It waits for room while that group has workers,
 	// and otherwise stops with ErrHalfFull. The counts are valid after an error too.
 	CopyHistory(ctx context.Context, c Copy) (CopyCounts, error)
+	// FindCopy returns the record of what this node has added for an unfinished copy, or nil. A copy is identified by its groups
+	// and its Topic, and is unfinished until ForgetCopy.
+	FindCopy(c Copy) (record []byte, isInterrupted bool)
+	ForgetCopy(ctx context.Context, c Copy) error
 }
