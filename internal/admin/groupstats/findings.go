@@ -200,8 +200,7 @@ func judgeUnconfirmed(g *pb.Group) *pb.GroupFinding {
 		f.Text += " A worker was last interrupted " + FormatSeconds(g.GetLastUnconfirmedSeconds()) + " ago."
 	}
 	if groupspec.BuriesUnconfirmed(g.GetSettings()) {
-		f.Help = subscribeAdvice + " The group keeps such jobs as dead letters, within max_dead_letters. " +
-			"A library that works before it confirms the receipt, such as paho.golang, may also have done those with outcome=failed."
+		f.Help = subscribeAdvice + " The group keeps such jobs as dead letters, within max_dead_letters."
 		return f
 	}
 	completed := "Such jobs"

@@ -26,7 +26,7 @@ func NewDeadLetter(f *command.Factory) *cobra.Command {
 const selectionHelp = "A dead letter is selected if it meets all given conditions. topic= identifies the group, and\n" +
 	"message-topic= is a filter for the topics of the jobs. since= and until= apply to the time at which a\n" +
 	"job became a dead letter. Each is a duration before now, such as 2h, or a time in RFC 3339.\n\n" +
-	"outcome=failed selects the jobs that failed, or whose receipt no worker confirmed. With completed, the\n" +
+	"outcome=failed selects the jobs that failed, or that no worker has got. With completed, the\n" +
 	"worker completed the QoS 2 exchange on a later connection, so it has done the job unless it was\n" +
 	"restarted in between. With unknown, the work may have been done."
 

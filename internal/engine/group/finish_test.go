@@ -37,7 +37,7 @@ func TestJobLeavesItsMember(t *testing.T) {
 		endSession = (*client).endSession
 	)
 	request := func(r queue.JobRequest) step {
-		return func(w *client) { w.n.must(w.RecordRequest(w.publishes["job"].PacketID, r, "")) }
+		return func(w *client) { w.n.must(w.RecordRequest(w.publishes["job"].PacketID, r, queue.Failure{})) }
 	}
 	retry, bury, dead := request(queue.RequestRetry), request(queue.RequestDeadLetter), figures{dead: 1}
 	for name, tc := range map[string]struct {
@@ -189,9 +189,9 @@ func TestRequestBeforeTheJobIsSentAgain(t *testing.T) {
 		second.expect()
 		a.publish("never sent")
 		second.expect()
-		expectEqual(c.t, "a request for an unsent job", second.RecordRequest(pid+1, queue.RequestRetry, ""), queue.ErrNoSuchJob)
-		expectEqual(c.t, "a request on the old connection", first.RecordRequest(pid, queue.RequestRetry, ""), queue.ErrNoSuchJob)
-		a.must(second.RecordRequest(pid, queue.RequestRetry, ""))
+		expectEqual(c.t, "a request for an unsent job", second.RecordRequest(pid+1, queue.RequestRetry, queue.Failure{}), queue.ErrNoSuchJob)
+		expectEqual(c.t, "a request on the old connection", first.RecordRequest(pid, queue.RequestRetry, queue.Failure{}), queue.ErrNoSuchJob)
+		a.must(second.RecordRequest(pid, queue.RequestRetry, queue.Failure{}))
 		second.publishes = first.publishes
 		second.acknowledge("job")
 		c.expect(figures{retrying: 1, inFlight: 1})
@@ -211,7 +211,7 @@ func TestAckTimeoutBeginsAfterTheJobOfAGroupWithoutOne(t *testing.T) {
 		awaitTicks(20)
 		w.acknowledge("long")
 		awaitTicks(4)
-		a.must(w.RecordRequest(w.publishes["short"].PacketID, queue.RequestMoreTime, ""))
+		a.must(w.RecordRequest(w.publishes["short"].PacketID, queue.RequestMoreTime, queue.Failure{}))
 		awaitTicks(4)
 		expectEqual(c.t, "closed within the time", w.isClosed(), false)
 		awaitTicks(3)
@@ -225,7 +225,7 @@ func TestCountOfAttemptsDoesNotOverflow(t *testing.T) {
 			a.restoreJobs(1, storedJob("job", msgstore.Job{Failures: failures}))
 			w := a.join("w", durable2)
 			w.expect("job")
-			a.must(w.RecordRequest(w.publishes["job"].PacketID, queue.RequestRetry, ""))
+			a.must(w.RecordRequest(w.publishes["job"].PacketID, queue.RequestRetry, queue.Failure{}))
 			w.acknowledge("job")
 			w.expect("job")
 			w.reject("job")

@@ -132,7 +132,7 @@ func (n *node) makeUnconfirmed() {
 func TestUnconfirmedDeadLettersAreSelectedByOutcome(t *testing.T) {
 	all := []string{"completed", "failed", "unknown"}
 	for s, want := range map[groupinfo.Selection][]string{
-		{Reason: "unconfirmed"}: all, {Outcome: "completed"}: all[:1], {Outcome: "failed"}: all[1:2], {Outcome: "unknown"}: all[2:],
+		{Reason: "unconfirmed"}: all, {Outcome: "completed"}: all[:1], {Outcome: "failed"}: nil, {Outcome: "unknown"}: all[1:],
 	} {
 		withNode(t, func(c *testCluster, a *node) {
 			c.declare(groupinfo.Declaration{BuriesUnconfirmed: true, DropsOldUnconfirmed: true})

@@ -66,8 +66,9 @@ type Out struct {
 	IsJob   bool
 	owned   bool // see Delivery.Owned
 	Attempt uint32
-	// IsCopy is msgstore.Job.IsCopy.
-	IsCopy bool
+	// IsCopy and CopiedAt are those of msgstore.Job. IsByTopic says that the job was accepted under the policy by_topic.
+	IsCopy, IsByTopic bool
+	CopiedAt          ticket.Time
 	// ReceivedAt is msgstore.Job.FirstReceived, or 0 unless IsJob is set.
 	ReceivedAt ticket.Time
 	// Message is nil with Pubrel.

@@ -54,11 +54,28 @@ func (w *inflight) carryRetired(e *entry) bool {
 	e.sentHere = false
 	if e.qos < 2 {
 		w.removeEntry(e)
-	} else if w.retired-w.retiredHere > maxRetired {
+	} else if w.retired-w.retiredHere > w.findRetiredLimit() {
 		w.retiredHere++
 		return true
 	}
 	return false
+}
+
+// findRetiredLimit leaves half of the client's Receive Maximum to new messages.
+func (w *inflight) findRetiredLimit() int {
+	if w.receiveMaximum == 0 {
+		return maxRetired
+	}
+	return min(maxRetired, w.receiveMaximum/2)
+}
+
+// findLimit returns maxMessages without the places that the client may still keep for the retired entries of earlier connections.
+// MQTT.js does that, and closes a connection that exceeds its Receive Maximum.
+func (w *inflight) findLimit() int {
+	if w.receiveMaximum == 0 {
+		return w.maxMessages
+	}
+	return min(w.maxMessages, max(w.receiveMaximum-w.retired+w.retiredHere, 1))
 }
 
 // GiveUp removes the message at a position that Messages has listed, even if it is in flight, and returns 1 if there was one.

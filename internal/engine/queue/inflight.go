@@ -41,6 +41,7 @@ type inflight struct {
 	retired, retiredHere int
 
 	maxMessages    int   // Options.MaxInflight; 0 means no limit
+	receiveMaximum int   // Options.ReceiveMaximum
 	maxPreassigned int   // bounds preassigned
 	maxBytes       int64 // from this size on, further messages wait; 0 means no limit
 
@@ -112,7 +113,7 @@ func firstIDOffset(e message.Epoch) uint16 {
 // session only: the others' messages cannot wait on disk, and are dropped beyond it.
 func (w *inflight) setLimits(o Options, stored bool) {
 	w.maxMessages, w.maxBytes = o.MaxInflight, o.MaxInflightBytes
-	w.maxPreassigned = o.MaxInflight
+	w.maxPreassigned, w.receiveMaximum = o.MaxInflight, int(o.ReceiveMaximum)
 	if o.LIFO { // a newer message may take the turn of each waiting one
 		w.maxPreassigned = 0
 	}
@@ -133,7 +134,7 @@ func (w *inflight) isUnused() bool {
 // may be sent.
 func (w *inflight) hasRoom() bool {
 	n := w.byID.len()
-	isBelowLimit := w.maxMessages == 0 || n-w.retired+w.retiredHere < w.maxMessages
+	isBelowLimit := w.maxMessages == 0 || n-w.retired+w.retiredHere < w.findLimit()
 	return n < idsPerHalf && isBelowLimit && !w.isHeavy()
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/mqadmin/mqadmin/internal/base/monotonic"
+	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 )
 
 // sendQueued adds the packets of toSend to p. They precede all QoS 1 and 2 messages of the backlog.
@@ -37,7 +38,7 @@ func (w *inflight) exceedsWindow(o packetOut) bool {
 	if o.pubrel || o.e.qos == 0 || o.e.sentHere {
 		return false
 	}
-	exceedsCount := w.maxMessages > 0 && w.sentHere.messages >= w.maxMessages
+	exceedsCount := w.maxMessages > 0 && w.sentHere.messages >= w.findLimit()
 	exceedsBytes := w.maxBytes > 0 && int64(w.sentHere.bytes) >= w.maxBytes
 	return exceedsCount || exceedsBytes
 }
@@ -85,7 +86,8 @@ func (w *inflight) sendPacket(o packetOut, p *pull) {
 	out.Message, out.owned = e.msg, e.owned
 	out.Retain, out.SubscriptionIDs = e.retain, e.ids
 	out.IsJob, out.ReceivedAt = e.isJob(), e.job.FirstReceived()
-	out.IsCopy = e.job.IsCopy
+	out.IsCopy, out.CopiedAt = e.job.IsCopy, e.job.CopiedAt
+	out.IsByTopic = e.job.Policy == string(dispatch.ByTopic)
 	if e.job.ShowsAttempt {
 		out.Attempt = uint32(e.job.Failures) + 1
 	}

@@ -108,7 +108,7 @@ func (c *Capacity) addQueue(q *Queue, group, filter string) {
 		c.Hidden += q.backlog.blocked.len() + len(q.jobs.finished)
 	}
 	if q.isReceiving() && !q.att.defersJobs && !q.att.isDrained && !q.backlog.blocked.isGroupForbidden(group, filter) {
-		c.Limit, c.MaxBytes = c.Limit+cmp.Or(q.inflight.maxMessages, idsPerHalf)-q.inflight.retiredHere, q.inflight.maxBytes
+		c.Limit, c.MaxBytes = c.Limit+cmp.Or(q.inflight.findLimit(), idsPerHalf)-q.inflight.retiredHere, q.inflight.maxBytes
 		c.Waiting += len(q.inflight.turns.parked) - q.backlog.blocked.len()
 		c.IsPublishing = c.IsPublishing || q.att.isPublishing
 		c.Parallel += q.att.parallel

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/engine/group/fate"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
@@ -22,12 +23,28 @@ type JobEnd struct {
 	Deferral Deferral
 }
 
-// Deferral is the request of a built-in member to let other jobs pass one that returns. The zero value asks for nothing.
+// Deferral is the request of a member to let other jobs pass one that returns. The zero value asks for nothing.
 type Deferral struct {
 	// Pause is the shortest time for which no member gets the job.
 	Pause time.Duration
 	// GoesLast puts a job without a pause behind the waiting jobs, instead of before them.
 	GoesLast bool
+	// IsChosen: the worker has chosen Pause, which therefore replaces the retry delay of the group.
+	IsChosen bool
+}
+
+// maxChosenDelay keeps a mistake in a worker from hiding a job for ever.
+const maxChosenDelay = 365 * 24 * time.Hour
+
+// ChooseDelay returns the Deferral of a worker that wants its job again after a given time.
+func ChooseDelay(d time.Duration) Deferral {
+	return Deferral{Pause: min(max(d, 0), maxChosenDelay), IsChosen: true}
+}
+
+// Failure is what a client says about an attempt that has failed.
+type Failure struct {
+	Text     string
+	Deferral Deferral
 }
 
 // IsConfirmed reports whether the job is done, whatever the settings of its group are.
@@ -38,8 +55,8 @@ func (end *JobEnd) IsConfirmed() bool {
 // attempt is what the node knows about the delivery of a job. It is not stored.
 type attempt struct {
 	stopwatch
-	// errorText has come with the client's request, or is nil. It is a pointer because few jobs have one.
-	errorText *string
+	// failure has come with the client's request, or is nil. It is a pointer because few jobs have one.
+	failure *Failure
 	// extensions counts the client's requests for more time.
 	extensions uint32
 	turn       turn
@@ -80,8 +97,8 @@ func (e *entry) describeEnd(event fate.Event) JobEnd {
 		job.Stage = fate.Bound
 	}
 	end := JobEnd{Event: event, Job: job, Code: e.code, Timing: e.timing}
-	if e.errorText != nil && job.Request != fate.NoRequest {
-		end.Error = *e.errorText
+	if e.failure != nil && job.Request != fate.NoRequest {
+		end.Error, end.Deferral = e.failure.Text, e.failure.Deferral
 	}
 	return end
 }
@@ -102,8 +119,7 @@ var ErrNoSuchJob = errors.New("the client holds no job of a shared group with th
 
 // RecordRequest applies a request to the job with a packet identifier. It accepts every job that the client could acknowledge, including
 // one from a former connection that has not been sent again. Otherwise that acknowledgement would complete a job that has failed.
-// errorText is the client's reason for a retry or a dead letter.
-func (a *Attachment) RecordRequest(pid uint16, r JobRequest, errorText string) error {
+func (a *Attachment) RecordRequest(pid uint16, r JobRequest, f Failure) error {
 	q := a.q
 	defer a.wake() // the next Pull commits the change
 	q.lock()
@@ -115,14 +131,27 @@ func (a *Attachment) RecordRequest(pid uint16, r JobRequest, errorText string) e
 	switch r {
 	case RequestRetry:
 		q.setRequest(e, fate.WantsRetry)
-		e.errorText = new(errorText)
+		e.failure = new(f)
 	case RequestDeadLetter:
 		q.setRequest(e, fate.WantsDeadLetter)
-		e.errorText = new(errorText)
+		e.failure = new(f)
 	case RequestMoreTime:
 		e.extensions++
 	}
 	return nil
+}
+
+// FindPacketID returns the packet identifier of a job that the client has been sent, or 0.
+func (a *Attachment) FindPacketID(id message.JobID) uint16 {
+	q := a.q
+	q.lock()
+	defer q.mu.Unlock()
+	for _, e := range q.inflight.entries() {
+		if e.isJob() && e.state >= entrySent && e.job.FindID(e.msg) == id {
+			return e.pid
+		}
+	}
+	return 0
 }
 
 // setRequest stores the request for a QoS 2 job. Its exchange may end on another node or after a restart, and the application does not

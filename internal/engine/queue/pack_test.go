@@ -91,7 +91,7 @@ func TestUnpackReversesPack(t *testing.T) {
 func TestPackKnowsAllFields(t *testing.T) {
 	var c contents
 	for part, known := range map[reflect.Type]int{
-		reflect.TypeOf(c): 8, reflect.TypeOf(c.backlog): 8, reflect.TypeOf(c.inflight): 21, reflect.TypeOf(c.inbound): 1,
+		reflect.TypeOf(c): 8, reflect.TypeOf(c.backlog): 8, reflect.TypeOf(c.inflight): 22, reflect.TypeOf(c.inbound): 1,
 		reflect.TypeOf(c.writes): 2, reflect.TypeOf(c.jobs): 5,
 	} {
 		if part.NumField() != known {

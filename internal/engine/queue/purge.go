@@ -92,6 +92,9 @@ type WaitingMessage struct {
 	InFlight bool
 	// QueuedAt is the time of the message's ticket. It is 0 for most messages that are only in memory, which need no ticket.
 	QueuedAt ticket.Time
+	// Group, Filter and Job are zero unless a shared group has dispatched the message.
+	Group, Filter string
+	Job           msgstore.Job
 }
 
 // Messages calls fn with the messages of a session in the order of sending, starting at a
@@ -119,7 +122,7 @@ func (m *Manager) Messages(id message.SessionID, from uint64, how msgstore.Inspe
 			}
 			more = fn(WaitingMessage{
 				Message: s.Message, PayloadSize: s.PayloadSize, Position: s.Seq, QoS: s.Entry.QoS, Retain: s.Entry.Retain, InFlight: inFlight,
-				QueuedAt: s.Entry.Ticket.Time,
+				QueuedAt: s.Entry.Ticket.Time, Group: s.Entry.Group, Filter: s.Entry.Filter, Job: s.Entry.Job,
 			})
 			return more
 		})
@@ -166,6 +169,7 @@ func (q *Queue) listUnstored() (list []WaitingMessage) {
 		e.owned = false // the list refers to the message
 		list = append(list, WaitingMessage{
 			Message: e.msg, PayloadSize: len(e.msg.Payload), Position: q.positions[id], QoS: e.qos, Retain: e.retain, InFlight: e.pid != 0,
+			Group: e.group, Filter: e.filter, Job: e.job,
 			QueuedAt: e.ticket.Time,
 		})
 	}

@@ -114,6 +114,8 @@ type Options struct {
 	// client: max_inflight_messages, or the receive maximum of an MQTT 5 client. 0
 	// means no limit but the packet identifiers.
 	MaxInflight int
+	// ReceiveMaximum is that of an MQTT 5 client, and otherwise 0.
+	ReceiveMaximum uint16
 	// MaxInflightBytes bounds their size; 0 means no limit. Below it, one more message of any
 	// size is sent, so that each message can be.
 	MaxInflightBytes int64

@@ -52,7 +52,7 @@ func TestStoredRequestAppliesOnce(t *testing.T) {
 				two.reopen(OpenRequest{})
 				two.mergeFrom(one)
 				a = one.connect(OpenRequest{})
-				one.must(a.RecordRequest(pid, RequestRetry, ""))
+				one.must(a.RecordRequest(pid, RequestRetry, Failure{}))
 				detachDurable(a)
 
 				g := &fakeGroups{finished: map[fate.Action][]string{}}

@@ -1,10 +1,12 @@
 package session
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
@@ -14,33 +16,58 @@ import (
 
 // A worker publishes to $job/ACTION/PACKET_ID to say what should happen to a job that it holds. That works with every version of MQTT
 // and at any point of a QoS 2 exchange. It needs no permission, because it reaches only the worker's own jobs. The payload is
-// the error that a dead letter shows.
+// the error that a dead letter shows. A retry can have a further level with its delay in seconds. The job's ID can replace the
+// packet identifier, which some libraries hide.
 
 const (
 	jobPrefix = "$job/"
-	// attemptProperty is the user property with the number of an attempt.
+	// The user properties with the number of an attempt, and with the ID of the job.
 	attemptProperty = "job-attempt"
+	idProperty      = "job-id"
 )
 
-var errJobTopic = errors.New("the topic must be $job/retry/ID, $job/dead/ID or $job/extend/ID, with the packet identifier of the job")
+var (
+	errJobTopic = errors.New("the topic must be $job/retry/ID, $job/retry/ID/SECONDS, $job/dead/ID or $job/extend/ID, with the job's packet identifier or ID")
+	errJobDelay = errors.New("the delay in $job/retry/ID/SECONDS must be a whole number, so the job gets the retry delay of its group")
+)
 
 func isJobRequest(topic string) bool { return strings.HasPrefix(topic, jobPrefix) }
 
 func (c *conn) applyJobRequest(p *packet.Publish) error {
-	action, number, _ := strings.Cut(p.Topic[len(jobPrefix):], "/")
-	pid, err := strconv.ParseUint(number, 10, 16)
-	if err != nil {
-		return errJobTopic
-	}
-	switch action {
-	case "retry":
-		return c.attachment.RecordRequest(uint16(pid), queue.RequestRetry, c.readJobError(p.Payload))
-	case "dead":
-		return c.attachment.RecordRequest(uint16(pid), queue.RequestDeadLetter, c.readJobError(p.Payload))
-	case "extend":
-		return c.attachment.RecordRequest(uint16(pid), queue.RequestMoreTime, "")
+	action, rest, _ := strings.Cut(p.Topic[len(jobPrefix):], "/")
+	number, delay, hasDelay := strings.Cut(rest, "/")
+	pid, isValid := c.findPacketID(number)
+	switch {
+	case !isValid:
+	case action == "retry" && hasDelay:
+		return c.requestDelayedRetry(pid, delay, c.readJobError(p.Payload))
+	case hasDelay:
+	case action == "retry":
+		return c.attachment.RecordRequest(pid, queue.RequestRetry, queue.Failure{Text: c.readJobError(p.Payload)})
+	case action == "dead":
+		return c.attachment.RecordRequest(pid, queue.RequestDeadLetter, queue.Failure{Text: c.readJobError(p.Payload)})
+	case action == "extend":
+		return c.attachment.RecordRequest(pid, queue.RequestMoreTime, queue.Failure{})
 	}
 	return errJobTopic
+}
+
+// findPacketID returns 0 for the ID of a job that the client does not hold.
+func (c *conn) findPacketID(text string) (pid uint16, isValid bool) {
+	if id, isJobID := message.ParseJobID(text); isJobID {
+		return c.attachment.FindPacketID(id), true
+	}
+	number, err := strconv.ParseUint(text, 10, 16)
+	return uint16(number), err == nil
+}
+
+// requestDelayedRetry asks for the retry even if the delay is invalid, because the acknowledgement would otherwise complete the job.
+func (c *conn) requestDelayedRetry(pid uint16, delay, errorText string) error {
+	seconds, err := strconv.ParseUint(delay, 10, 32)
+	if err != nil {
+		return cmp.Or(c.attachment.RecordRequest(pid, queue.RequestRetry, queue.Failure{Text: errorText}), errJobDelay)
+	}
+	return c.attachment.RecordRequest(pid, queue.RequestRetry, queue.Failure{Text: errorText, Deferral: queue.ChooseDelay(time.Duration(seconds) * time.Second)})
 }
 
 // readJobError returns the payload of a request as valid text. It cuts a long one, because after a refusal the acknowledgement would
@@ -85,14 +112,16 @@ func (c *conn) answerJobRequest(topic string, answer error, slot *ackSlot) {
 	slot.complete(c.refusalReason(packet.TopicNameInvalid), answer.Error())
 }
 
-// addAttempt returns a copy of the properties of a job, which may be nil, with the number of the attempt. A number that the publisher
-// has passed on from its own job is removed.
-func addAttempt(properties *message.Properties, attempt uint32) *message.Properties {
+// addAttempt returns a copy of the properties of a job, which may be nil, with its ID and the number of the attempt. Those that the
+// publisher has passed on from its own job are removed.
+func addAttempt(properties *message.Properties, o *queue.Out) *message.Properties {
 	var p message.Properties
 	if properties != nil {
 		p = *properties
 	}
-	p.User = slices.DeleteFunc(slices.Clone(p.User), func(u message.UserProperty) bool { return u.Name == attemptProperty })
-	p.User = append(p.User, message.UserProperty{Name: attemptProperty, Value: strconv.FormatUint(uint64(attempt), 10)})
+	id := o.Message.FindJobID(int64(o.ReceivedAt)).CopiedAt(int64(o.CopiedAt))
+	p.User = slices.DeleteFunc(slices.Clone(p.User), func(u message.UserProperty) bool { return u.Name == attemptProperty || u.Name == idProperty })
+	p.User = append(p.User,
+		message.UserProperty{Name: attemptProperty, Value: strconv.FormatUint(uint64(o.Attempt), 10)}, message.UserProperty{Name: idProperty, Value: id.String()})
 	return &p
 }

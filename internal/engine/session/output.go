@@ -293,7 +293,7 @@ func (c *conn) encodeMessage(s *scratch, o *queue.Out, att *queue.Attachment, is
 	p.Topic, p.Payload = m.Topic, m.Payload
 	p.Properties, p.SubscriptionIDs = m.Properties, o.SubscriptionIDs
 	if o.Attempt > 0 && c.version == packet.V5 {
-		p.Properties = addAttempt(m.Properties, o.Attempt)
+		p.Properties = addAttempt(m.Properties, o)
 	}
 	if m.Expires != 0 { // the remaining time [MQTT-3.3.2-6]
 		now := c.m.cfg.Clock.Millis()

@@ -202,6 +202,10 @@ func (c *conn) routeMessage(h *hook.Publish, slot *ackSlot, due ticket.Time) {
 		slot.size, slot.receipt = m.Size(), receipt
 	}
 	if slot != nil && slot.kind == packet.TypePubrec {
+		if i := c.listener.Internal; i != nil && i.FindJobID != nil {
+			id := i.FindJobID(slot.pid)
+			m.Origin = &message.Origin{Sender: o.Sender, Due: id.UnixMicro, Digest: id.Digest}
+		}
 		c.routeQoS2(m, o, slot)
 	} else {
 		m.ID = c.batch.reserveID(c.m)

@@ -49,8 +49,9 @@ func TestRetryPauseDoublesUntilTheDeliveryLimit(t *testing.T) {
 		q.expectFigures(groupFigures{retrying: 1})
 		q.expectFigures(groupFigures{dead: 1, letters: 1})
 		q.expectPauses(w, 2, 4, 8, 10, 10)
+		id := w.Got()[0].Properties.User[1]
 		for i, r := range w.Got() {
-			if want := (message.UserProperty{Name: "job-attempt", Value: fmt.Sprint(i + 1)}); !slices.Equal(r.Properties.User, []message.UserProperty{want}) {
+			if want := (message.UserProperty{Name: "job-attempt", Value: fmt.Sprint(i + 1)}); !slices.Equal(r.Properties.User, []message.UserProperty{want, id}) {
 				q.T.Errorf("attempt %d has the properties %v", i+1, r.Properties.User)
 			}
 		}

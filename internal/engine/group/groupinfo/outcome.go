@@ -2,7 +2,7 @@ package groupinfo
 
 // The outcomes of dead letters. An outcome says what the broker knows about the last delivery, and so whether a replay may repeat work.
 const (
-	// OutcomeFailed: no worker has got the job, it has failed or was taken back, or its worker has never confirmed the receipt.
+	// OutcomeFailed: no worker has got the job, or it has failed or was taken back.
 	OutcomeFailed = "failed"
 	// OutcomeCompleted: the worker has completed the QoS 2 exchange on a later connection. It has done the job, unless a new process
 	// has continued its session.
@@ -22,14 +22,15 @@ const (
 	InterruptedText = "interrupted before PUBREC"
 )
 
+// UnstoppedText is the stored error of an attempt that a built-in member was still working on when it lost the job.
+const UnstoppedText = "the worker did not stop the job after the ack timeout"
+
 // FindOutcome returns the outcome of a dead letter from its reason and its error.
 func FindOutcome(reason, errorText string) string {
 	switch {
 	case reason == ReasonUnconfirmed && errorText == CompletedText:
 		return OutcomeCompleted
-	case reason == ReasonUnconfirmed && errorText == InterruptedText:
-		return OutcomeFailed
-	case reason == ReasonUnconfirmed, reason == ReasonSessionEnded, reason == ReasonAckTimeout:
+	case reason == ReasonUnconfirmed, reason == ReasonSessionEnded, reason == ReasonAckTimeout, errorText == UnstoppedText:
 		return OutcomeUnknown
 	}
 	return OutcomeFailed
