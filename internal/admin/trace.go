@@ -2,10 +2,13 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"math"
 	"strings"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -49,6 +52,15 @@ func (v traceService) TraceClient(req *pb.TraceClientRequest, stream grpc.Server
 	return traceCluster(stream.Context(), v.s, t, stream.Send)
 }
 
+// runTrace ends with ABORTED at the rate limit, so that nobody takes the trace for complete.
+func (s *Server) runTrace(ctx context.Context, o trace.Options, emit func(trace.Event) error) error {
+	err := s.cfg.Traces.Run(ctx, o, emit)
+	if errors.Is(err, trace.ErrRate) {
+		return status.Errorf(codes.Aborted, "the trace has ended early, because %s exceeded its rate limit; trace less, or raise --rate-max", s.cfg.Name)
+	}
+	return err
+}
+
 // traceRequest has the rate limit of either kind of trace.
 type traceRequest interface {
 	GetRateMax() uint32
@@ -88,7 +100,7 @@ type clientTrace struct {
 }
 
 func (t clientTrace) runHere(ctx context.Context, send func(*pb.TraceClientResponse) error) error {
-	return t.s.cfg.Traces.Run(ctx, t.options, func(e trace.Event) error {
+	return t.s.runTrace(ctx, t.options, func(e trace.Event) error {
 		out := &pb.TraceClientResponse{
 			Time: timestamppb.New(e.At), Direction: traceDirections[e.Direction], Connection: e.Connection,
 			Packet: e.Packet, Text: strings.ToValidUTF8(e.Text, "\uFFFD"), Details: e.Details, PayloadCut: e.Cut, Node: t.s.cfg.Name,

@@ -1,12 +1,14 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 )
 
@@ -69,6 +71,8 @@ func traceCluster[Line any](ctx context.Context, s *Server, subject traceSubject
 	})
 	if errors.Is(context.Cause(ctx), errTraceEnded) {
 		return nil
+	} else if cause := context.Cause(ctx); status.Code(cause) == codes.Aborted {
+		return cause
 	}
 	return err
 }
@@ -101,8 +105,8 @@ func (t *clusterTrace[Line]) follow(ctx context.Context, name string) {
 	if ctx.Err() != nil {
 		return
 	}
-	if err == nil {
-		t.end(errTraceEnded)
+	if err == nil || status.Code(err) == codes.Aborted {
+		t.end(cmp.Or(err, errTraceEnded))
 		return
 	}
 	t.mu.Lock()

@@ -44,9 +44,9 @@ func checkTracedFilter(filter string) error {
 	if err := topic.ValidateFilter(filter, 0); err != nil {
 		return apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "invalid topic filter: "+err.Error(), "argument", "topic")
 	}
-	if _, inner, isShared := topic.SplitShare(filter); isShared {
+	if _, inner, isShared := topic.SplitShare(topic.ExpandQueue(filter)); isShared {
 		return apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT,
-			fmt.Sprintf("messages are published without $share/GROUP/, so trace the topic %q", inner), "argument", "topic")
+			fmt.Sprintf("messages are published without $share/GROUP/ or $queue/, so trace the topic %q", inner), "argument", "topic")
 	}
 	return nil
 }
@@ -59,7 +59,7 @@ type topicTrace struct {
 }
 
 func (t topicTrace) runHere(ctx context.Context, send func(*pb.TraceTopicResponse) error) error {
-	return t.s.cfg.Traces.Run(ctx, t.options, func(e trace.Event) error {
+	return t.s.runTrace(ctx, t.options, func(e trace.Event) error {
 		line := &pb.TraceTopicResponse{Time: timestamppb.New(e.At), Node: t.s.cfg.Name, Text: e.Text, Started: e.Existing != nil}
 		if e.Message != nil {
 			line.Message = trace.ConvertRecord(e.Message)

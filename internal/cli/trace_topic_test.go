@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"regexp"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -161,6 +162,23 @@ func TestFollowingMessagesOnAPair(t *testing.T) {
 	trace := startTrace(t, b, "topic=#", "--rate-max=1000", "--trunc-payload=10") // on the other node than the publisher
 	shop := connectDevice(t, a, newHello("shop", true))
 
+	t.Run("result", func(t *testing.T) {
+		worker := connectDevice(t, b, newHello("clerk", true)).subscribe("$share/h/forms", 1)
+		shop.publish(packet.Publish{Topic: "forms", QoS: 1})
+		job, err := mqtttest.Expect[*packet.Publish](worker.Conn)
+		if err != nil {
+			t.Fatal(err)
+		}
+		worker.publish(packet.Publish{Topic: "$job/dead/" + strconv.Itoa(int(job.PacketID)), Payload: []byte("torn")})
+		if err := worker.Send(&packet.Ack{Kind: packet.TypePuback, PacketID: job.PacketID}); err != nil {
+			t.Fatal(err)
+		}
+		awaitMatch(t, func() string { return run(t, a, "dead-letter", "show", "group=h") }, "torn")
+		id := strings.TrimSpace(run(t, a, "dead-letter", "show", "group=h", "--jq", ".dead_letters[].job_id"))
+		awaitMatch(t, trace.String, lines(`given to group "h" for "forms"`, "job "+id))
+		awaitMatch(t, trace.String, lines(`group "h" for "forms", session "clerk": a dead letter with the reason rejected: "torn"`, "job "+id))
+		awaitMatch(t, func() string { return run(t, a, "group", "find", id) }, `h +\| n2@127.0.0.1 +\| dead_letter +\| clerk`)
+	})
 	t.Run("fates", func(t *testing.T) {
 		const tooLarge = "the message is too large to be retained; see max_retained_message_size"
 		for _, c := range []struct {

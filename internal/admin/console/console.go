@@ -94,7 +94,7 @@ func New(c Config) *Console {
 		"GET clients": s.clients, "GET client": s.client, "GET bans": s.bans,
 		"GET topics": s.topics, "GET unmatched": s.unmatched, "GET retained": s.retained,
 		"GET groups": s.groups, "GET group": s.group, "GET job": s.job, "GET dead-letter": s.deadLetter,
-		"GET declaration": s.declaration, "GET sink": s.sink,
+		"GET find-job": s.findJob, "GET declaration": s.declaration, "GET sink": s.sink,
 		"GET users": s.users, "GET user": s.user, "GET permissions": s.permissions, "GET keys": s.keys,
 		"GET settings": s.settings, "GET setting": s.setting,
 		"GET manual": s.manualIndex, "GET manual/{$}": s.manualIndex, "GET manual/{page}": s.manual,

@@ -21,7 +21,7 @@ func ConvertRecord(r *tap.Record) *pb.TracedMessage {
 		ClientId: valid(r.ClientID), User: valid(r.Sender.Username), Topic: valid(r.Topic), Will: r.IsWill,
 		Fate: pb.MessageFate(findValue(pb.MessageFate_value, "MESSAGE_FATE_", r.Fate)), Reason: valid(r.Reason),
 		Retained:      pb.RetainOutcome(findValue(pb.RetainOutcome_value, "RETAIN_OUTCOME_", r.Retention)),
-		MoreReceivers: uint32(r.MoreReceivers), FromNode: r.From,
+		MoreReceivers: uint32(r.MoreReceivers), FromNode: r.From, JobId: r.JobID,
 	}
 	if r.Sender.Address.IsValid() {
 		m.Address = r.Sender.Address.String()
@@ -61,6 +61,8 @@ func Summarize(m *pb.TracedMessage) string {
 		verb = "LOST"
 	case m.GetFate() == pb.MessageFate_MESSAGE_FATE_ARRIVED:
 		verb = "ARRIVED"
+	case m.GetFate() == pb.MessageFate_MESSAGE_FATE_ANSWERED:
+		verb = "RESULT"
 	case m.GetWill():
 		verb = "WILL"
 	}
@@ -80,8 +82,15 @@ func Summarize(m *pb.TracedMessage) string {
 	return text
 }
 
-// ExplainFate returns the fate of a message in words, with one line for each receiver.
-func ExplainFate(m *pb.TracedMessage) (lines []string) {
+// ExplainFate returns the fate of a message in words, with one line for each receiver, and one for the ID of a job.
+func ExplainFate(m *pb.TracedMessage) []string {
+	if m.GetJobId() != "" {
+		return append(explainRouting(m), "job "+m.GetJobId())
+	}
+	return explainRouting(m)
+}
+
+func explainRouting(m *pb.TracedMessage) (lines []string) {
 	reason := m.GetReason()
 	switch m.GetFate() {
 	case pb.MessageFate_MESSAGE_FATE_DENIED:
@@ -95,6 +104,12 @@ func ExplainFate(m *pb.TracedMessage) (lines []string) {
 		return []string{"the sender has to wait: " + reason}
 	case pb.MessageFate_MESSAGE_FATE_LOST:
 		return []string{explainLoss(m)}
+	case pb.MessageFate_MESSAGE_FATE_ANSWERED:
+		var names []string
+		for _, to := range m.GetReceivers() {
+			names = append(names, nameReceiver(to))
+		}
+		return []string{strings.Join(names, ", ") + ": " + reason}
 	case pb.MessageFate_MESSAGE_FATE_CONSUMED:
 		return []string{"taken by a hook of the program, and not routed"}
 	case pb.MessageFate_MESSAGE_FATE_REPEATED:

@@ -20,7 +20,7 @@ func (r *run) onRecord(record *tap.Record) {
 	case isLoss && !r.losses.admit(now, &r.o):
 		r.omittedLosses.Add(1)
 	case !isLoss && !r.rate.admit(now, &r.o):
-		r.end(errRate)
+		r.end(ErrRate)
 	default:
 		r.put(Event{At: record.At, Message: record})
 	}
@@ -29,7 +29,7 @@ func (r *run) onRecord(record *tap.Record) {
 // gatherRecords returns first and the events that wait behind it, or arrive while first has to wait.
 func (r *run) gatherRecords(first Event) []Event {
 	events := []Event{first}
-	if fate := first.Message.Fate; fate == tap.Lost || fate == tap.Arrived {
+	if fate := first.Message.Fate; fate == tap.Lost || fate == tap.Arrived || fate == tap.Answered {
 		due := time.After(time.Until(first.At.Add(followUpDelay)))
 		for isWaiting := true; isWaiting && len(events) < pending; {
 			select {

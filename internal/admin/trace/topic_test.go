@@ -48,7 +48,7 @@ func TestOnlyTheMessagesOfATopicCountForItsRateLimit(t *testing.T) {
 			messages.Begin(&m, message.Sender{}).End(tap.Unmatched, "")
 		}
 	})
-	want := []string{`PUBLISH "a/1" at QoS 0: matched by nobody`, `PUBLISH "a/2" at QoS 0: matched by nobody`, errRate.Error()}
+	want := []string{`PUBLISH "a/1" at QoS 0: matched by nobody`, `PUBLISH "a/2" at QoS 0: matched by nobody`, ErrRate.Error()}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
 	}

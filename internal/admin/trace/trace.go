@@ -21,16 +21,16 @@ type Options struct {
 	// Filter, unless it is empty, selects the messages of ID.Mountpoint instead of a client.
 	Filter string
 	// More than RateMax packets within RateInterval end the trace: it must not
-	// load a broker that has enough to do. 0 is 10 within 100 ms.
+	// load a broker that has enough to do. 0 is the default.
 	RateMax      int
 	RateInterval time.Duration
 	// Payload is how many bytes of a payload are shown; negative all of it.
 	Payload int
 }
 
-// Defaults of vmq-admin trace client.
+// Defaults of a trace. vmq-admin allows only 10 packets, which three QoS 2 messages exceed.
 const (
-	DefaultRateMax      = 10
+	DefaultRateMax      = 2000
 	DefaultRateInterval = 100 * time.Millisecond
 	DefaultPayload      = 200
 )
@@ -92,7 +92,7 @@ type Tracer struct {
 func New(s Sessions, messages *tap.Tap) *Tracer { return &Tracer{sessions: s, tap: messages} }
 
 // pending is the number of events that may wait for a slow reader.
-const pending = 256
+const pending = 2 * DefaultRateMax
 
 // run is one trace.
 type run struct {
@@ -113,7 +113,8 @@ type window struct {
 }
 
 var (
-	errRate    = errors.New("Trace rate limit triggered.")          //nolint:revive,staticcheck // VerneMQ's words
+	// ErrRate is the result of a trace that has exceeded its rate limit.
+	ErrRate    = errors.New("Trace rate limit triggered.")          //nolint:revive,staticcheck // VerneMQ's words
 	errStopped = errors.New("Trace terminated by external action.") //nolint:revive,staticcheck // as above
 	errDone    = errors.New("done")
 )
@@ -142,7 +143,11 @@ func (t *Tracer) Run(ctx context.Context, o Options, emit func(Event) error) err
 				return err
 			}
 		case <-ctx.Done():
-			return r.farewell(context.Cause(ctx), emit)
+			err := r.farewell(context.Cause(ctx), emit)
+			if err == nil && errors.Is(context.Cause(ctx), ErrRate) {
+				return ErrRate
+			}
+			return err
 		}
 	}
 }
@@ -245,7 +250,7 @@ func (r *run) farewell(cause error, emit func(Event) error) error {
 		}
 	}
 	switch {
-	case errors.Is(cause, errRate), errors.Is(cause, errStopped):
+	case errors.Is(cause, ErrRate), errors.Is(cause, errStopped):
 		return emit(Event{At: time.Now(), Text: cause.Error()})
 	}
 	return cause
@@ -257,7 +262,7 @@ func (r *run) WantsSession(id message.SessionID) bool { return id == r.o.ID }
 // OnPacket implements session.Tracer.
 func (r *run) OnPacket(p session.TracedPacket) {
 	if !r.rate.admit(p.At, &r.o) {
-		r.end(errRate)
+		r.end(ErrRate)
 		return
 	}
 	r.put(r.event(p))

@@ -42,7 +42,7 @@ func newShowDead(f *command.Factory) *cobra.Command {
 	command.MarkReading(cmd)
 	command.MarkMinor(cmd, "attempts", "code", "member", "payload")
 	command.MarkWide(cmd, "group_topic", "mountpoint", "node", "accepted_at", "dead_at", "expires_at", "content_type", "response_topic",
-		"correlation_data", "user_properties", "payload_size")
+		"correlation_data", "user_properties", "payload_size", "job_id")
 	return cmd
 }
 
@@ -55,7 +55,7 @@ func showDead(cmd *cobra.Command, f *command.Factory, l letters, p paging) error
 		field: "dead_letters", none: "no dead letters were found", rowsOf: letterPage.GetDeadLetters,
 		columns: []string{
 			"id", "group", "group_topic", "mountpoint", "node", "accepted_at", "dead_at", "expires_at", "reason", "code", "member", "attempts", "topic",
-			"content_type", "response_topic", "correlation_data", "user_properties", "payload_size", "payload", "error", "outcome",
+			"content_type", "response_topic", "correlation_data", "user_properties", "payload_size", "payload", "error", "outcome", "job_id",
 		},
 		fetch: func(limit uint32, token string) (letterPage, error) {
 			return fetchLetters(cmd.Context(), f, l, s, limit, token)
@@ -102,7 +102,7 @@ func listLetterCells(j *pb.GroupJob, isShort bool) []any {
 		j.GetId(), j.GetGroup(), j.GetGroupTopic(), j.GetMountpoint(), j.GetNode(),
 		output.Time(j.GetAcceptedAt()), output.Time(j.GetDeadAt()), output.Time(j.GetExpiresAt()), j.GetReason(), code, j.GetMember(), j.GetAttempts(), j.GetTopic(),
 		output.OrNone(p.GetContentType()), output.OrNone(p.GetResponseTopic()), correlation, output.OrNone(formatUserProperties(j)), j.GetPayloadSize(), payload,
-		output.OrNone(j.GetError()), output.OrNone(j.GetOutcome()),
+		output.OrNone(j.GetError()), output.OrNone(j.GetOutcome()), output.OrNone(j.GetJobId()),
 	}
 }
 

@@ -21,7 +21,7 @@ func New(f *command.Factory) *cobra.Command {
 			"its own limits. Any other group ends with its last subscription.",
 		"  mqadmin group add name=billing topic=jobs/# max-messages=100000\n  mqadmin group show",
 		newShow(f), newInspect(f), newAdd(f), newSet(f), newPause(f), newResume(f), newRelease(f), newMove(f), newCopy(f), newRead(f),
-		newPurge(f), newDelete(f), newWait(f), newWork(f))
+		newFind(f), newPurge(f), newDelete(f), newWait(f), newWork(f))
 }
 
 // target names a group.

@@ -29,7 +29,7 @@ type limits struct {
 // bind adds the flags to cmd. unit is the noun for the counted items in the help of the rate limit.
 func (l *limits) bind(cmd *cobra.Command, unit string) {
 	fs := cmd.Flags()
-	fs.IntVar(&l.rateMax, "rate-max", 10, "end the trace if there are more "+unit+" than this within --rate-interval")
+	fs.IntVar(&l.rateMax, "rate-max", 2000, "end the trace if there are more "+unit+" than this within --rate-interval")
 	l.rateInterval = 100
 	fs.Var(command.InMilliseconds(&l.rateInterval), "rate-interval", "period for --rate-max")
 	fs.IntVar(&l.truncate, "trunc-payload", 200, "maximum number of payload bytes to show")

@@ -29,13 +29,13 @@ func newTopic(f *command.Factory) *cobra.Command {
 		Short: "Print the sender and the fate of each message on a topic",
 		Long: "Prints each message that is published to a matching topic, on any node. The trace says who sent the\n" +
 			"message, and whether it was denied, refused, retained, or matched by nobody. It names the sessions,\n" +
-			"groups, sinks and bridges that got the message, and reports if one of them drops it. The trace is\n" +
-			"not a subscriber, so it does not change what happens to a message.\n\n" +
-			"The trace ends when you press Ctrl-C, or after the duration given with --for. The trace also ends if\n" +
+			"groups, sinks and bridges that got the message, and reports if one of them drops it. For a job, it\n" +
+			"has the ID and the result of each attempt. The trace is not a subscriber, so it changes nothing.\n\n" +
+			"The trace ends when you press Ctrl-C, or after the duration given with --for. It ends with an error if\n" +
 			"one node sees more than --rate-max messages within one --rate-interval. In that case, choose a\n" +
 			"narrower filter, or increase --rate-max.",
 		Example: "  mqadmin trace topic=jobs/#\n" +
-			"  mqadmin trace topic topic=plant/+/temperature --rate-max=100 --for 30s",
+			"  mqadmin trace topic topic=plant/+/temperature --rate-max=10000 --for 30s",
 		RunE: func(cmd *cobra.Command, _ []string) error { return s.follow(cmd.Context(), f) },
 	}
 	kv.Bind(cmd,

@@ -43,7 +43,7 @@ func newClient(f *command.Factory) *cobra.Command {
 			"it sees more than --rate-max packets within one --rate-interval. If the trace ends with \"Trace rate\n" +
 			"limit triggered\", increase --rate-max.",
 		Example: "  mqadmin trace client client-id=alpha\n" +
-			"  mqadmin trace client client-id=alpha --rate-max=100 --trunc-payload=20 --for 30s",
+			"  mqadmin trace client client-id=alpha --rate-max=10000 --trunc-payload=20 --for 30s",
 		RunE: func(cmd *cobra.Command, _ []string) error { return s.follow(cmd.Context(), f) },
 	}
 	kv.Bind(cmd,

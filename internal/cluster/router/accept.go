@@ -41,7 +41,7 @@ func (r *Router) routeMessage(m *message.Message, o *session.PublishOptions, p *
 		r.recordAccepted(m, to, p, traced)
 		return nil
 	}
-	a := acceptance{scratch: to, r: r, m: m, o: *o, p: p}
+	a := acceptance{scratch: to, r: r, m: m, o: *o, p: p, traced: traced}
 	a.m = r.recordSender(m, o.Sender, to)
 	a.isQueued = m.QoS > 0 || o.Inbound != nil
 	if err := a.checkQueues(); err != nil {
@@ -109,8 +109,9 @@ type acceptance struct {
 	p *pending
 	// These say which destinations get the message in the transaction: durable sessions, groups, and the clean sessions of other nodes.
 	isQueued, spoolsClean bool
-	jobs                  []*roster // the first of scratch.groups
-	// These are used only if the message goes to a history. receivedAt is group.Arrival.ReceivedAt.
+	jobs                  []*roster   // the first of scratch.groups
+	traced                *tap.Record // usually nil
+	// These are used only if the message goes to a history, or is traced. receivedAt is group.Arrival.ReceivedAt.
 	receivedAt    ticket.Time
 	isInHistories bool
 }
@@ -140,7 +141,10 @@ func (a *acceptance) commit() error {
 			a.addToOutbox(tx, outbox.Target{Kind: outbox.ToCleanSessions, Node: n.id}, msgstore.Entry{To: msgstore.Address{Selector: msgstore.SelectByIndex(a.index)}})
 		}
 	}
-	if len(a.histories) > 0 {
+	if isTracedJob := a.traced != nil && len(a.jobs) > 0; isTracedJob {
+		a.receivedAt = a.r.groups.IssueReceipt(tx)
+		a.traced.JobID = a.m.FindJobID(int64(a.receivedAt)).String()
+	} else if len(a.histories) > 0 {
 		a.receivedAt = a.r.groups.IssueReceipt(tx)
 	}
 	for i := range a.jobs {

@@ -25,6 +25,7 @@ func (s *segment) id() string {
 func (s *segment) describe(it *disklist.Item) groupinfo.Job {
 	j := &it.Entry.Job
 	job := groupinfo.Job{ID: fmt.Sprintf("%s-%08x", s.id(), it.Seq), Message: it.Message, Accepted: s.p.m.toWall(j.Since), Attempts: int(j.Failures)}
+	job.JobID = j.FindID(it.Message)
 	if s.isRetrying() {
 		job.Due = s.p.m.toWall(s.p.findDue(j))
 	}

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
@@ -12,6 +13,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
+	"github.com/mqadmin/mqadmin/internal/observe/tap"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
@@ -63,6 +65,9 @@ func (p *partition) applyFate(tx *txn.Tx, f fate.Fate, member string, job *msgst
 	if tracer := p.m.cfg.Tracer; tracer != nil {
 		traceFate(tracer, f, member, job.Message)
 	}
+	if p.m.cfg.Tap.IsOn() && member != "" {
+		p.traceResult(f, member, job, end.Error)
+	}
 	switch f.Action {
 	case fate.Complete:
 		p.count(tx).Completed++
@@ -88,6 +93,32 @@ func traceFate(tracer Tracer, f fate.Fate, member string, job *message.Message) 
 	case fate.Complete, fate.Bury, fate.Drop:
 		tracer.OnEnded(member, job)
 	case fate.Forget:
+	}
+}
+
+// traceResult tells the trace of a topic how a job has left a member.
+func (p *partition) traceResult(f fate.Fate, member string, job *msgstore.Stored, errorText string) {
+	var result string
+	switch f.Action {
+	case fate.Complete:
+		result = "completed"
+	case fate.Return:
+		result = "returned"
+	case fate.Retry:
+		result = "failed, to be tried again"
+	case fate.Bury:
+		result = "a dead letter with the reason " + f.Reason
+	case fate.Drop, fate.Forget: // the loss is reported, or another node has the job
+		return
+	}
+	if errorText != "" {
+		result += fmt.Sprintf(": %q", errorText)
+	}
+	if record := p.m.cfg.Tap.Begin(job.Message, message.Sender{}); record != nil {
+		record.JobID, record.Content = job.Entry.Job.FindID(job.Message).String(), nil
+		record.AddReceiver(tap.Receiver{Kind: tap.Group, Name: p.key.Name, Filter: p.key.Filter})
+		record.AddReceiver(tap.Receiver{Kind: tap.Session, Name: member})
+		record.End(tap.Answered, result)
 	}
 }
 

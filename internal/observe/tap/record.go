@@ -22,6 +22,7 @@ const (
 	Consumed  Fate = "consumed"
 	Arrived   Fate = "arrived"
 	Lost      Fate = "lost"
+	Answered  Fate = "answered"
 )
 
 // Retention is what has happened to the retained message of a topic. It is empty if nothing has.
@@ -99,6 +100,7 @@ type Record struct {
 	// MoreReceivers counts the receivers that are not listed.
 	MoreReceivers int
 	Due           time.Time // of a Delayed message
+	JobID         string    // empty unless the message is a job
 	From          string    // the node from which the message has Arrived
 
 	watch *Watch

@@ -47,7 +47,11 @@ func (t *Tap) Begin(m *message.Message, sender message.Sender) *Record {
 		content.Payload, content.IsCut = m.Payload[:w.Payload], true
 	}
 	content.Payload = bytes.Clone(content.Payload)
-	return &Record{At: time.Now(), ClientID: m.Publisher, Sender: sender, Topic: m.Topic, Content: content, watch: w}
+	r := &Record{At: time.Now(), ClientID: m.Publisher, Sender: sender, Topic: m.Topic, Content: content, watch: w}
+	if id := m.FindJobID(0); id.UnixMicro != 0 {
+		r.JobID = id.String()
+	}
+	return r
 }
 
 // OnLoss reports a loss whose topic is known. It is an observer for loss.Ledger.

@@ -72,6 +72,9 @@ type Reader interface {
 type Engine interface {
 	Reader
 	Histories
+	// FindJob returns the places on this node that have a job, or a copy of it. It reads all jobs, and those of a history around the
+	// time in the ID. An empty name selects all groups.
+	FindJob(ctx context.Context, id message.JobID, name string) ([]Place, error)
 	// Purge drops the jobs that are waiting, retrying or in a history now, and whose topic matches a filter. An empty filter selects all.
 	Purge(ctx context.Context, k Key, filter string) (n int, err error)
 	// Move moves the jobs that are waiting or retrying now to another group in the same mountpoint. It skips those whose topic does not

@@ -82,6 +82,8 @@ type MemberReport struct {
 
 // Job is a message in a partition.
 type Job struct {
+	// JobID is the ID under which workers get the job.
+	JobID message.JobID
 	// ID is unique in the cluster, and consists of letters, digits and hyphens. It changes when the job moves to another node.
 	ID       string
 	Message  *message.Message

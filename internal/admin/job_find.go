@@ -1,0 +1,51 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+func (v groupService) FindJob(ctx context.Context, req *pb.FindJobRequest) (*pb.FindJobResponse, error) {
+	id, isValid := message.ParseJobID(strings.TrimSpace(req.GetId()))
+	switch {
+	case req.GetId() == "":
+		return nil, missing("id", "the ID of the job is missing")
+	case !isValid:
+		return nil, invalidArgument("id", fmt.Sprintf("%.80q is not the ID of a job, which has 32 hexadecimal digits", req.GetId()))
+	case req.GetLocalOnly():
+		return v.findOwnJob(ctx, id, req.GetName()), nil
+	}
+	local := proto.CloneOf(req)
+	local.LocalOnly = true
+	listTakenOver := v.s.watchTakenOver()
+	parts, failures, err := askForGroups(ctx, v.s, groupScope{isLong: true}, v.FindJob, pb.GroupServiceClient.FindJob, local)
+	resp := &pb.FindJobResponse{Failures: omitTakenOver(failures, listTakenOver())}
+	for _, part := range parts {
+		resp.Places, resp.Failures = append(resp.Places, part.GetPlaces()...), append(resp.Failures, part.GetFailures()...)
+	}
+	slices.SortStableFunc(resp.Places, func(a, b *pb.JobPlace) int { return cmp.Compare(a.GetGroup(), b.GetGroup()) })
+	return resp, err
+}
+
+func (v groupService) findOwnJob(ctx context.Context, id message.JobID, name string) *pb.FindJobResponse {
+	ctx, cancel := leaveTimeToAnswer(ctx)
+	defer cancel()
+	places, err := v.s.cfg.Groups.FindJob(ctx, id, name)
+	resp := &pb.FindJobResponse{Failures: v.describeOwnFailure(err)}
+	for _, p := range places {
+		resp.Places = append(resp.Places, &pb.JobPlace{
+			State: string(p.State), Group: p.Group.Name, GroupTopic: p.Group.Filter, Mountpoint: p.Group.Mountpoint, Node: v.s.cfg.Name,
+			JobId: p.JobID, Topic: p.Topic, Attempts: uint32(p.Attempts), Member: p.Member, DueAt: timestamp(p.Due),
+			DeadLetterId: p.LetterID, Reason: p.Reason, Error: p.Error,
+		})
+	}
+	return resp
+}
