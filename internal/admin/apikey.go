@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 )
@@ -40,7 +41,10 @@ func (k keyService) CreateApiKey(ctx context.Context, req *pb.CreateApiKeyReques
 	}
 	r := apikey.Request{
 		Secret: req.GetSecret(), Scope: req.GetScope(), Role: req.GetKeyRole(), Expires: expires, CreatedBy: callerName(ctx), Name: req.GetName(),
-		Groups: req.GetGroups(),
+		Groups: req.GetGroups(), Topics: req.GetTopics(),
+	}
+	if len(r.Topics) > 0 && !k.s.cfg.IsFinalized() {
+		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH, apikey.TopicsNeedFinalize)
 	}
 	plan, err := k.s.cfg.Keys.PlanCreate(r)
 	secret, key := "", plan.Key
@@ -122,7 +126,7 @@ func (k keyService) ShowApiKeys(_ context.Context, req *pb.ShowApiKeysRequest) (
 func (k keyService) toProto(key apikey.Key) *pb.ApiKey {
 	return &pb.ApiKey{
 		Id: key.ID(), Scope: key.Scope, KeyRole: key.Role, ExpiresAt: timestamp(key.Expires), Expired: k.s.cfg.Keys.Expired(key),
-		CreatedAt: timestamp(key.Created), CreatedBy: key.CreatedBy, Name: key.Name, Groups: key.Groups,
+		CreatedAt: timestamp(key.Created), CreatedBy: key.CreatedBy, Name: key.Name, Groups: key.Groups, Topics: key.Topics,
 	}
 }
 

@@ -29,11 +29,14 @@ func (s *Server) verifyCaller(c *call) error {
 	return nil
 }
 
-// verifyKey returns an error if the caller's API key was deleted or has expired, or has lost the group that the call uses.
+// verifyKey returns an error if the caller's API key was deleted or has expired, or has lost the group or a topic that the call may use.
 // Its other groups may change.
 func (s *Server) verifyKey(c *call) error {
 	used := *c.id.Key
 	used.Groups = nil
+	if c.method != pb.WorkService_ProduceJobs_FullMethodName {
+		used.Topics = nil
+	}
 	if group := c.group.Load(); group != nil {
 		used.Groups = []string{*group}
 	}

@@ -57,11 +57,11 @@ type Ban struct {
 type APIKey struct {
 	Line int
 	// SHA256 is the hash of the secret, in hexadecimal.
-	SHA256      string
-	Name        string
-	Scope, Role string
-	Groups      []string
-	ExpiresAt   time.Time
+	SHA256         string
+	Name           string
+	Scope, Role    string
+	Groups, Topics []string
+	ExpiresAt      time.Time
 	// Secret is the key itself. Parse replaces it with its hash.
 	Secret string
 }
@@ -154,6 +154,7 @@ func (k *APIKey) fields() (*int, []field) {
 		{key: "scope", text: &k.Scope},
 		{key: "role", text: &k.Role},
 		{key: "groups", list: &k.Groups},
+		{key: "topics", list: &k.Topics},
 		{key: "expires_at", time: &k.ExpiresAt},
 	}
 }

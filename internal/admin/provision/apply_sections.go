@@ -122,10 +122,13 @@ func (a *applier) planAPIKeys() error {
 			return err
 		}
 		former, exists := a.view.Key(k.GetHash(), k.GetScope())
-		hasSameRights := former.GetRole() == k.GetRole() && slices.Equal(former.GetGroups(), k.GetGroups())
+		hasSameRights := former.GetRole() == k.GetRole() && slices.Equal(former.GetGroups(), k.GetGroups()) && slices.Equal(former.GetTopics(), k.GetTopics())
 		act := chooseAction(exists, hasSameRights && former.GetExpires() == k.GetExpires() && former.GetName() == k.GetName())
 		if !a.count(a.report.GetApiKeys(), act) {
 			continue
+		}
+		if len(k.GetTopics()) > 0 && a.view.Level() < state.LevelV09 {
+			return invalidFile(manifestFile, e.Line, apikey.TopicsNeedFinalize)
 		}
 		if err := a.checkKeyExpiry(e.ExpiresAt); err != nil {
 			return invalidFile(manifestFile, e.Line, err.Error())
@@ -159,7 +162,7 @@ func parseAPIKey(e manifest.APIKey) (*state.Key, error) {
 	case k.GetScope() != apikey.Management && k.GetRole() != "":
 		return nil, fmt.Errorf("only a key with the scope %s can have a role", apikey.Management)
 	}
-	k.Groups, err = apikey.NormalizeGroups(k.GetRole(), e.Groups)
+	k.Groups, k.Topics, err = apikey.NormalizeLimits(k.GetRole(), e.Groups, e.Topics)
 	return k, cmp.Or(err, apikey.CheckName(k.GetName()))
 }
 
@@ -182,6 +185,9 @@ func nameAPIKey(k *state.Key) string {
 
 func describeAPIKey(k *state.Key) string {
 	text := describeExpiry(k.GetExpires())
+	if len(k.GetTopics()) > 0 {
+		text = "topics " + strings.Join(k.GetTopics(), " ") + ", " + text
+	}
 	if len(k.GetGroups()) > 0 {
 		text = "groups " + strings.Join(k.GetGroups(), " ") + ", " + text
 	}

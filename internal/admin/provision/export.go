@@ -50,7 +50,7 @@ func ExportView(v *state.View, r *pb.ExportManifestRequest) (*pb.ExportManifestR
 	for _, k := range apiKeys(v) {
 		m.APIKeys = append(m.APIKeys, manifest.APIKey{
 			SHA256: hex.EncodeToString(k.GetHash()), Name: k.GetName(), Scope: k.GetScope(), Role: k.GetRole(), ExpiresAt: fromMillis(k.GetExpires()),
-			Groups: k.GetGroups(),
+			Groups: k.GetGroups(), Topics: k.GetTopics(),
 		})
 	}
 	resp := &pb.ExportManifestResponse{SecretsOmitted: !r.GetIncludeSecrets() || r.GetOmitSecrets()}

@@ -37,7 +37,7 @@ func roles() []string { return []string{"worker", "viewer", "operator", "admin"}
 
 type createOptions struct {
 	secret, name, scope, role, expires string
-	groups                             string // separated by commas
+	groups, topics                     string // separated by commas
 	expiresAt                          time.Time
 	lifetime                           time.Duration // set if expires is a duration
 }
@@ -70,6 +70,7 @@ func (o *createOptions) lifeArgs() []kv.Arg {
 		{Key: "scope", Usage: "the API that the key is valid for", Value: &o.scope, Enum: scopes()},
 		{Key: "role", Usage: "permissions of a key with the scope mgmt", Value: &o.role, Enum: roles()},
 		{Key: "groups", Usage: "the groups whose jobs a key with role=worker may take, separated by commas", Value: &o.groups},
+		{Key: "topics", Usage: "the topic filters to which a key with role=worker may publish jobs, separated by commas", Value: &o.topics},
 		{Key: "expires", Usage: "lifetime or expiry time, such as 30d or 2027-01-31T23:59:59", Value: &o.expires},
 	}
 }
@@ -85,7 +86,8 @@ func newCreate(f *command.Factory, runF func(context.Context, createOptions) err
 			"and set an expiry time. Keys with a scope other than mgmt grant access to HTTP endpoints, such as\n" +
 			"the metrics. The argument expires= takes either a duration, such as 30d, or a timestamp. A timestamp\n" +
 			"is read as local time, unless it ends with Z or a UTC offset.\n\n" +
-			"A key with role=worker can only take the jobs of the groups that groups= names, in any mountpoint.\n\n" +
+			"A key with role=worker can only take the jobs of the groups that groups= names, and publish jobs to\n" +
+			"the topics that topics= names, in any mountpoint.\n\n" +
 			"Each call creates a new key, even if a key with that name exists. You can therefore create a\n" +
 			"replacement before you revoke the old key. A script that may be repeated should list its keys in the\n" +
 			"file of \"apply\" instead.",
@@ -106,7 +108,7 @@ func newCreate(f *command.Factory, runF func(context.Context, createOptions) err
 	}
 	kv.Bind(cmd, o.lifeArgs()...)
 	command.MarkChanging(cmd)
-	command.MarkHTTP(cmd, "expires", "groups", "name", "role", "scope")
+	command.MarkHTTP(cmd, "expires", "groups", "name", "role", "scope", "topics")
 	return cmd
 }
 
@@ -129,13 +131,13 @@ func newAdd(f *command.Factory) *cobra.Command {
 	}
 	kv.Bind(cmd, append([]kv.Arg{{Key: "key", Usage: "the API key to add", Value: &o.secret, Required: true}}, o.lifeArgs()...)...)
 	command.MarkChanging(cmd)
-	command.MarkHTTP(cmd, "expires", "groups", "key", "name", "role", "scope")
+	command.MarkHTTP(cmd, "expires", "groups", "key", "name", "role", "scope", "topics")
 	return cmd
 }
 
 func create(ctx context.Context, f *command.Factory, o createOptions) error {
 	req := &pb.CreateApiKeyRequest{Secret: o.secret, Scope: o.scope, KeyRole: o.role, Name: o.name}
-	req.Groups = textfile.SplitList(o.groups)
+	req.Groups, req.Topics = textfile.SplitList(o.groups), textfile.SplitList(o.topics)
 	if !o.expiresAt.IsZero() {
 		req.ExpiresAt = timestamppb.New(o.expiresAt)
 	}
@@ -243,7 +245,7 @@ func show(ctx context.Context, f *command.Factory, scope string) error {
 	if err != nil {
 		return err
 	}
-	t := f.Table("Key", "Scope", "Expires (UTC)", "has expired", "Role", "Created (UTC)", "Created by", "Name", "Groups")
+	t := f.Table("Key", "Scope", "Expires (UTC)", "has expired", "Role", "Created (UTC)", "Created by", "Name", "Groups", "Topics")
 	for _, k := range resp.GetKeys() {
 		var role any
 		if k.GetKeyRole() != "" {
@@ -254,7 +256,8 @@ func show(ctx context.Context, f *command.Factory, scope string) error {
 			expires = utc(k.GetExpiresAt())
 		}
 		name, groups := output.OrNone(k.GetName()), output.OrNone(strings.Join(k.GetGroups(), ","))
-		if err := t.Row(k.GetId(), k.GetScope(), expires, k.GetExpired(), role, utc(k.GetCreatedAt()), k.GetCreatedBy(), name, groups); err != nil {
+		topics := output.OrNone(strings.Join(k.GetTopics(), ","))
+		if err := t.Row(k.GetId(), k.GetScope(), expires, k.GetExpired(), role, utc(k.GetCreatedAt()), k.GetCreatedBy(), name, groups, topics); err != nil {
 			return err
 		}
 	}

@@ -41,6 +41,9 @@ func showIdentity(ctx context.Context, f *command.Factory) error {
 	if groups := r.GetKey().GetGroups(); len(groups) > 0 {
 		text += "; the key may take the jobs of " + strings.Join(groups, ", ")
 	}
+	if topics := r.GetKey().GetTopics(); len(topics) > 0 {
+		text += "; the key may publish jobs to " + strings.Join(topics, ", ")
+	}
 	if expires != nil {
 		text += "; the key expires at " + utc(expires)
 	}

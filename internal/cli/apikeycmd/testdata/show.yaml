@@ -7,6 +7,7 @@
   "Created by": "uid 0 (root)"
   Name: prometheus
   Groups: null
+  Topics: null
 - Key: fedcba9876543210
   Scope: mgmt
   "Expires (UTC)": "2027-01-15T08:00:00Z"
@@ -16,3 +17,4 @@
   "Created by": "evil\e[31m"
   Name: null
   Groups: null
+  Topics: null
