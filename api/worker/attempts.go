@@ -21,10 +21,17 @@ type attempt struct {
 	link   *link
 	number uint64
 
+	// extensions is loop.extended, and done belongs to the context of the handler.
+	extensions chan<- *attempt
+	done       <-chan struct{}
+
 	cancel context.CancelCauseFunc
 	cause  error  // nil unless the attempt is canceled
 	result result // valid when the attempt has been sent to loop.ended
 }
+
+// attemptKey finds the attempt in the context of its handler.
+type attemptKey struct{}
 
 func (l *loop) onJob(job *pb.WorkJob) {
 	if !l.reuseAttempt(job) {
@@ -34,8 +41,12 @@ func (l *loop) onJob(job *pb.WorkJob) {
 
 // reuseAttempt reports whether an earlier attempt answers for a job. The restart of a node thus makes no worker repeat its own work.
 func (l *loop) reuseAttempt(job *pb.WorkJob) bool {
-	if job.GetIsCopy() { // an operator wants it to be done again
+	if job.GetIsCopy() && job.GetOriginalId() == "" { // it has the ID of its original, and an operator wants it to be done again
 		return false
+	}
+	if l.late.remove(job.GetId()) { // only once, because an operator may replay the dead letter
+		l.link.sendResult(job.GetNumber(), lateResult)
+		return true
 	}
 	if l.completed.has(job.GetId()) {
 		l.link.sendResult(job.GetNumber(), result{verdict: completed})
@@ -49,7 +60,7 @@ func (l *loop) reuseAttempt(job *pb.WorkJob) bool {
 	return true
 }
 
-// beginAttempts keeps the order of arrival, because the broker applies the ack timeout to the oldest job.
+// beginAttempts keeps the order of arrival, because the broker concludes from it when the ack timeout of each job begins.
 func (l *loop) beginAttempts(ctx context.Context) {
 	l.repeats = slices.DeleteFunc(l.repeats, func(job *pb.WorkJob) bool { return l.placeJob(ctx, job) })
 	for l.waiting.Len() > 0 && l.hasRoom() {
@@ -70,9 +81,9 @@ func (l *loop) placeJob(ctx context.Context, job *pb.WorkJob) bool {
 		return false
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
-	a := &attempt{job: job, link: l.link, number: job.GetNumber(), cancel: cancel}
+	a := &attempt{job: job, link: l.link, number: job.GetNumber(), extensions: l.extended, done: ctx.Done(), cancel: cancel}
 	l.running[job.GetId()] = a
-	go callHandler(ctx, l.handle, newJob(job), func(r result) { // run waits for it
+	go callHandler(context.WithValue(ctx, attemptKey{}, a), l.handle, newJob(job), func(r result) { // run waits for it
 		cancel(nil)
 		a.result = r
 		l.ended <- a
@@ -81,19 +92,41 @@ func (l *loop) placeJob(ctx context.Context, job *pb.WorkJob) bool {
 }
 
 func newJob(j *pb.WorkJob) *Job {
-	return &Job{
-		ID: j.GetId(), Topic: j.GetTopic(), Payload: j.GetPayload(), Attempt: int(j.GetAttempt()),
+	p := j.GetProperties()
+	job := &Job{
+		ID: j.GetId(), OriginalID: j.GetOriginalId(), Topic: j.GetTopic(), Payload: j.GetPayload(), Attempt: int(j.GetAttempt()),
 		ReceivedAt: j.GetReceivedAt().AsTime(), ClientID: j.GetClientId(), QoS: byte(j.GetQos()),
+		ContentType: p.GetContentType(), ResponseTopic: p.GetResponseTopic(), CorrelationData: p.GetCorrelationData(),
+	}
+	for _, u := range p.GetUserProperties() {
+		job.Properties = append(job.Properties, Property{u.GetName(), u.GetValue()})
+	}
+	return job
+}
+
+// extendAttempt does nothing between two links. The ack timeout starts again anyway when the job comes back.
+func (l *loop) extendAttempt(a *attempt) {
+	if a.link == l.link {
+		l.link.send(&pb.TakeJobsRequest{ExtendedNumber: a.number})
 	}
 }
 
-// cancelAttempt asks the handler to return. Its result then means nothing, because it may have skipped a part of the work.
+// returnWaiting gives back the jobs that have not begun.
+func (l *loop) returnWaiting() {
+	var numbers []uint64
+	for l.waiting.Len() > 0 {
+		numbers = append(numbers, l.waiting.PopFront().GetNumber())
+	}
+	l.link.send(&pb.TakeJobsRequest{ReturnedNumbers: numbers})
+}
+
+// cancelAttempt asks the handler to return. It may then skip a part of the work, so its result cannot complete the job.
 func (l *loop) cancelAttempt(a *attempt, cause error) {
 	if a.cause == nil {
 		l.canceled++
+		a.cause = cause
+		a.cancel(cause)
 	}
-	a.cause = cause
-	a.cancel(cause)
 }
 
 // onOverdue ends one job. It does nothing if the result of the job is already on its way.
@@ -129,6 +162,9 @@ func (l *loop) onAttemptEnded(a *attempt) {
 	if a.cause != nil {
 		l.canceled--
 		r = result{text: a.cause.Error(), stack: r.stack}
+		if a.result.verdict == completed && errors.Is(a.cause, errOverdue) {
+			r = lateResult
+		}
 	}
 	switch r.verdict {
 	case stopped: // the job has no result, and returns when the worker leaves
@@ -136,7 +172,12 @@ func (l *loop) onAttemptEnded(a *attempt) {
 		return
 	case completed:
 		l.completed.add(a.job.GetId())
-	case failed, rejected:
+	case late:
+		l.logFailure(a.job, r)
+		if a.link != l.link {
+			l.late.add(a.job.GetId())
+		}
+	case failed, rejected, delayed:
 		l.logFailure(a.job, r)
 	}
 	if a.link == l.link {

@@ -4,8 +4,12 @@ import (
 	"context"
 	"errors"
 	"io"
+	"math"
 	"slices"
 
+	"google.golang.org/grpc"
+
+	"github.com/mqadmin/mqadmin/api/internal/nodelist"
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 )
 
@@ -20,17 +24,18 @@ type link struct {
 	events chan event // closed after the event with an error
 }
 
-// event has one of its fields. The first event of a link has a stream or an error.
+// event has one of its fields, or none for a heartbeat. The first event of a link has a stream or an error.
 type event struct {
 	stream   pb.WorkService_TakeJobsClient
 	clientID string
 	job      *pb.WorkJob // with its whole payload
 	overdue  uint64      // the number of a job
+	isRecall bool
 	err      error
 }
 
 // openLink connects in the background, because that can take many seconds.
-func openLink(ctx context.Context, dial dialFunc) *link {
+func openLink(ctx context.Context, dial nodelist.DialFunc) *link {
 	ctx, cancel := context.WithCancel(ctx)
 	l := &link{cancel: cancel, events: make(chan event, eventBuffer)}
 	go func() { // close waits for it
@@ -41,13 +46,13 @@ func openLink(ctx context.Context, dial dialFunc) *link {
 }
 
 // forwardEvents returns the error with which the call has ended.
-func forwardEvents(ctx context.Context, dial dialFunc, events chan<- event) error {
+func forwardEvents(ctx context.Context, dial nodelist.DialFunc, events chan<- event) error {
 	conn, release, err := dial(ctx)
 	if err != nil {
 		return err
 	}
 	defer release()
-	stream, err := pb.NewWorkServiceClient(conn).TakeJobs(ctx)
+	stream, err := pb.NewWorkServiceClient(conn).TakeJobs(ctx, grpc.MaxCallRecvMsgSize(math.MaxInt32)) // only a payload arrives in parts
 	if err != nil {
 		return err
 	}
@@ -62,7 +67,7 @@ func receiveEvent(stream pb.WorkService_TakeJobsClient) event {
 	resp, err := stream.Recv()
 	job := resp.GetJob()
 	if job == nil {
-		return event{clientID: resp.GetClientId(), overdue: resp.GetOverdueNumber(), err: err}
+		return event{clientID: resp.GetClientId(), overdue: resp.GetOverdueNumber(), isRecall: resp.GetRecall(), err: err}
 	}
 	for int64(len(job.Payload)) < job.GetPayloadSize() {
 		if resp, err = stream.Recv(); err != nil {
@@ -93,7 +98,7 @@ func (l *link) hasBegun() bool { return l.stream != nil }
 func (l *link) send(req *pb.TakeJobsRequest) { _ = l.stream.Send(req) }
 
 func (l *link) sendResult(number uint64, r result) {
-	l.send(&pb.TakeJobsRequest{Result: &pb.WorkResult{Number: number, Error: r.text, Rejected: r.verdict == rejected}})
+	l.send(&pb.TakeJobsRequest{Result: r.encode(number)})
 }
 
 // leave returns the unfinished jobs without a failed attempt. Its result is nil if the broker has applied all results.

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/mqadmin/mqadmin/api/internal/nodelist"
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/base/backoff"
 	"github.com/mqadmin/mqadmin/internal/base/fifo"
@@ -15,10 +16,13 @@ import (
 // The pauses before another link.
 const firstPause, longestPause = 100 * time.Millisecond, 2 * time.Second
 
+// heartbeatInterval is well below the minute after which proxies usually end a silent call.
+const heartbeatInterval = 15 * time.Second
+
 // loop is the state of one call of Run, and belongs to its goroutine. This file follows the links, and attempts.go the jobs.
 type loop struct {
 	Config
-	nodes  *nodeList
+	nodes  *nodelist.List
 	handle Handler
 
 	link      *link // nil between two links
@@ -34,30 +38,44 @@ type loop struct {
 	running   map[string]*attempt
 	canceled  int
 	ended     chan *attempt
+	extended  chan *attempt
 	completed recentIDs
+	// late has the jobs that have succeeded after the ack timeout, and after the end of their link.
+	late recentIDs
 
 	isStopping bool
 	failure    error // the result of Run
 }
 
-func newLoop(cfg Config, nodes *nodeList, handle Handler) *loop {
-	return &loop{Config: cfg, nodes: nodes, handle: handle, running: map[string]*attempt{}, ended: make(chan *attempt, cfg.Concurrency)}
+func newLoop(cfg Config, nodes *nodelist.List, handle Handler) *loop {
+	return &loop{
+		Config: cfg, nodes: nodes, handle: handle, running: map[string]*attempt{},
+		ended: make(chan *attempt, cfg.Concurrency), extended: make(chan *attempt),
+	}
 }
 
 // run works until ctx ends or an error is final. In both cases it lets the running handlers finish.
 func (l *loop) run(ctx context.Context) error {
 	interrupted, lasting := ctx.Done(), context.WithoutCancel(ctx)
-	l.link = openLink(lasting, l.nodes.chooseDialer())
+	l.link = openLink(lasting, l.nodes.ChooseDialer())
+	heartbeats := time.NewTicker(heartbeatInterval)
+	defer heartbeats.Stop()
 	for !l.isStopping || len(l.running) > 0 {
 		select {
 		case <-interrupted:
 			interrupted = nil
 		case <-l.awaitReconnect():
-			l.link = openLink(lasting, l.nodes.chooseDialer())
+			l.link = openLink(lasting, l.nodes.ChooseDialer())
 		case e := <-l.link.listEvents():
 			l.onEvent(e)
 		case a := <-l.ended:
 			l.onAttemptEnded(a)
+		case a := <-l.extended:
+			l.extendAttempt(a)
+		case <-heartbeats.C:
+			if l.link != nil && l.link.hasBegun() {
+				l.link.send(&pb.TakeJobsRequest{})
+			}
 		}
 		if ctx.Err() != nil {
 			l.stop(nil)
@@ -110,13 +128,15 @@ func (l *loop) onEvent(e event) {
 		l.onJob(e.job)
 	case e.overdue != 0:
 		l.onOverdue(e.overdue)
+	case e.isRecall:
+		l.returnWaiting()
 	case e.stream != nil:
 		l.link.begin(e.stream, &pb.TakeJobsRequest{
 			Name: l.Group, Topic: l.Topic, Mountpoint: l.Mountpoint,
-			Window: uint32(l.Concurrency), Prefetch: !l.DisablePrefetch, StopsOverdueJobs: true,
+			Window: uint32(l.Concurrency), Prefetch: !l.DisablePrefetch, StopsOverdueJobs: true, WantsProperties: true, ReturnsJobs: true,
 		})
 	case e.clientID != "":
-		l.nodes.recordJoin()
+		l.nodes.RecordJoin()
 		l.pause, l.lastError = 0, ""
 		l.Logger.Info("joined the group", "client_id", e.clientID)
 	}
@@ -135,11 +155,11 @@ func (l *loop) onLinkLost(err error) {
 			l.cancelAttempt(a, errTakenBack)
 		}
 	}
-	l.nodes.recordFailure(err)
+	l.nodes.RecordFailure(err)
 	switch text := status.Convert(err).Message(); {
 	case l.isStopping:
 		l.Logger.Warn("the running jobs have returned to the group, and may run again", "error", text)
-	case l.nodes.isExhausted():
+	case l.nodes.IsExhausted():
 		l.stop(err)
 	default:
 		if text != l.lastError {

@@ -26,3 +26,10 @@ func (r *recentIDs) add(id string) {
 	r.set[id] = struct{}{}
 	r.order.Push(id)
 }
+
+// remove reports whether it has found the ID.
+func (r *recentIDs) remove(id string) bool {
+	isFound := r.has(id)
+	delete(r.set, id)
+	return isFound
+}

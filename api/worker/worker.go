@@ -5,8 +5,11 @@
 //
 //   - nil completes the job.
 //   - An error or a panic is a failed attempt. The group tries the job again, up to its delivery limit.
+//   - An error from [RetryAfter] is a failed attempt with a delay of the handler's choice.
 //   - An error from [Reject] makes the job a dead letter at once.
 //   - An error from [Stop] returns the job to its group, and ends Run.
+//
+// A handler that needs longer than the ack timeout of the group calls [Extend].
 //
 // While all jobs fail, the broker assumes that the worker is at fault. It then sends one job at a time with growing pauses, and
 // the jobs use up no attempts.
@@ -27,6 +30,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/mqadmin/mqadmin/api/client"
+	"github.com/mqadmin/mqadmin/api/internal/nodelist"
 )
 
 const (
@@ -62,7 +66,10 @@ type Config struct {
 // Job is one attempt at a message of the group. The handler may keep and change it.
 type Job struct {
 	// ID identifies the message. It is the same in every attempt, on every node, and after the replay of a dead letter.
+	// Each copy that an operator makes from a history has its own.
 	ID string
+	// OriginalID is empty unless the job is such a copy. It is then the ID that the message had at first.
+	OriginalID string
 	// Topic is the topic to which the message was published.
 	Topic string
 	// Payload is the whole payload, however large it is.
@@ -75,14 +82,49 @@ type Job struct {
 	ClientID string
 	// QoS is the QoS with which the message was published.
 	QoS byte
+	// Properties are the user properties of MQTT 5, in their order. For the topics of the broker's setting origin_properties, they
+	// include origin-username, which a publisher cannot forge.
+	Properties []Property
+	// ContentType, ResponseTopic and CorrelationData are the MQTT 5 properties of these names.
+	ContentType, ResponseTopic string
+	CorrelationData            []byte
+}
+
+// Property is a user property of MQTT 5. A name may occur more than once.
+type Property struct{ Name, Value string }
+
+// Property returns the first value of a user property, or "".
+func (j *Job) Property(name string) string {
+	for _, p := range j.Properties {
+		if p.Name == name {
+			return p.Value
+		}
+	}
+	return ""
 }
 
 // Handler does one job, and must not return before the work is done.
 //
 // Its context has the values of the context of [Run], but does not end with it. It ends when the job exceeds the ack timeout of the
-// group, or when an operator takes the job back, and [context.Cause] says which. The attempt has then failed, whatever the handler
-// returns. A handler that takes more than 15 seconds to return after the ack timeout makes the broker take back all jobs of the worker.
+// group, or when an operator takes the job back, and [context.Cause] says which. The attempt has then failed. Only nil after the ack
+// timeout makes the job a dead letter with the outcome unknown, so that work which was merely late is not done again.
+// A handler that takes more than 15 seconds to return after the ack timeout makes the broker take back all jobs of the worker.
 type Handler func(ctx context.Context, job *Job) error
+
+// Extend starts the ack timeout of a job again. ctx is the context of its [Handler], or one that is derived from it. The result is
+// nil unless that context has ended.
+func Extend(ctx context.Context) error {
+	a, isHandler := ctx.Value(attemptKey{}).(*attempt)
+	if !isHandler {
+		return errors.New("worker: Extend needs the context of a handler")
+	}
+	select {
+	case a.extensions <- a:
+	case <-ctx.Done():
+	case <-a.done:
+	}
+	return context.Cause(ctx)
+}
 
 // Run calls handle for each job of the group, each time in a new goroutine. When ctx ends, Run takes no further jobs, waits for
 // the running handlers, reports their results, and returns nil.
@@ -101,9 +143,9 @@ func Run(ctx context.Context, cfg Config, handle Handler) error {
 	case cfg.Concurrency < 0 || cfg.Concurrency > maxConcurrency:
 		return fmt.Errorf("worker: Config.Concurrency is %d, but must be between 1 and %d", cfg.Concurrency, maxConcurrency)
 	}
-	nodes, err := newNodeList(cfg)
+	nodes, err := nodelist.New(cfg.Conn, cfg.Broker)
 	if err != nil {
-		return err
+		return fmt.Errorf("worker: %w", err)
 	}
 	cfg.Concurrency = cmp.Or(cfg.Concurrency, 1)
 	cfg.ConfirmTimeout = cmp.Or(cfg.ConfirmTimeout, defaultConfirmTimeout)

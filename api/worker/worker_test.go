@@ -154,7 +154,7 @@ func TestAckTimeoutEndsOnlyTheOverdueJob(t *testing.T) {
 	clock.awaitDeadLetters(2)
 
 	g.setAckTimeout(0)
-	hung.result <- nil // too late
+	hung.result <- errors.New("too late")
 	receive(t, calls).result <- nil
 	g.awaitFigures(t, figures{Members: 1, Completed: 1, Dead: 1})
 	letter, cause := g.awaitDeadLetters(1)[0], context.Cause(hung.ctx).Error()
@@ -236,7 +236,7 @@ func TestMistakesEndRun(t *testing.T) {
 
 func TestWorkerDoesNotLinkTheBroker(t *testing.T) {
 	t.Parallel()
-	out, err := exec.CommandContext(t.Context(), "go", "list", "-deps", ".").Output()
+	out, err := exec.CommandContext(t.Context(), "go", "list", "-deps", ".", "../producer").Output()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -81,7 +81,7 @@ func (m maintenanceService) cordonForDrain(ctx context.Context, req *pb.DrainNod
 	if err != nil {
 		return false, err
 	}
-	if req.GetAcceptOutage() || wasCordoned && len(clients) == 0 {
+	if req.GetAcceptOutage() || wasCordoned && len(clients)+len(m.s.listWorkCalls()) == 0 {
 		return cordon.Set(false, req.GetDryRun())
 	}
 	if err := m.checkOtherNodeIsOpen(ctx); err != nil {
@@ -129,7 +129,7 @@ func describeClosedNodes(nodes []*pb.Member) string {
 	return strings.Join(reasons, ", ")
 }
 
-// drain disconnects clients until there are none, and returns their number.
+// drain disconnects clients and the callers of TakeJobs until there are none, and returns their number.
 func (m maintenanceService) drain(ctx context.Context, req *pb.DrainNodeRequest, t *tally) (moved uint64, err error) {
 	checkCordon := func() error {
 		if m.s.cfg.Jobs.Cordon.IsCordoned() {
@@ -139,10 +139,22 @@ func (m maintenanceService) drain(ctx context.Context, req *pb.DrainNodeRequest,
 	}
 	if req.GetDryRun() {
 		list, err := m.listClients(ctx, 0)
-		return uint64(len(list)), err
+		return uint64(len(list) + len(m.s.listWorkCalls())), err
 	}
+	asked := map[*workCall]bool{}
 	for cadence.Pause(ctx, drainPause) {
+		workers := m.s.listWorkCalls()
+		for _, c := range workers {
+			if !asked[c] {
+				asked[c] = true
+				moved++
+				c.askToMove("the node is being drained")
+			}
+		}
 		list, err := m.listClients(ctx, 0)
+		if err == nil && len(list) == 0 && len(workers) > 0 && checkCordon() == nil {
+			continue // they are finishing their jobs
+		}
 		if err != nil || len(list) == 0 {
 			m.s.cfg.Jobs.Sessions.AwaitRecordedEnds(ctx)
 			return moved, cmp.Or(err, checkCordon())
@@ -185,7 +197,8 @@ func (m maintenanceService) listClients(ctx context.Context, minAge time.Duratio
 		isMovable := func(c session.Connection) bool {
 			return !strings.HasPrefix(c.Listener, WatchListener+".") && (minAge == 0 || !c.StartedAt.After(latest))
 		}
-		if s.State == queue.Online && !s.ID.IsBridge() && !s.ID.IsWorker() && slices.ContainsFunc(s.Connections, isMovable) {
+		isClient := !s.ID.IsBridge() && !s.ID.IsWorker() || s.ID.IsProducer()
+		if s.State == queue.Online && isClient && slices.ContainsFunc(s.Connections, isMovable) {
 			list = append(list, newSelected(s))
 		}
 		return true

@@ -27,6 +27,7 @@ const maxPrefetch = 1024
 // Workers adds built-in members to groups. *worker.Host implements it.
 type Workers interface {
 	Join(ctx context.Context, o worker.Options) (*worker.Member, error)
+	OpenProducer(ctx context.Context, mountpoint, username string, secret []byte) (*worker.Producer, error)
 	SetFailure(clientID string, err error)
 	CountTimeout()
 }
@@ -58,10 +59,12 @@ func (w workService) TakeJobs(stream workStream) error {
 		return err
 	}
 	c := newWorkCall(w.s, stream, member, d.Key, req)
+	w.s.workCalls.Store(c, nil)
+	defer w.s.workCalls.Delete(c)
 	if req.GetTopic() == "" { // the caller means the group of this name, whichever topic it has
 		go func() { // ends with the call
 			if w.awaitNewTopic(stream.Context(), d.Key) {
-				close(c.outdated)
+				c.askToMove("the group has got another topic")
 			}
 		}()
 	}
@@ -117,4 +120,12 @@ func (w workService) join(ctx context.Context, k groupinfo.Key, req *pb.TakeJobs
 		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NOT_READY, err.Error())
 	}
 	return member, nil
+}
+
+// listWorkCalls returns the calls of TakeJobs that this node serves.
+func (s *Server) listWorkCalls() (calls []*workCall) {
+	for c := range s.workCalls.Range {
+		calls = append(calls, c.(*workCall))
+	}
+	return calls
 }

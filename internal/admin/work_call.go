@@ -6,29 +6,21 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/base/fifo"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/plugin/worker"
 	"github.com/mqadmin/mqadmin/internal/plugin/worker/blame"
 )
-
-const (
-	// overdueInterval is the time between two checks of the ack timeout.
-	overdueInterval = 500 * time.Millisecond
-	// stopTime is the time in which a caller has to stop an overdue job. It covers the grace period of "mqadmin group work".
-	stopTime = 15 * time.Second
-)
-
-var errOverdue = errors.New("the job was not acknowledged within the ack timeout")
 
 // workPhase says whether a call takes further jobs.
 type workPhase uint8
@@ -37,34 +29,29 @@ const (
 	workTaking workPhase = iota
 	// workDrained: the caller has asked for no further jobs.
 	workDrained
-	// workOutdated: the group has got another topic. The caller finishes its jobs, so that none runs twice, and then joins again.
-	workOutdated
+	// workMoving: the caller has to join again, for workCall.moveReason. It first finishes its jobs, so that none runs twice.
+	workMoving
 )
 
 // workCall connects the stream of TakeJobs with its member. One goroutine makes all decisions, and never waits for the caller, so
 // the ack timeout also applies to a caller that has stopped reading.
 type workCall struct {
-	s                *Server
-	stream           workStream
-	member           *worker.Member
-	group            groupinfo.Key
-	stopsOverdueJobs bool
-	// parallel is the number of jobs that the caller works on at once. Any further ones wait there.
-	parallel int
-	// outdated is closed when the group has got another topic.
-	outdated chan struct{}
+	s      *Server
+	stream workStream
+	member *worker.Member
+	group  groupinfo.Key
+	// first has the options of the caller.
+	first *pb.TakeJobsRequest
+	// moves gets the reasons why the caller has to join again.
+	moves chan string
 
 	// The fields below belong to the goroutine of decide.
-	phase  workPhase
-	pacer  *worker.Pacer
-	unsent fifo.Queue[*pb.TakeJobsResponse]
-	// running has the jobs at the caller by WorkJob.number, and overdue the times since which it has had to stop some of them.
-	running              map[uint64]*worker.Attempt
-	overdue              map[uint64]time.Time
+	phase                workPhase
+	moveReason           string
+	pacer                *worker.Pacer
+	unsent               fifo.Queue[*pb.TakeJobsResponse]
+	jobs                 heldJobs
 	lastNumber, lastSent uint64
-	// oldest has been the first running job that is not overdue since oldestSince.
-	oldest      uint64
-	oldestSince time.Time
 }
 
 func newWorkCall(s *Server, stream workStream, member *worker.Member, group groupinfo.Key, first *pb.TakeJobsRequest) *workCall {
@@ -73,8 +60,16 @@ func newWorkCall(s *Server, stream workStream, member *worker.Member, group grou
 	pacer := worker.NewPacer(parallel)
 	pacer.Attach(member)
 	return &workCall{
-		s: s, stream: stream, member: member, group: group, stopsOverdueJobs: first.GetStopsOverdueJobs(), outdated: make(chan struct{}),
-		parallel: parallel, pacer: pacer, running: map[uint64]*worker.Attempt{}, overdue: map[uint64]time.Time{},
+		s: s, stream: stream, member: member, group: group, first: first, moves: make(chan string, 1),
+		pacer: pacer, jobs: heldJobs{parallel: parallel, byNumber: map[uint64]*heldJob{}},
+	}
+}
+
+// askToMove may be called from any goroutine.
+func (c *workCall) askToMove(reason string) {
+	select {
+	case c.moves <- reason:
+	default: // one reason is enough
 	}
 }
 
@@ -121,14 +116,14 @@ func receiveInBackground[T any](ctx context.Context, receive func() (T, error)) 
 
 // decide returns nil after the caller has closed its side of the stream.
 func (c *workCall) decide(ctx context.Context, responses chan<- *pb.TakeJobsResponse) (err error) {
-	requests, outdated := receiveInBackground(ctx, c.stream.Recv), c.outdated
+	requests := receiveInBackground(ctx, c.stream.Recv)
 	arrivals := receiveInBackground(ctx, func() ([]*worker.Job, error) { return c.member.Receive(ctx, worker.MaxWindow) })
 	ticker := time.NewTicker(overdueInterval)
 	defer ticker.Stop()
 	for err == nil {
-		if c.phase == workOutdated && len(c.running) == 0 {
+		if c.phase == workMoving && len(c.jobs.byNumber) == 0 {
 			c.member.Leave()
-			return apierror.New(pb.ErrorReason_ERROR_REASON_NOT_READY, "the group has got another topic")
+			return apierror.New(pb.ErrorReason_ERROR_REASON_NOT_READY, c.moveReason)
 		}
 		c.startJobs()
 		var out chan<- *pb.TakeJobsResponse
@@ -152,10 +147,10 @@ func (c *workCall) decide(ctx context.Context, responses chan<- *pb.TakeJobsResp
 			err = c.applyRequest(req.value)
 		case <-c.pacer.AwaitTry():
 		case <-ticker.C:
+			c.recallJobs(time.Now())
 			err = c.applyAckTimeout(time.Now())
-		case <-outdated:
-			outdated = nil
-			c.drainMember(workOutdated)
+		case c.moveReason = <-c.moves:
+			c.drainMember(workMoving)
 		case <-c.member.Done():
 			err = c.member.Err()
 		case <-ctx.Done():
@@ -179,19 +174,26 @@ func (c *workCall) startJobs() {
 	}
 	for a := c.pacer.Begin(1); a != nil; a = c.pacer.Begin(1) {
 		c.lastNumber++
-		c.running[c.lastNumber] = a
+		c.jobs.add(c.lastNumber, a)
 		c.queueJob(c.lastNumber, a.Jobs[0])
 	}
 }
 
 func (c *workCall) queueJob(number uint64, j *worker.Job) {
 	first := min(len(j.Payload), payloadPartBytes)
-	c.unsent.Push(&pb.TakeJobsResponse{Job: &pb.WorkJob{
+	job := &pb.WorkJob{
 		Number: number, Id: j.ID, ReceivedAt: timestamppb.New(j.ReceivedAt), Qos: uint32(j.QoS), Attempt: uint32(j.Attempt),
 		// Only a plugin can set invalid text, but a response with it could not be encoded.
 		Topic: strings.ToValidUTF8(j.Topic, "\uFFFD"), ClientId: strings.ToValidUTF8(j.ClientID, "\uFFFD"),
 		Payload: j.Payload[:first], PayloadSize: int64(len(j.Payload)), IsCopy: j.IsCopy,
-	}})
+	}
+	if j.CopyID != "" {
+		job.Id, job.OriginalId = j.CopyID, j.ID
+	}
+	if c.first.GetWantsProperties() {
+		job.Properties = describeProperties(&j.Properties)
+	}
+	c.unsent.Push(&pb.TakeJobsResponse{Job: job})
 	for part := range slices.Chunk(j.Payload[first:], payloadPartBytes) {
 		c.unsent.Push(&pb.TakeJobsResponse{PayloadPart: part})
 	}
@@ -201,67 +203,57 @@ func (c *workCall) applyRequest(req *pb.TakeJobsRequest) error {
 	if req.GetDrain() { // first, or the result would make room for another job
 		c.drainMember(workDrained)
 	}
-	switch result := req.GetResult(); {
-	case result == nil:
-	case c.running[result.GetNumber()] == nil || result.GetNumber() > c.lastSent:
-		return invalidArgument("result", fmt.Sprintf("the caller holds no job with the number %d", result.GetNumber()))
-	case result.GetError() == "":
-		c.finishJob(result.GetNumber(), blame.Outcome{Verdict: blame.Stored})
-	case result.GetRejected(): // IsUnsent, because the caller is certain, however many jobs it rejects
-		c.finishJob(result.GetNumber(), blame.Outcome{Verdict: blame.Rejected, Err: errors.New(result.GetError()), IsUnsent: true})
-	default:
-		c.finishJob(result.GetNumber(), blame.Outcome{Verdict: blame.Failed, Err: errors.New(result.GetError())})
+	c.jobs.extend(req.GetExtendedNumber())
+	for _, number := range req.GetReturnedNumbers() {
+		a, err := c.takeAttempt("returned_numbers", number)
+		if err != nil {
+			return err
+		}
+		c.pacer.Withdraw(a)
+		c.member.Return(a.Jobs[0], worker.Deferral{})
+	}
+	if result := req.GetResult(); result != nil {
+		return c.applyResult(result)
+	}
+	if proto.Size(req) == 0 && c.unsent.Len() == 0 { // any other response answers a heartbeat too
+		c.unsent.Push(&pb.TakeJobsResponse{})
 	}
 	return nil
 }
 
-func (c *workCall) finishJob(number uint64, o blame.Outcome) {
-	c.pacer.Finish(c.running[number], []blame.Outcome{o})
-	delete(c.running, number)
-	delete(c.overdue, number)
+// takeAttempt ends the caller's hold on the job that a field of its request names.
+func (c *workCall) takeAttempt(field string, number uint64) (*worker.Attempt, error) {
+	if c.jobs.byNumber[number] == nil || number > c.lastSent {
+		return nil, invalidArgument(field, fmt.Sprintf("the caller holds no job with the number %d", number))
+	}
+	return c.jobs.remove(number), nil
+}
+
+func (c *workCall) applyResult(result *pb.WorkResult) error {
+	a, err := c.takeAttempt("result", result.GetNumber())
+	switch text := result.GetError(); {
+	case err != nil:
+	case text == "":
+		c.finishAttempt(a, blame.Outcome{Verdict: blame.Stored})
+	case result.GetRejected(): // IsUnsent, because the caller is certain, however many jobs it rejects
+		c.finishAttempt(a, blame.Outcome{Verdict: blame.Rejected, Err: errors.New(text), IsUnsent: true})
+	case result.GetSucceededLate():
+		c.pacer.Withdraw(a)
+		c.member.TimeOut(a.Jobs[0], text)
+	case result.GetRetryDelay() != nil: // the caller has decided about this job, so it is no sign of an outage
+		c.pacer.Withdraw(a)
+		c.member.Retry(a.Jobs[0], text, queue.ChooseDelay(result.GetRetryDelay().AsDuration()))
+	default:
+		c.finishAttempt(a, blame.Outcome{Verdict: blame.Failed, Err: errors.New(text)})
+	}
+	return err
+}
+
+func (c *workCall) finishAttempt(a *worker.Attempt, o blame.Outcome) {
+	c.pacer.Finish(a, []blame.Outcome{o})
 	var cause error
 	if outage := c.pacer.Outage(); outage != nil {
 		cause = outage.Cause
 	}
 	c.s.cfg.Workers.SetFailure(c.member.ClientID(), cause)
-}
-
-// applyAckTimeout asks the caller to stop a job that is overdue. The job stays with the caller until it has done so, and thus never runs
-// twice at once. As for any member, the time of a job begins when the earlier ones are finished. It does not run while overdue
-// jobs occupy all places of the caller.
-func (c *workCall) applyAckTimeout(now time.Time) error {
-	var oldest uint64
-	numbers := slices.Sorted(maps.Keys(c.running))
-	for _, number := range numbers[:min(len(numbers), c.parallel)] {
-		since, isOverdue := c.overdue[number]
-		if !isOverdue {
-			oldest = number
-			break
-		}
-		if now.Sub(since) >= stopTime {
-			return c.takeJobsBack(number)
-		}
-	}
-	if oldest != c.oldest {
-		c.oldest, c.oldestSince = oldest, now
-	}
-	d := c.s.cfg.Declarations.Find(c.group)
-	if oldest == 0 || d == nil || d.AckTimeout == 0 || now.Sub(c.oldestSince) < d.AckTimeout {
-		return nil
-	}
-	c.s.cfg.Workers.CountTimeout()
-	if !c.stopsOverdueJobs {
-		return c.takeJobsBack(oldest)
-	}
-	c.overdue[oldest] = now
-	c.unsent.Push(&pb.TakeJobsResponse{OverdueNumber: oldest})
-	return nil
-}
-
-// takeJobsBack ends the membership of a caller that does not stop an overdue job. Only that job is charged an attempt.
-func (c *workCall) takeJobsBack(overdue uint64) error {
-	c.member.Drain()
-	c.finishJob(overdue, blame.Outcome{Verdict: blame.Failed, Err: errOverdue})
-	c.member.Leave()
-	return fmt.Errorf("%w: %w", worker.ErrTakenBack, errOverdue)
 }

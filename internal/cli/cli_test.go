@@ -184,7 +184,7 @@ func TestExamplesWork(t *testing.T) {
 		for i := range fd.Services().Len() {
 			for j := range fd.Services().Get(i).Methods().Len() {
 				name := string(fd.Services().Get(i).Methods().Get(j).Name())
-				if _, ok := called.Load(name); !ok {
+				if _, ok := called.Load(name); !ok && name != "ProduceJobs" { // only the package api/producer needs it
 					t.Errorf("no example calls %s", name)
 				}
 			}

@@ -25,6 +25,9 @@ func newWork(f *command.Factory) *cobra.Command {
 			"job, and any other is a failed attempt. A job can run more than once, always with the same JOB_ID.\n" +
 			"A dead letter has the last line of standard error. While all jobs fail, the worker slows down, and\n" +
 			"the jobs use up no attempts.\n\n" +
+			"The MQTT 5 properties are in JOB_CONTENT_TYPE, JOB_RESPONSE_TOPIC, JOB_CORRELATION_DATA (in Base64)\n" +
+			"and JOB_PROPERTIES (a JSON array of objects with name and value). A copy from a history has its own\n" +
+			"JOB_ID, and that of its original in JOB_ORIGINAL_ID.\n\n" +
 			"On SIGTERM or Ctrl-C the worker finishes its jobs and takes no more. If it is killed, its jobs return\n" +
 			"to the group. If its node restarts, it connects again while its programs continue. If a job exceeds\n" +
 			"ack-timeout, its program and that program's children get SIGTERM, and SIGKILL ten seconds later.\n" +

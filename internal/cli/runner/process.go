@@ -3,6 +3,8 @@ package runner
 import (
 	"bytes"
 	"context"
+	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -40,7 +42,8 @@ func startProcess(ctx context.Context, cfg *Config, job *worker.Job) (wait func(
 	return func() error {
 		defer runtime.UnlockOSThread()
 		err := cmd.Wait()
-		if errors.Is(err, exec.ErrWaitDelay) { // a child has outlived a successful program
+		isSuccessful := cmd.ProcessState != nil && cmd.ProcessState.Success()
+		if isSuccessful && (ctx.Err() != nil || errors.Is(err, exec.ErrWaitDelay)) { // it was late, or a child has outlived it
 			err = nil
 		}
 		endChildren()
@@ -59,5 +62,24 @@ func listVariables(job *worker.Job) []string {
 		"JOB_RECEIVED_AT=" + job.ReceivedAt.Format("2006-01-02T15:04:05.000000Z"),
 		"JOB_CLIENT_ID=" + job.ClientID,
 		fmt.Sprint("JOB_QOS=", job.QoS),
+		"JOB_ORIGINAL_ID=" + job.OriginalID,
+		"JOB_CONTENT_TYPE=" + job.ContentType,
+		"JOB_RESPONSE_TOPIC=" + job.ResponseTopic,
+		"JOB_CORRELATION_DATA=" + base64.StdEncoding.EncodeToString(job.CorrelationData),
+		"JOB_PROPERTIES=" + formatProperties(job.Properties),
 	}
+}
+
+// formatProperties returns a JSON array, because a name may occur more than once.
+func formatProperties(properties []worker.Property) string {
+	type property struct {
+		Name  string `json:"name"`
+		Value string `json:"value"`
+	}
+	list := make([]property, len(properties))
+	for i, p := range properties {
+		list[i] = property(p)
+	}
+	encoded, _ := json.Marshal(list) // strings always have an encoding
+	return string(encoded)
 }

@@ -4,9 +4,11 @@ package runner
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
+	"syscall"
 
 	"github.com/mqadmin/mqadmin/api/worker"
 	"github.com/mqadmin/mqadmin/internal/base/pipe"
@@ -35,7 +37,9 @@ func Run(ctx context.Context, cfg Config) error {
 // runJob implements worker.Handler.
 func (c *Config) runJob(ctx context.Context, job *worker.Job) error {
 	wait, err := startProcess(ctx, c, job)
-	if err != nil { // every other job would fail too
+	if errors.Is(err, syscall.E2BIG) && len(job.Properties) > 0 {
+		return worker.Reject(fmt.Errorf("the properties of the job are too large for the environment of a program: %w", err))
+	} else if err != nil { // every other job would fail too
 		return worker.Stop(fmt.Errorf("cannot start %q, so the job has returned to its group: %w", c.Program[0], err))
 	}
 	err = wait()

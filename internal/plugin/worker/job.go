@@ -2,8 +2,6 @@ package worker
 
 import (
 	"cmp"
-	"encoding/binary"
-	"encoding/hex"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
@@ -28,41 +26,36 @@ type Job struct {
 	// Retain is the flag of the PUBLISH.
 	Retain  bool
 	Payload []byte
-	// IsCopy: the job comes from a history, and has the ID of an earlier one.
+	// IsCopy: the job comes from a history, and has the ID of an earlier one. CopyID tells it from that one and from other copies.
+	// It is empty for a copy in a cluster that was not finalized.
 	IsCopy bool
+	CopyID string
+	// IsByTopic says that the job was accepted under the policy by_topic.
+	IsByTopic bool
 	// Attempt begins with 1.
 	Attempt    int
 	Properties message.Properties
 }
 
 func newJob(o *queue.Out) *Job {
-	m, receivedAt := o.Message, time.UnixMicro(int64(o.ReceivedAt))
+	m, receivedAt := o.Message, int64(o.ReceivedAt)
 	if !o.IsJob { // a group that is no longer declared passes QoS 0 on at once
-		receivedAt = time.Now().Truncate(time.Microsecond)
+		receivedAt = time.Now().UnixMicro()
 	}
-	digest, origin := m.ID.Digest(), cmp.Or(m.Origin, &message.Origin{})
-	if origin.Due != 0 {
-		digest, receivedAt = origin.Digest, time.UnixMicro(origin.Due)
-	}
-	return &Job{
-		ID: formatID(digest, receivedAt), ReceivedAt: receivedAt, Topic: m.Topic, QoS: m.QoS, ClientID: m.Publisher, Payload: m.Payload,
+	id, origin := m.FindJobID(receivedAt), cmp.Or(m.Origin, &message.Origin{})
+	j := &Job{
+		ID: id.String(), ReceivedAt: id.Time(), Topic: m.Topic, QoS: m.QoS, ClientID: m.Publisher, Payload: m.Payload,
 		Attempt: max(int(o.Attempt), 1), Properties: *cmp.Or(m.Properties, &message.Properties{}), Sender: origin.Sender, Retain: m.Retain,
-		IsCopy: o.IsCopy,
+		IsCopy: o.IsCopy, IsByTopic: o.IsByTopic,
 	}
+	if o.CopiedAt != 0 {
+		j.CopyID = id.CopiedAt(int64(o.CopiedAt)).String()
+	}
+	return j
 }
 
 func (j *Job) describe() blame.Message {
 	return blame.Message{ID: j.ID, Topic: j.Topic, ReceivedAt: j.ReceivedAt, IsRetry: j.Attempt > 1}
-}
-
-// formatID needs the time, because a node that starts from an old copy of its disk can use the id of a message again. The clock can
-// repeat too, but both would have to do so in the same microsecond.
-// The time comes first, so that an index grows at its end.
-func formatID(digest uint64, receivedAt time.Time) string {
-	var b [16]byte
-	binary.BigEndian.PutUint64(b[:], uint64(receivedAt.UnixMicro()))
-	binary.BigEndian.PutUint64(b[8:], digest)
-	return hex.EncodeToString(b[:])
 }
 
 // WithoutOrigin returns a copy that lacks the properties of the setting origin_properties. The broker has added them, so a target

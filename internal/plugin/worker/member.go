@@ -102,6 +102,11 @@ func (m *Member) Reject(job *Job, reason string) {
 	m.endJobs([]*Job{job}, fate.Acknowledged, fate.WantsDeadLetter, reason, Deferral{})
 }
 
+// TimeOut makes a dead letter of a job that was overdue, and whose work may have been done.
+func (m *Member) TimeOut(job *Job, reason string) {
+	m.endJobs([]*Job{job}, fate.TimedOut, fate.NoRequest, reason, Deferral{})
+}
+
 // Return gives a job back without a failed attempt.
 func (m *Member) Return(job *Job, d Deferral) {
 	m.endJobs([]*Job{job}, fate.Unavailable, fate.NoRequest, "", d)

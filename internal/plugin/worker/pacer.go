@@ -205,11 +205,16 @@ func (p *Pacer) Finish(a *Attempt, outcomes []blame.Outcome) (charged int) {
 		}
 	}
 	p.holder.Complete(stored...)
+	p.Withdraw(a)
+	p.followJudge(cause, a.isScheduled)
+	return charged
+}
+
+// Withdraw ends an attempt that says nothing about the target. The caller ends its jobs.
+func (p *Pacer) Withdraw(a *Attempt) {
 	if p.outage != nil && p.outage.try == a {
 		p.outage.try = nil
 	}
-	p.followJudge(cause, a.isScheduled)
-	return charged
 }
 
 // RecordTest takes the result of a try without a job. nil ends the outage.
