@@ -122,7 +122,7 @@ func isEndless(req proto.Message) bool {
 	switch r := req.(type) {
 	case *pb.WatchEventsRequest:
 		return r.GetFollow()
-	case *pb.TraceClientRequest, *pb.TraceTopicRequest, *pb.WatchMessagesRequest, *pb.TakeJobsRequest, *pb.ImportQueueRequest:
+	case *pb.TraceClientRequest, *pb.TraceTopicRequest, *pb.WatchMessagesRequest, *pb.TakeJobsRequest, *pb.ProduceJobsRequest, *pb.ImportQueueRequest:
 		return true
 	case interface{ GetMaxWait() *durationpb.Duration }: // waiting calls must not use up the slots of short ones
 		return r.GetMaxWait().AsDuration() > 0

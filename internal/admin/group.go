@@ -226,6 +226,6 @@ func (v groupService) describeJob(j groupinfo.Job, maxPayload int) *pb.GroupJob 
 	payload := j.Message.Payload
 	return &pb.GroupJob{
 		Id: j.ID, Node: v.s.cfg.Name, Topic: strings.Clone(j.Message.Topic), Payload: slices.Clone(payload[:min(len(payload), maxPayload)]),
-		PayloadSize: int64(len(payload)), AcceptedAt: timestamp(j.Accepted), Attempts: int64(j.Attempts),
+		PayloadSize: int64(len(payload)), AcceptedAt: timestamp(j.Accepted), Attempts: int64(j.Attempts), JobId: j.JobID.String(),
 	}
 }

@@ -23,7 +23,7 @@ import (
 )
 
 var (
-	goBlock       = regexp.MustCompile("(?s)```go\n(.*?)```")
+	goBlock       = regexp.MustCompile("(?s)```go\n(package main\n.*?)```")
 	workerKeyLine = regexp.MustCompile(`mqadmin (api-key create .*role=worker[^>]*)>`)
 	adminListener = regexp.MustCompile(`admin\.listener = (\S+)`)
 )
@@ -39,32 +39,36 @@ func (p *pair) listAdminAddresses(t *testing.T, first int) string {
 	return strings.Join(addresses, ",")
 }
 
-// TestGoWorkerOfGuide builds the program of the guide, and runs it with the guide's key.
+// TestGoWorkerOfGuide builds the worker and the producer of the guide, and runs them with the guide's key.
 func TestGoWorkerOfGuide(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../../../docs/guides/workers.md")
 	must(t, err)
 	programs, createKey := goBlock.FindAllStringSubmatch(string(page), -1), workerKeyLine.FindStringSubmatch(string(page))
-	if len(programs) != 1 || createKey == nil {
-		t.Fatalf("the guide has %d blocks of Go, and the key %q; this test runs one of each", len(programs), createKey)
+	if len(programs) != 2 || createKey == nil {
+		t.Fatalf("the guide has %d programs in Go, and the key %q; this test runs two with one key", len(programs), createKey)
 	}
 	r := &reader{guide: &guide{pair: startPair(t)}, t: t, group: "billing", topic: "jobs", dir: t.TempDir()}
-	source := strings.Replace(programs[0][1], "192.168.100.123:8889,192.168.100.124:8889", r.pair.listAdminAddresses(t, 0), 1)
-	if strings.Contains(source, "192.168.") {
-		t.Fatal("the program has an address that this test does not replace")
+	build := func(source string) *exec.Cmd {
+		source = strings.Replace(source, "192.168.100.123:8889,192.168.100.124:8889", r.pair.listAdminAddresses(t, 0), 1)
+		if strings.Contains(source, "192.168.") {
+			t.Fatal("the program has an address that this test does not replace")
+		}
+		cmd := exec.Command(buildOutside(t, source))
+		cmd.Dir = r.dir
+		return cmd
 	}
-	must(t, os.WriteFile(filepath.Join(r.dir, "main.go"), []byte(source), 0o600))
-	program := filepath.Join(r.dir, "worker")
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-s", "-o", program, filepath.Join(r.dir, "main.go")).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	cmd, producer := build(programs[0][1]), build(programs[1][1])
 	r.runAdmin("group add name=billing topic=jobs/# max-retry-delay=2s")
 	must(t, os.WriteFile(filepath.Join(r.dir, "billing.key"), []byte(r.pair.createKey(t, strings.Fields(createKey[1])...)), 0o600))
 	must(t, os.Symlink(filepath.Dir(r.pair.cluster.CAFile()), filepath.Join(r.dir, "cluster")))
-	r.publishJobs(append(listNumbers(3), "poison")...)
+	r.publishJobs(append(listNumbers(2), "poison")...)
+	id, err := producer.Output()
+	must(t, err)
+	if found := r.pair.runAdmin(t, "group", "find", "id="+strings.TrimSpace(string(id))); !strings.Contains(found, "waiting") {
+		t.Errorf("the job %s is not waiting: %s", id, found)
+	}
 
-	cmd := exec.Command(program)
-	cmd.Dir = r.dir
 	worker := startProcess(t, cmd)
 	r.pair.awaitGroup(t, r.group, func(g *pb.Group) bool { return g.GetRetrying() > 0 })
 	must(t, os.Mkdir(filepath.Join(r.dir, "out"), 0o700))
@@ -133,6 +137,16 @@ func (l *ledger) checkDone(jobs int) error {
 	return nil
 }
 
+// installProductionPair returns a pair in which each node serves alone.
+func installProductionPair(t *testing.T) *pair {
+	isOther := func(line string) bool { return !strings.Contains(line, "_during_netsplit") }
+	configs := [2]clustertest.Config{configureNode("n1"), configureNode("n2")}
+	for i := range configs {
+		configs[i].Settings = append(configs[i].Settings, slices.DeleteFunc(clustertest.PairSettings(), isOther)...)
+	}
+	return installPair(t, configs[0], configs[1])
+}
+
 // TestLibraryThroughKills has two workers of package api/worker, one on each node of a pair with the settings of production.
 func TestLibraryThroughKills(t *testing.T) {
 	t.Parallel()
@@ -140,12 +154,7 @@ func TestLibraryThroughKills(t *testing.T) {
 	if *runsAll {
 		jobs = 20_000
 	}
-	isOther := func(line string) bool { return !strings.Contains(line, "_during_netsplit") }
-	configs := [2]clustertest.Config{configureNode("n1"), configureNode("n2")}
-	for i := range configs {
-		configs[i].Settings = append(configs[i].Settings, slices.DeleteFunc(clustertest.PairSettings(), isOther)...)
-	}
-	p := installPair(t, configs[0], configs[1])
+	p := installProductionPair(t)
 	key := p.createKey(t, "api-key", "create", "role=worker", "groups=kill0,kill1")
 	for victim := range p.nodes {
 		workThroughKill(t, p, key, victim, jobs)

@@ -1,0 +1,173 @@
+package worker
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/engine/session"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+)
+
+// producerExpiry is the time in seconds for which the session of a producer outlasts its connection.
+const producerExpiry = 3600
+
+// Producer is a connection of a durable MQTT session within the process, which publishes at QoS 2. Its caller keeps the state of the
+// exchanges, so failover treats it like any other publisher. One goroutine may write while another one reads.
+type Producer struct {
+	// ClientID names the session, and IsResumed says that it has existed before.
+	ClientID  string
+	IsResumed bool
+
+	secret []byte
+	nc     net.Conn
+	closed latch.Latch
+
+	unwritten []byte
+	checker   packet.Decoder
+
+	unread  []byte
+	decoder packet.Decoder
+
+	mu  sync.Mutex // guards ids
+	ids map[uint16]message.JobID
+}
+
+// OpenProducer opens or continues the session that a secret identifies. ctx limits only this call.
+func (h *Host) OpenProducer(ctx context.Context, mountpoint, username string, secret []byte) (*Producer, error) {
+	if err := h.CheckReady(); err != nil {
+		return nil, err
+	}
+	name := sha256.Sum256(secret) // others can see the client id, and must not continue the session
+	p := &Producer{
+		ClientID: message.ProducerPrefix + hex.EncodeToString(name[:12]), secret: secret, ids: map[uint16]message.JobID{},
+		checker: packet.Decoder{Version: packet.V5}, decoder: packet.Decoder{Version: packet.V5, Client: true},
+	}
+	p.nc = h.Dial(&session.Listener{
+		Name: "producer", Type: "worker", Mountpoint: mountpoint, AllowedVersions: []byte{packet.V5}, Internal: &session.Internal{FindJobID: p.findID},
+	}, p.closed.Close)
+	defer context.AfterFunc(ctx, func() { p.nc.Close() })()
+	p.add(&packet.Connect{
+		Version: packet.V5, ClientID: p.ClientID, Username: username, HasUsername: true,
+		SessionExpiry: producerExpiry, HasSessionExpiry: true, ReceiveMaximum: 1, RequestProblem: true,
+	})
+	if err := cmp.Or(p.Flush(), p.awaitConnack()); err != nil {
+		p.Abort()
+		return nil, cmp.Or(ctx.Err(), err)
+	}
+	return p, nil
+}
+
+func (p *Producer) awaitConnack() error {
+	packets, err := p.Receive()
+	if len(packets) == 0 {
+		return err
+	}
+	ack, isConnack := packets[0].(*packet.Connack)
+	switch {
+	case !isConnack:
+		return errors.New("the node has not opened the session")
+	case ack.Reason.Failed():
+		return fmt.Errorf("the node refused the session: %s", cmp.Or(ack.ReasonString, ack.Reason.String()))
+	}
+	p.IsResumed = ack.SessionPresent
+	return err
+}
+
+func (p *Producer) add(next packet.Packet) { p.unwritten = packet.Append(p.unwritten, packet.V5, next) }
+
+// Publish adds a PUBLISH to the next Flush, unless it is invalid. The job's ID follows from the sequence number and the time, so
+// that a repeat has the same one on any node. It includes the secret, so that no producer can choose the ID of another one's job.
+func (p *Producer) Publish(job *packet.Publish, sequence uint64, at time.Time) error {
+	start := len(p.unwritten)
+	p.add(job)
+	if decoded, _, err := p.checker.Decode(p.unwritten[start:]); err != nil || decoded == nil { // it would end the connection
+		p.unwritten = p.unwritten[:start]
+		return cmp.Or(err, errors.New("the job cannot be encoded"))
+	}
+	var input [64]byte
+	digest := sha256.Sum256(binary.BigEndian.AppendUint64(append(input[:0], p.secret...), sequence))
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.ids[job.PacketID] = message.JobID{UnixMicro: at.UnixMicro(), Digest: binary.BigEndian.Uint64(digest[:])}
+	return nil
+}
+
+// Release adds a PUBREL to the next Flush.
+func (p *Producer) Release(packetID uint16) {
+	p.add(&packet.Ack{Kind: packet.TypePubrel, PacketID: packetID})
+}
+
+// Flush waits while the session reads nothing, for example because a group is full.
+func (p *Producer) Flush() error {
+	const maxKept = 2 << 20
+	_, err := p.nc.Write(p.unwritten)
+	p.unwritten = p.unwritten[:0]
+	if cap(p.unwritten) > maxKept {
+		p.unwritten = nil
+	}
+	return err
+}
+
+func (p *Producer) findID(packetID uint16) message.JobID {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.ids[packetID]
+}
+
+// TakeID returns the ID of a job that has got its PUBREC.
+func (p *Producer) TakeID(packetID uint16) message.JobID {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	id := p.ids[packetID]
+	delete(p.ids, packetID)
+	return id
+}
+
+// Receive waits for packets, and returns all that have arrived. They are valid after an error too.
+func (p *Producer) Receive() (packets []packet.Packet, err error) {
+	for len(packets) == 0 {
+		p.unread = slices.Grow(p.unread, 16<<10)
+		n, err := p.nc.Read(p.unread[len(p.unread):cap(p.unread)])
+		if err != nil {
+			return nil, errors.New("the node has ended the connection of the producer")
+		}
+		rest := p.unread[:len(p.unread)+n]
+		for {
+			next, size, err := p.decoder.Decode(rest)
+			if d, isEnd := next.(*packet.Disconnect); isEnd {
+				err = fmt.Errorf("the node has ended the connection of the producer: %s", cmp.Or(d.ReasonString, d.Reason.String()))
+			}
+			if err != nil {
+				return packets, err
+			} else if next == nil {
+				break
+			}
+			packets, rest = append(packets, next), rest[size:]
+		}
+		p.unread = append(p.unread[:0], rest...)
+	}
+	return packets, nil
+}
+
+// EndSession asks the node to delete the session, and to close the connection.
+func (p *Producer) EndSession() error {
+	p.add(&packet.Disconnect{HasSessionExpiry: true})
+	return p.Flush()
+}
+
+// Abort closes the connection, and waits for its end. The caller of OpenProducer has to call it.
+func (p *Producer) Abort() {
+	p.nc.Close()
+	<-p.closed.Done()
+}
