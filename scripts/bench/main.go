@@ -136,7 +136,7 @@ func run(ctx context.Context, o options, out io.Writer) (err error) {
 	if err != nil {
 		return err
 	}
-	clusters, err := measureClusters(ctx, bench.Cluster{Bin: suite.Launcher.Bin, Dir: dir, Log: out}, o, want)
+	clusters, err := measureClusters(ctx, bench.Cluster{Bin: suite.Launcher.Bin, NATS: suite.Launcher.NATS, Dir: dir, Log: out}, o, want)
 	if err != nil {
 		return err
 	}
@@ -280,7 +280,8 @@ func measureClusters(ctx context.Context, c bench.Cluster, o options, want *rege
 func comparesNATS(o options, want *regexp.Regexp, chosen []bench.Scenario) bool {
 	isNamed := o.brokers == "" || slices.Contains(strings.Split(o.brokers, ","), bench.NATS)
 	hasScenario := slices.ContainsFunc(chosen, func(sc bench.Scenario) bool { return sc.Suits(bench.NATS) })
-	return o.against == "" && (isNamed && hasScenario || bench.WantsReplicatedNATS(want.MatchString))
+	hasProducer := want.MatchString(bench.ClusterName + " producer")
+	return o.against == "" && (isNamed && (hasScenario || hasProducer) || bench.WantsReplicatedNATS(want.MatchString))
 }
 
 // findRabbitMQ returns the absolute path of rabbitmq-server. It is empty if none was named and none is installed.

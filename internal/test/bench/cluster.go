@@ -59,8 +59,10 @@ type ClusterRow struct {
 // Cluster measures clusters of our brokers, all processes on this machine.
 type Cluster struct {
 	Bin, Dir string
-	Sizes    ClusterSizes
-	Log      io.Writer
+	// NATS is the path of nats-server, or empty.
+	NATS  string
+	Sizes ClusterSizes
+	Log   io.Writer
 
 	rows        []ClusterRow
 	nodes       int       // started so far
@@ -98,6 +100,7 @@ func (c *Cluster) Run(ctx context.Context, want func(name string) bool) ([]Clust
 		{"members", c.measureMembers},
 		{"backlog", c.measureBacklog},
 		{"worker", c.measureWorker},
+		{"producer", c.measureProducer},
 		{"sink", c.measureSink},
 		{"kafka", c.measureKafka},
 		{"bad-device", c.measureBadDevice},

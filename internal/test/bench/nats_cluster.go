@@ -24,19 +24,20 @@ type natsCluster struct {
 	processes
 	version  string
 	monitors []string // the addresses of the nodes' HTTP endpoints
+	clients  []string // their addresses for the protocol of NATS
 }
 
 func (n natsStarter) start(ctx context.Context, dir string, size int) (_ replicatedCluster, err error) {
 	if n.program == "" {
 		return nil, errNotInstalled
 	}
-	free, err := machine.FreeAddresses(3 * size)
+	free, err := machine.FreeAddresses(4 * size)
 	if err != nil {
 		return nil, err
 	}
 	mqtt, routes := free[:size], free[size:2*size]
 	_, version, _ := strings.Cut(strings.TrimSpace(clustertest.Run(ctx, n.program, "--version").Stdout), ": v")
-	c := &natsCluster{version: version, monitors: free[2*size:]}
+	c := &natsCluster{version: version, monitors: free[2*size : 3*size], clients: free[3*size:]}
 	defer func() {
 		if err != nil {
 			c.stop()
@@ -47,7 +48,7 @@ func (n natsStarter) start(ctx context.Context, dir string, size int) (_ replica
 		conf := filepath.Join(dir, name+".conf")
 		err := writeLines(conf,
 			"server_name: "+name,
-			`listen: "127.0.0.1:-1"`, // its own protocol, on any free port
+			fmt.Sprintf("listen: %q", c.clients[i]),
 			fmt.Sprintf("http: %q", c.monitors[i]),
 			fmt.Sprintf(`cluster { name: bench, listen: %q, routes: ["nats://%s"] }`, routes[i], strings.Join(routes, `", "nats://`)),
 			fmt.Sprintf("jetstream { store_dir: %q, sync_interval: %q }", filepath.Join(dir, name), n.syncInterval),
