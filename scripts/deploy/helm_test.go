@@ -231,6 +231,7 @@ func TestSystemChartRefusesBadValues(t *testing.T) {
 		"replicaCount=0": "at least 1",
 		"replicaCount=2,persistentVolume.enabled=false":         "two replicas need",
 		"service.mqtts.enabled=true":                            "set tls.secretName",
+		"service.admin.enabled=true":                            "set tls.secretName",
 		"service.mqtt.enabled=false":                            "enable at least one",
 		"podAntiAffinity=yes":                                   "soft or hard",
 		"settings.message_store.copies=1":                       "as one key",
@@ -257,6 +258,10 @@ func TestSystemChartUsesValues(t *testing.T) {
 		values       string
 		want, absent []string
 	}{
+		{
+			values: `{service: {admin: {enabled: true}}, tls: {secretName: certificate}, networkPolicy: {enabled: true}}`,
+			want:   []string{"admin.listener = '0.0.0.0:8890'", "admin.certfile", "name: mqadmin-admin", "containerPort: 8890", `[{"port":"admin"}]`},
+		},
 		{
 			values: `
 image: {tag: 20270101}

@@ -53,6 +53,8 @@ service:
   wss: {enabled: false, port: 8443}
   # The REST API and the console, which need an API key. They have a service of their own, which is always a ClusterIP.
   api: {enabled: false, port: 8888, tls: false}
+  # The gRPC API for producers, workers and mqadmin. It needs an API key and tls.secretName, and has a ClusterIP service of its own.
+  admin: {enabled: false, port: 8890}
 
 # An Ingress for the console and the REST API. It needs service.api.enabled.
 ingress:
@@ -66,9 +68,10 @@ ingress:
 # A NetworkPolicy that closes the cluster port to all other pods. It does not restrict outgoing connections.
 networkPolicy:
   enabled: false
-  # Who may reach the MQTT ports, the API and the metrics. Each is the list "from" of a rule, and an empty one allows everybody.
+  # Who may reach the MQTT ports, the REST API, the gRPC API and the metrics. Each is the list "from" of a rule, and an empty one allows everybody.
   clientsFrom: []
   apiFrom: []
+  adminFrom: []
   metricsFrom: []
 
 # Users, rules, groups, API keys and the other sections of "mqadmin export". A second container applies them.

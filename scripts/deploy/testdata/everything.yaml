@@ -7,6 +7,7 @@ service:
   ws: {enabled: true}
   wss: {enabled: true}
   api: {enabled: true}
+  admin: {enabled: true}
 definitions:
   rules:
     - {all_clients: true, topic: "jobs/#", access: readwrite}

@@ -47,8 +47,12 @@
   {{- $_ = set $settings (print $prefix ".http_modules") "[rest_api,console]" -}}
   {{- if .Values.service.api.tls }}{{ $secured = append $secured $prefix }}{{ end -}}
 {{- end -}}
+{{- if (.Values.service.admin).enabled -}}
+  {{- $_ := set $settings "admin.listener" "0.0.0.0:8890" -}}
+  {{- $secured = append $secured "admin" -}}
+{{- end -}}
 {{- range $secured -}}
-  {{- $_ := required "service.mqtts, service.wss and service.api.tls need a certificate; set tls.secretName" $.Values.tls.secretName -}}
+  {{- $_ := required "service.mqtts, service.wss, service.admin and service.api.tls need a certificate; set tls.secretName" $.Values.tls.secretName -}}
   {{- $_ = set $settings (print . ".certfile") "/etc/mqadmin/tls/tls.crt" -}}
   {{- $_ = set $settings (print . ".keyfile") "/etc/mqadmin/tls/tls.key" -}}
 {{- end -}}

@@ -7,6 +7,7 @@
 {{- end -}}
 {{- $rules := list (list $clientPorts $policy.clientsFrom) (list (list (dict "port" "http")) $policy.metricsFrom) -}}
 {{- if .Values.service.api.enabled }}{{ $rules = append $rules (list (list (dict "port" "api")) $policy.apiFrom) }}{{ end -}}
+{{- if (.Values.service.admin).enabled }}{{ $rules = append $rules (list (list (dict "port" "admin")) $policy.adminFrom) }}{{ end -}}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -56,3 +56,15 @@ spec:
   ports:
     - {name: api, port: {{ .Values.service.api.port }}, targetPort: api}
 {{- end }}
+{{- if (.Values.service.admin).enabled }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}-admin
+  labels: {{- include "mqadmin.labels" (list .) | nindent 4 }}
+spec:
+  selector: { {{- include "mqadmin.selector" . -}} }
+  ports:
+    - {name: admin, port: {{ .Values.service.admin.port }}, targetPort: admin}
+{{- end }}

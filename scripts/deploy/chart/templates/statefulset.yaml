@@ -75,6 +75,9 @@ spec:
             {{- if .Values.service.api.enabled }}
             - {name: api, containerPort: 8889}
             {{- end }}
+            {{- if (.Values.service.admin).enabled }}
+            - {name: admin, containerPort: 8890}
+            {{- end }}
             {{- end }}
             - {name: http, containerPort: 8888}
             - {name: cluster, containerPort: 44053}
