@@ -52,7 +52,9 @@ func readGuide(t *testing.T) *guide {
 	if len(inPython) != 3 || len(inJS) != 1 {
 		t.Fatalf("the pages have %d blocks of Python and %d of JavaScript, but this test runs 3 and 1", len(inPython), len(inJS))
 	}
-	isWorker := func(command string) bool { return strings.HasPrefix(command, "group work") } // TestGroupWork runs it
+	isWorker := func(command string) bool {
+		return strings.HasPrefix(command, "group work") || strings.HasPrefix(command, "group find")
+	} // other tests run them
 	return &guide{
 		producer: inPython[0], workers: map[language]string{python: inPython[1], javaScript: inJS[0]},
 		extension: inPython[2], commands: slices.DeleteFunc(findAll(commandLine), isWorker),
@@ -75,6 +77,8 @@ func TestSystemWorkersGuide(t *testing.T) {
 		"release":             (*reader).tryRelease,
 		"extend/qos1":         func(r *reader) { r.tryLongJob(1) },
 		"extend/qos2":         func(r *reader) { r.tryLongJob(2) },
+		"delay/qos1":          func(r *reader) { r.tryDelayedRetry(1) },
+		"delay/qos2":          func(r *reader) { r.tryDelayedRetry(2) },
 	}
 	tests := []subtest{
 		{"commands", func(t *testing.T) { g.newReader(t, python, "billing", "jobs").tryCommands() }},
@@ -285,4 +289,17 @@ func (r *reader) tryLongJob(qos int) {
 	r.publishJobs(listNumbers(1)...)
 	r.startWorker(r.group+"-1", 1, qos)
 	r.checkInvoices(1, 0)
+}
+
+// tryDelayedRetry fails a job with a delay of an hour, which is far beyond that of the group.
+func (r *reader) tryDelayedRetry(qos int) {
+	r.replaceWork(`raise OSError("closed")`, `throw new Error("closed");`)
+	r.editWorker(edit{python: {"$job/retry/{job.mid}", "$job/retry/{job.mid}/3600"}, javaScript: {"${job.messageId}", "${job.messageId}/3600"}})
+	r.publishJobs(listNumbers(1)...)
+	r.startWorker(r.group+"-1", 1, qos)
+	r.pair.awaitGroup(r.t, r.group, func(g *pb.Group) bool { return g.GetRetrying() == 1 })
+	text := r.pair.runAdmin(r.t, "group", "inspect", "name="+r.group, "--jq", ".retrying_jobs[].due_at")
+	if due, err := time.Parse(time.RFC3339, strings.TrimSpace(text)); err != nil || time.Until(due).Round(time.Hour) != time.Hour {
+		r.t.Errorf("the job is due at %s: %v", text, err)
+	}
 }
