@@ -14,7 +14,7 @@ func (m *Manager) ImportJob(tx *txn.Tx, im *queue.Import, packet queue.ImportedP
 	p := m.findPartition(a.Key)
 	job := p.newJob(tx, string(a.Policy))
 	job.DispatchID = tx.NewID()
-	job.ShowsAttempt = p.declared != nil && p.declared.HasRetries()
+	job.ShowsAttempt = p.declared != nil
 	placement, err := im.Publish(tx, packet, &queue.ImportedJob{Group: a.Key.Name, Filter: a.Key.Filter, Job: job})
 	if err != nil {
 		return 0, err

@@ -132,7 +132,7 @@ func (m *Manager) EnqueueJob(tx *txn.Tx, dispatcher message.NodeID, id message.S
 	dispatched.IsFresh, dispatched.IsAlone = isFresh(&d.Job), a.Window(limits) == 1
 	dispatched.IsFromBacklog = d.Job.DispatchID.Time >= d.Job.Since+dispatch.BacklogAge
 	isNew := a.Open(d.Job.DispatchID, dispatched)
-	d.Job.ShowsAttempt = id.IsWorker() || a.declared != nil && a.declared.HasRetries()
+	d.Job.ShowsAttempt = id.IsWorker() || a.declared != nil
 	// The queue does not send a job in the standby place, or the surplus of partitions that have used the same free place at once.
 	isSurplus := a.Len() > a.Window(limits)
 	d.Job.Window = 0
