@@ -2,6 +2,7 @@ package embedded
 
 import (
 	"context"
+	"net"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -30,10 +31,16 @@ func (c adminConn) connect(ctx context.Context) (grpc.ClientConnInterface, error
 	case ctx.Err() != nil:
 		return nil, status.FromContextError(ctx.Err()).Err()
 	case err != nil:
-		return nil, status.Error(codes.Unavailable, err.Error())
+		return nil, closedError{err}
 	}
 	return r.admin, nil
 }
+
+// closedError tells a worker or a producer that another attempt is useless.
+type closedError struct{ error }
+
+func (e closedError) GRPCStatus() *status.Status { return status.New(codes.Unavailable, e.Error()) }
+func (e closedError) Unwrap() []error            { return []error{e.error, net.ErrClosed} }
 
 func connectAdmin(b *broker.Broker) grpc.ClientConnInterface {
 	return b.ConnectAdmin(admin.Identity{Name: "the embedding program", Role: pb.Role_ROLE_ADMIN})

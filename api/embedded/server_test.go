@@ -2,6 +2,7 @@ package embedded_test
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"io"
 	"net/http"
@@ -23,6 +24,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/api/embedded"
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/api/worker"
 	"github.com/mqadmin/mqadmin/internal/cli"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/kit/mqtttest"
@@ -241,4 +243,25 @@ func TestMessageCostsFewAllocations(t *testing.T) {
 func isRaceDetected() bool {
 	info, _ := debug.ReadBuildInfo()
 	return slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
+}
+
+func TestWorkerEndsWithItsServer(t *testing.T) {
+	s := newServer(t, quiet())
+	serve(t, s, allow())
+	runMqadmin(t, s, "group", "add", "name=billing", "topic=jobs")
+	runMqadmin(t, s, "pub", "topic=jobs", "message=1", "--qos", "1")
+	conn, err := s.Admin()
+	must(t, err)
+	worked, ended := make(chan struct{}), make(chan error)
+	go func() {
+		ended <- worker.Run(t.Context(), worker.Config{Conn: conn, Group: "billing"}, func(context.Context, *worker.Job) error {
+			close(worked)
+			return nil
+		})
+	}()
+	<-worked
+	must(t, s.Close())
+	if err := <-ended; !errors.Is(err, embedded.ErrClosed) {
+		t.Errorf("Run returned %v", err)
+	}
 }

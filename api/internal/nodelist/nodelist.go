@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 
@@ -80,7 +81,8 @@ func (n *List) isLasting(err error) bool {
 	if !n.hasJoined {
 		return !isNotReady(err)
 	}
-	return slices.Contains([]codes.Code{codes.Unauthenticated, codes.PermissionDenied, codes.NotFound, codes.InvalidArgument}, status.Code(err))
+	lasting := []codes.Code{codes.Unauthenticated, codes.PermissionDenied, codes.NotFound, codes.InvalidArgument}
+	return slices.Contains(lasting, status.Code(err)) || n.conn != nil && errors.Is(err, net.ErrClosed)
 }
 
 func isNotReady(err error) bool {
