@@ -101,8 +101,8 @@ func adminSettings() []Setting {
 		},
 		{
 			Key: "admin.max_streams", Type: TypeInt, Min: 1, Max: 65536, Default: "64",
-			Doc: "The maximum number of open event and trace streams, and of workers that use group work or the Go package api/worker; further ones are refused. " +
-				"Each role has its own limit, as with admin.max_concurrent_calls.",
+			Doc: "The maximum number of open event and trace streams, of workers that use group work or api/worker, and of producers that use api/producer. " +
+				"Further ones are refused. Each role has its own limit, as with admin.max_concurrent_calls.",
 		},
 		{
 			Key: "admin.max_regexp_size", Type: TypeInt, Min: 1, Max: 1 << 24, Default: "100000",
