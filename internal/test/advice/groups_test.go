@@ -125,6 +125,7 @@ func runReconnect(s *site) {
 	a := s.find()
 	a.expectWords("outcome=completed were done")
 	a.runCommand()
+	a.do("those with outcome=unknown", func() { s.run("mqadmin dead-letter replay billing outcome=unknown --must-change") })
 	s.expectJobsDone()
 	if done := s.worker.Done(); len(done) != len(s.jobs) {
 		s.fail("of %d jobs, the worker has done %q", len(s.jobs), done)
