@@ -112,7 +112,9 @@ func (c *conn) openQueue(r *hook.Register, p *packet.Connect, other *conn, onOwn
 	o.Mode = c.mode
 	if c.version == packet.V5 {
 		o.MaxInflight, o.RetryInterval = int(p.ReceiveMaximum), 0
-		o.ReceiveMaximum = p.ReceiveMaximum
+		if c.listener.Internal == nil { // a bridge widens its window later, and keeps no places for retired messages
+			o.ReceiveMaximum = p.ReceiveMaximum
+		}
 		if n := c.settings.ReceiveMaxClient; n > 0 {
 			o.MaxInflight = min(o.MaxInflight, n)
 		}
