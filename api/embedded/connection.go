@@ -2,11 +2,14 @@ package embedded
 
 import (
 	"io"
+	"reflect"
 	"sync/atomic"
+	"time"
 
 	mqtt "github.com/mochi-mqtt/server/v2"
 	"github.com/mochi-mqtt/server/v2/packets"
 
+	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
@@ -32,6 +35,13 @@ type connection struct {
 	transport *hook.Transport
 	connect   *packets.Packet // nil from OnSessionEstablished on
 	stage     stage
+	// applied has the fields of the client that the broker has taken over.
+	applied clientSettings
+	// former is the previous connection with this client id, while its end may not be reported yet.
+	former *connection
+	// isReplacedByClean says that a connection with a clean start has taken over, and reported is closed after OnDisconnect.
+	isReplacedByClean atomic.Bool
+	reported          latch.Latch
 	// requested is the argument of DisconnectClient, if that was called.
 	requested atomic.Pointer[packets.Code]
 	// payloadCopy is the payload that OnPublish has received for the current message.
@@ -57,28 +67,40 @@ func (p *plugin) InterceptConnect(r *hook.Register) hook.Result {
 	if r.Client.Version < p.s.Options.Capabilities.MinimumProtocolVersion && t.Conn != nil {
 		return hook.Deny(packet.UnsupportedProtocolVersion, "").Because("the protocol version is below Capabilities.MinimumProtocolVersion")
 	}
-	c := p.newConnection(r, t)
+	c := p.ensureConnection(t)
+	c.parseConnect(r)
 	if err := p.hooks.OnConnect(c.client, *c.connect); err != nil {
 		return refuseWith("OnConnect", err)
 	}
 	res := hook.Pass()
 	if p.hooks.has(mqtt.OnConnectAuthenticate) {
 		if !p.hooks.OnConnectAuthenticate(c.client, *c.connect) {
-			return hook.DenyCredentials().Because("OnConnectAuthenticate refuses it")
+			return refuseLogin(r.Client.Version)
 		}
 		res = hook.Allow()
 	}
-	c.copyChangesTo(r)
+	if refusal := c.copyChangesTo(r); refusal.Verdict == hook.Refuse {
+		return refusal
+	}
 	return res
 }
 
-func (p *plugin) newConnection(r *hook.Register, t *hook.Transport) *connection {
-	c := &connection{client: p.factory.NewClient(t.Conn, t.Listener, "", false), transport: t, connect: convertConnect(r)}
-	c.reports.init(p, c.client)
-	c.client.ParseConnect(t.Listener, *c.connect)
-	if peer := r.Client.Connection.Peer; peer.IsValid() { // it may come from the PROXY protocol
-		c.client.Net.Remote = peer.String()
+// refuseLogin has mochi's codes.
+func refuseLogin(version byte) hook.Result {
+	res := hook.DenyCredentials().Because("OnConnectAuthenticate refuses it")
+	if version < packet.V5 {
+		res.Reason = packet.NotAuthorized
 	}
+	return res
+}
+
+// ensureConnection creates the client at the first call for a connection. It has no id until parseConnect.
+func (p *plugin) ensureConnection(t *hook.Transport) *connection {
+	if c, ok := t.State.(*connection); ok {
+		return c
+	}
+	c := &connection{client: p.factory.NewClient(t.Conn, t.Listener, "", false), transport: t}
+	c.reports.init(p, c.client)
 	t.State = c
 	if t.Conn != nil {
 		p.connections.Store(c.client, c)
@@ -86,12 +108,13 @@ func (p *plugin) newConnection(r *hook.Register, t *hook.Transport) *connection 
 	return c
 }
 
-// copyChangesTo applies the changes that hooks have made to the client.
-func (c *connection) copyChangesTo(r *hook.Register) {
-	r.Client.ID.ClientID, r.KeepAlive = c.client.ID, c.client.State.Keepalive
-	if name := string(c.client.Properties.Username); name != r.Client.Username {
-		r.Client.Username, r.Client.HasUsername = name, true
+func (c *connection) parseConnect(r *hook.Register) {
+	c.connect = convertConnect(r)
+	c.client.ParseConnect(c.transport.Listener, *c.connect)
+	if peer := r.Client.Connection.Peer; peer.IsValid() { // it may come from the PROXY protocol
+		c.client.Net.Remote = peer.String()
 	}
+	c.applied = readSettings(c.client)
 }
 
 func (p *plugin) ConfirmConnect(r *hook.Register) hook.Result {
@@ -111,8 +134,7 @@ func (p *plugin) ConfirmConnect(r *hook.Register) hook.Result {
 	}
 	c.stage = admitted
 	p.hooks.OnSessionEstablish(c.client, *c.connect)
-	c.copyChangesTo(r)
-	return hook.Pass()
+	return c.copyChangesTo(r)
 }
 
 func (p *plugin) OnSessionOpened(client *hook.Client, subs []message.Subscription) {
@@ -123,7 +145,33 @@ func (p *plugin) OnSessionOpened(client *hook.Client, subs []message.Subscriptio
 	c.stage = established
 	p.clientsMu.Lock()
 	defer p.clientsMu.Unlock()
+	previous, _ := p.s.Clients.Get(c.client.ID)
+	if found, ok := p.connections.Load(previous); ok && found.(*connection).transport.IsEnding() {
+		c.former = found.(*connection)
+		c.former.isReplacedByClean.Store(c.connect.Connect.Clean)
+		markTakenOver(previous)
+	}
 	p.s.Clients.Add(c.client)
+}
+
+// markTakenOver makes Client.IsTakenOver return true. mochi has no method for that.
+func markTakenOver(cl *mqtt.Client) {
+	(*atomic.Bool)(reflect.ValueOf(&cl.State).Elem().FieldByName("isTakenOver").Addr().UnsafePointer()).Store(true)
+}
+
+// maxFormerWait limits the time for which a new connection waits for OnDisconnect of the one that it replaces.
+const maxFormerWait = time.Second
+
+// awaitFormer lets the hooks see the end of the former connection first, so that a record of presence ends as online.
+func (c *connection) awaitFormer() {
+	if c.former == nil {
+		return
+	}
+	select {
+	case <-c.former.reported.Done():
+	case <-time.After(maxFormerWait):
+	}
+	c.former = nil
 }
 
 // OnRegister implements the plugin interface of that name.
@@ -131,7 +179,13 @@ func (p *plugin) OnRegister(r *hook.Register) {
 	c := findConnection(&r.Client)
 	pk := c.connect
 	c.connect = nil
+	c.awaitFormer()
+	c.applied = readSettings(c.client)
 	p.hooks.OnSessionEstablished(c.client, *pk)
+	if name := readSettings(c.client).nameChange(c.applied); name != "" {
+		p.s.Log.Error("OnSessionEstablished has changed a field of the client too late; change it in OnSessionEstablish", "field", name, "client", r.Client.ID.String())
+		c.disconnect(packets.ErrImplementationSpecificError)
+	}
 }
 
 func (p *plugin) OnConnectionEnd(t *hook.Transport, e hook.End) {
@@ -139,13 +193,17 @@ func (p *plugin) OnConnectionEnd(t *hook.Transport, e hook.End) {
 	if !ok {
 		return
 	}
-	p.connections.Delete(c.client)
 	if c.stage >= admitted {
 		p.admitted.Add(-1)
 	}
+	if e.By == hook.EndedByBroker && e.Reason == packet.SessionTakenOver {
+		markTakenOver(c.client)
+	}
 	c.client.Stop(c.explainEnd(e)) // it keeps the cause of an earlier call
 	if c.stage == established {
-		c.reports.finish(func() { p.reportDisconnect(c.client, e) })
+		c.reports.finish(func() { p.reportDisconnect(c, e) })
+	} else {
+		p.connections.Delete(c.client)
 	}
 }
 
@@ -168,14 +226,16 @@ func (c *connection) explainEnd(e hook.End) error {
 	return packets.Code{Code: byte(e.Reason), Reason: e.Cause}
 }
 
-func (p *plugin) reportDisconnect(cl *mqtt.Client, e hook.End) {
+func (p *plugin) reportDisconnect(c *connection, e hook.End) {
+	cl := c.client
+	defer c.reported.Close()
 	defer p.removeClient(cl)
 	err := cl.StopCause()
 	if e.By == hook.EndedByClient && e.Reason == packet.NormalDisconnection {
 		err = nil
 	}
 	p.hooks.OnDisconnect(cl, err, e.EndsSession)
-	if !e.EndsSession || e.Reason == packet.SessionTakenOver {
+	if !e.EndsSession && !c.isReplacedByClean.Load() {
 		return
 	}
 	pk := packets.Packet{FixedHeader: packets.FixedHeader{Type: packets.Unsubscribe}}
@@ -189,6 +249,7 @@ func (p *plugin) reportDisconnect(cl *mqtt.Client, e hook.End) {
 func (p *plugin) removeClient(cl *mqtt.Client) {
 	p.clientsMu.Lock()
 	defer p.clientsMu.Unlock()
+	p.connections.Delete(cl)
 	if current, _ := p.s.Clients.Get(cl.ID); current == cl {
 		p.s.Clients.Delete(cl.ID)
 	}

@@ -2,9 +2,12 @@ package embedded
 
 import (
 	"bytes"
+	"math"
 	"slices"
+	"strings"
 	"time"
 
+	mqtt "github.com/mochi-mqtt/server/v2"
 	"github.com/mochi-mqtt/server/v2/packets"
 
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
@@ -33,6 +36,7 @@ func convertConnect(r *hook.Register) *packets.Packet {
 	if p == nil { // a publish over HTTP
 		return pk
 	}
+	pk.Connect.ClientIdentifier = p.ClientID // if it is empty, mochi's client assigns itself an id
 	if p.Version == packet.V5 {
 		pk.Properties.ReceiveMaximum, pk.Properties.MaximumPacketSize = p.ReceiveMaximum, p.MaximumPacketSize
 		pk.Properties.TopicAliasMaximum = p.TopicAliasMaximum
@@ -48,7 +52,7 @@ func convertConnect(r *hook.Register) *packets.Packet {
 
 // convertPublish fills an empty packet. That type is large, and this function runs for each message.
 func convertPublish(pk *packets.Packet, m *hook.Publish, payload []byte) {
-	pk.FixedHeader = packets.FixedHeader{Type: packets.Publish, Qos: m.QoS, Retain: m.Retain}
+	pk.FixedHeader = packets.FixedHeader{Type: packets.Publish, Qos: m.QoS, Retain: m.Retain, Dup: m.Dup}
 	pk.TopicName, pk.Payload, pk.PacketID = m.Topic, payload, m.PacketID
 	pk.Origin, pk.ProtocolVersion, pk.Created = m.Client.ID.ClientID, m.Client.Version, time.Now().Unix()
 	convertProperties(&pk.Properties, m.Properties)
@@ -61,7 +65,9 @@ func convertPublish(pk *packets.Packet, m *hook.Publish, payload []byte) {
 func readPublish(m *hook.Publish, pk *packets.Packet) {
 	m.Topic, m.Payload = pk.TopicName, pk.Payload
 	m.QoS, m.Retain = pk.FixedHeader.Qos, pk.FixedHeader.Retain
-	if seconds := pk.Properties.MessageExpiryInterval; seconds != m.Expiry {
+	if hasOwnEnd := pk.Expiry > 0 && pk.Expiry != pk.Created+int64(m.Expiry); hasOwnEnd {
+		m.Expiry, m.HasExpiry = uint32(min(max(pk.Expiry-time.Now().Unix(), 0), math.MaxUint32)), true
+	} else if seconds := pk.Properties.MessageExpiryInterval; seconds != m.Expiry {
 		m.Expiry, m.HasExpiry = seconds, seconds > 0
 	}
 	if !hasSameProperties(m.Properties, &pk.Properties) {
@@ -112,9 +118,17 @@ func convertSubscription(s message.Subscription) packets.Subscription {
 	}
 }
 
+// readFilter writes the prefix of a shared subscription as MQTT defines it. mochi accepts it in any letter case.
+func readFilter(filter string) string {
+	if prefix, rest, ok := strings.Cut(filter, "/"); ok && strings.EqualFold(prefix, mqtt.SharePrefix) {
+		return "$share/" + rest
+	}
+	return filter
+}
+
 func readSubscription(s packets.Subscription) message.Subscription {
 	return message.Subscription{
-		Filter: s.Filter, QoS: s.Qos, NoLocal: s.NoLocal, RetainAsPublished: s.RetainAsPublished, RetainHandling: s.RetainHandling,
+		Filter: readFilter(s.Filter), QoS: s.Qos, NoLocal: s.NoLocal, RetainAsPublished: s.RetainAsPublished, RetainHandling: s.RetainHandling,
 		Identifier: uint32(min(max(s.Identifier, 0), packet.MaxRemaining)),
 	}
 }

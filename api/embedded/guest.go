@@ -32,6 +32,7 @@ func (s *Server) launchGuest(settings []string) (err error) {
 	if err != nil {
 		return err
 	}
+	s.subscriptions.isTemporary = cfg.String("data_dir") == filepath.Join(dir, "data")
 	log, err := logging.New(logging.Options{Console: "off"})
 	if err != nil {
 		return err
@@ -66,7 +67,7 @@ func (s *Server) readConfig(dir string, settings []string) (*config.Config, erro
 	defaults := []string{
 		"data_dir = '" + filepath.Join(dir, "data") + "'", "run_dir = '" + dir + "'", "log_dir = '" + dir + "'",
 		"plugins.vmq_passwd = off", "plugins.vmq_acl = off",
-		"topic_max_depth = 0", "max_client_id_size = 65535", // as in mochi
+		"topic_max_depth = 0", "max_client_id_size = 65535", "listener.max_connections = infinity", // as in mochi
 	}
 	for _, m := range mapOptions(s.Options) {
 		defaults = append(defaults, m.setting+" = "+m.value)

@@ -86,7 +86,7 @@ func TestHookAndPluginBothChangeAClient(t *testing.T) {
 	}
 }
 
-func TestRepeatedQoS2ReachesTheHooksOnce(t *testing.T) {
+func TestRepeatedQoS2ReachesTheHooksAgainOnlyAfterACrash(t *testing.T) {
 	var calls journal
 	n := embeddedtest.Cluster(t, 1, func(s *embedded.Server) error {
 		return errors.Join(s.AddHook(allow(), nil), s.AddHook(recordPublishes(&calls), nil))
@@ -112,7 +112,9 @@ func TestRepeatedQoS2ReachesTheHooksOnce(t *testing.T) {
 	n.Start()
 	p = join(t, n.Address, durable("pub"))
 	send(true, "a/change")
-	want := []string{"OnPublish a/change", "OnPublish a/ignore", "OnPublish a/reject", "OnPublished a/changed", "OnPublished a/ignore"}
+	want := []string{ // the node cannot know whether the crash has come before the hook
+		"OnPublish a/change", "OnPublish a/change", "OnPublish a/ignore", "OnPublish a/reject", "OnPublished a/changed", "OnPublished a/changed", "OnPublished a/ignore",
+	}
 	if diff := cmp.Diff(want, slices.Sorted(slices.Values(calls.list("")))); diff != "" {
 		t.Error(diff)
 	}

@@ -80,12 +80,12 @@ func (s *hookSet) add(h mqtt.Hook, config any) (err error) {
 func nameUnsupported(method byte) string {
 	return [mqtt.StoredSysInfo + 1]string{
 		mqtt.OnSysInfoTick: "OnSysInfoTick", mqtt.OnAuthPacket: "OnAuthPacket",
-		mqtt.OnPacketRead: "OnPacketRead", mqtt.OnPacketEncode: "OnPacketEncode",
-		mqtt.OnPacketSent: "OnPacketSent", mqtt.OnPacketProcessed: "OnPacketProcessed",
+		mqtt.OnPacketEncode: "OnPacketEncode",
+		mqtt.OnPacketSent:   "OnPacketSent", mqtt.OnPacketProcessed: "OnPacketProcessed",
 		mqtt.OnSelectSubscribers: "OnSelectSubscribers", mqtt.OnPublishDropped: "OnPublishDropped",
 		mqtt.OnRetainMessage: "OnRetainMessage", mqtt.OnRetainPublished: "OnRetainPublished", mqtt.OnRetainedExpired: "OnRetainedExpired",
-		mqtt.OnQosPublish: "OnQosPublish", mqtt.OnQosComplete: "OnQosComplete", mqtt.OnQosDropped: "OnQosDropped",
-		mqtt.OnPacketIDExhausted: "OnPacketIDExhausted", mqtt.OnWill: "OnWill", mqtt.OnWillSent: "OnWillSent",
+		mqtt.OnQosPublish: "OnQosPublish", mqtt.OnQosDropped: "OnQosDropped",
+		mqtt.OnPacketIDExhausted: "OnPacketIDExhausted", mqtt.OnWill: "OnWill",
 		mqtt.StoredClients: "StoredClients", mqtt.StoredSubscriptions: "StoredSubscriptions", mqtt.StoredInflightMessages: "StoredInflightMessages",
 		mqtt.StoredRetainedMessages: "StoredRetainedMessages", mqtt.StoredSysInfo: "StoredSysInfo",
 	}[method]

@@ -66,8 +66,10 @@ func (s *Server) EstablishConnection(listener string, c net.Conn) error {
 	s.tasks.running.Add(1)
 	defer s.tasks.running.Add(-1)
 	defer c.Close()
-	if err := s.hooks.findRefusal(); err != nil && !s.plugin.isOpen.Load() {
-		return err
+	if !s.plugin.isOpen.Load() && s.node.wanted.Err() == nil {
+		if err := cmp.Or(s.addOptionHooks(), s.hooks.findRefusal()); err != nil {
+			return err
+		}
 	}
 	r, err := s.awaitRun(context.Background())
 	if err != nil {
@@ -78,6 +80,27 @@ func (s *Server) EstablishConnection(listener string, c net.Conn) error {
 		return err
 	}
 	return r.broker.Adopt(key, listener, c)
+}
+
+// checkPorts tries the addresses of those listeners of mochi that open their sockets only in Serve, which cannot return an error.
+func checkPorts(list []listeners.Listener) error {
+	var probes []net.Listener
+	defer func() {
+		for _, probe := range probes {
+			probe.Close()
+		}
+	}()
+	for _, l := range list {
+		switch l.(type) {
+		case *listeners.Websocket, *listeners.HTTPHealthCheck, *listeners.HTTPStats:
+			probe, err := new(net.ListenConfig).Listen(context.Background(), "tcp", l.Address())
+			if err != nil {
+				return fmt.Errorf("listener %s: %w", l.ID(), err)
+			}
+			probes = append(probes, probe)
+		}
+	}
+	return nil
 }
 
 func (s *Server) serveListeners() {

@@ -98,7 +98,7 @@ func TestMainRunsTheHooksOfSetup(t *testing.T) {
 }
 
 func TestMainFailsWithItsSetup(t *testing.T) {
-	for role, want := range map[string]string{"unsupported": "OnPacketRead", "option": "set max_message_size", "late error": "no database"} {
+	for role, want := range map[string]string{"unsupported": "OnPacketSent", "option": "set max_message_size", "late error": "no database"} {
 		p := startProcess(t, role)
 		if _ = p.Wait(); p.ProcessState.ExitCode() != 1 || !strings.Contains(p.output.String(), want) {
 			t.Errorf("%s: %v\n%s", role, p.ProcessState, &p.output)

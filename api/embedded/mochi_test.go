@@ -168,7 +168,28 @@ func listEqualScenarios() []scenario {
 		{name: "refused login", run: func(r *trial) {
 			r.note(tryJoin(r, r.address, hello(r.version, "stranger")))
 			r.note(r.hook.list("stranger")...)
-		}, versions: v5},
+		}},
+		{
+			name: "packet of a handler", versions: v5, run: func(r *trial) {
+				got := make(chan string, 1)
+				must(r, r.Subscribe("a", 1, func(_ *mqtt.Client, _ packets.Subscription, pk packets.Packet) {
+					got <- fmt.Sprintf("%q %d", pk.Origin, pk.FixedHeader.Qos)
+				}))
+				must(r, r.Publish("a", nil, false, 2))
+				r.note(<-got)
+			},
+		},
+		{
+			name: "takeover", versions: v5, run: func(r *trial) {
+				first := join(r, r.address, hello(r.version, "c"))
+				r.hook.await(r, "c OnSessionEstablished")
+				cl, _ := r.hook.clients.Load("c")
+				join(r, r.address, hello(r.version, "c"))
+				r.note(until(first, "closed")...)
+				r.hook.await(r, "c OnDisconnect")
+				r.note(fmt.Sprint(cl.(*mqtt.Client).StopCause()), fmt.Sprint(cl.(*mqtt.Client).IsTakenOver()))
+			},
+		},
 		{name: "life of a subscriber", run: func(r *trial) {
 			p := hello(r.version, "c")
 			p.Password, p.HasPassword = []byte("pw"), true
@@ -243,10 +264,6 @@ func listDifferentScenarios() []scenario {
 			difference: "`OnConnect` returns an error", onlyMochi: []string{"closed"}, onlyOurs: []string{"CONNACK 0x8a"},
 		},
 		{
-			name: "refused login of MQTT 3", run: func(r *trial) { r.note(tryJoin(r, r.address, hello(r.version, "stranger"))) }, versions: v3,
-			difference: "`OnConnectAuthenticate` refuses an MQTT 3 client", onlyMochi: []string{"CONNACK 0x87"}, onlyOurs: []string{"CONNACK 0x86"},
-		},
-		{
 			name: "error from OnPublish", run: func(r *trial) { r.exchange(pub("a/error", 1, 1)) }, versions: v5,
 			difference: "`OnPublish` returns any other error",
 			onlyMochi:  []string{"PUBACK 1", "a/error=x", "pub OnPublished a/error x false"}, onlyOurs: []string{"PUBACK 1 0x80"},
@@ -278,35 +295,12 @@ func listDifferentScenarios() []scenario {
 			difference: "A client has a will", onlyMochi: []string{"CONNACK 0x0"}, onlyOurs: []string{"CONNACK 0x87"},
 		},
 		{
-			name: "packet of a handler", versions: v5, run: func(r *trial) {
-				got := make(chan string, 1)
-				must(r, r.Subscribe("a", 1, func(_ *mqtt.Client, _ packets.Subscription, pk packets.Packet) {
-					got <- fmt.Sprintf("%q %d", pk.Origin, pk.FixedHeader.Qos)
-				}))
-				must(r, r.Publish("a", nil, false, 2))
-				r.note(<-got)
-			},
-			difference: "The packet of a handler", onlyMochi: []string{`"inline" 2`}, onlyOurs: []string{`"" 1`},
-		},
-		{
 			name: "WritePacket", versions: v5, run: func(r *trial) {
 				join(r, r.address, hello(r.version, "c"))
 				cl, _ := r.hook.clients.Load("c")
 				r.note(fmt.Sprint(cl.(*mqtt.Client).WritePacket(packets.Packet{FixedHeader: packets.FixedHeader{Type: packets.Pingresp}}) == nil))
 			},
 			difference: "`cl.WritePacket`", onlyMochi: []string{"true"}, onlyOurs: []string{"false"},
-		},
-		{
-			name: "takeover", versions: v5, run: func(r *trial) {
-				first := join(r, r.address, hello(r.version, "c"))
-				r.hook.await(r, "c OnSessionEstablished")
-				cl, _ := r.hook.clients.Load("c")
-				join(r, r.address, hello(r.version, "c"))
-				r.note(until(first, "closed")...)
-				r.hook.await(r, "c OnDisconnect")
-				r.note(fmt.Sprint(cl.(*mqtt.Client).StopCause()), fmt.Sprint(cl.(*mqtt.Client).IsTakenOver()))
-			},
-			difference: "`cl.IsTakenOver`", onlyMochi: []string{"true"}, onlyOurs: []string{"false"},
 		},
 	}
 }

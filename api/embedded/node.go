@@ -123,11 +123,21 @@ func (n *node) explainEnd() error {
 	return ErrClosed
 }
 
+// start starts the node once. The Init of a hook in Options.Hooks may call it, so it must not wait for those hooks then.
+func (s *Server) start() error {
+	if !s.isAddingHooks.Load() && s.node.wanted.Err() == nil {
+		if err := s.addOptionHooks(); err != nil {
+			return err
+		}
+	}
+	return s.startOnce()
+}
+
 func (s *Server) startNode() error {
 	if s.node.wanted.Err() != nil {
 		return ErrClosed
 	}
-	if err := errors.Join(s.AddHooksFromConfig(s.Options.Hooks), checkCapabilities(s.Options.Capabilities)); err != nil {
+	if err := checkCapabilities(s.Options.Capabilities); err != nil {
 		return err
 	}
 	if err := s.hooks.findRefusal(); err != nil {
@@ -201,10 +211,10 @@ func (x extension) OnServing(b *broker.Broker) error {
 
 func (x extension) HasSubscriptions() bool { return x.s.subscriptions.count() > 0 }
 
-func (x extension) EndSubscriptions(ctx context.Context) {
-	x.s.subscriptions.endAll()
+func (x extension) CloseSubscriptions(ctx context.Context) {
+	x.s.subscriptions.closeAll()
 	if !cadence.Await(ctx, taskPoll, func() bool { return !x.HasSubscriptions() }) {
-		x.s.Log.Warn("some handlers did not finish their messages within a sixth of shutdown_timeout")
+		x.s.Log.Warn("some handlers did not finish their messages within half of shutdown_timeout")
 	}
 }
 

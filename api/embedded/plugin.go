@@ -52,7 +52,10 @@ func (*writeGuard) OnPacketEncode(*mqtt.Client, packets.Packet) packets.Packet {
 func (p *plugin) Interests() hook.Interests {
 	i := hook.Interests{
 		ChangesPublishes: p.hooks.has(mqtt.OnPublish) || p.maxExpiry > 0,
-		TracksPublishes:  p.hooks.has(mqtt.OnPublished),
+		TracksPublishes:  p.hooks.has(mqtt.OnPublished) || p.hooks.has(mqtt.OnQosComplete),
+		ReadsPackets:     p.hooks.has(mqtt.OnPacketRead),
+		TracksExchanges:  p.hooks.has(mqtt.OnQosComplete),
+		TracksWills:      p.hooks.has(mqtt.OnWillSent),
 	}
 	switch {
 	case p.hooks.limitsTopics.Load():
@@ -77,13 +80,18 @@ func (p *plugin) Uses(at hook.Point) bool {
 	}
 }
 
-// OnSessionExpired implements the plugin interface of that name. The node cannot stop during this call, so it does not wait
-// for a hook that hangs beyond the request to stop.
+// OnSessionExpired implements the plugin interface of that name.
 func (p *plugin) OnSessionExpired(id message.SessionID) {
+	p.notify("OnClientExpired", func() { p.hooks.OnClientExpired(p.factory.NewClient(nil, "", id.ClientID, false)) })
+}
+
+// notify calls a hook for hook.Notifier. The node cannot stop meanwhile, so notify does not wait for a hook that hangs beyond the
+// request to stop.
+func (p *plugin) notify(method string, call func()) {
 	returned := make(chan struct{})
 	p.s.tasks.spawn(func() {
 		defer close(returned)
-		_ = p.s.guard("OnClientExpired", func() { p.hooks.OnClientExpired(p.factory.NewClient(nil, "", id.ClientID, false)) })
+		_ = p.s.guard(method, call)
 	})
 	r := p.s.node.findRun()
 	if r == nil {
@@ -100,4 +108,9 @@ func refuseWith(method string, err error) hook.Result {
 	code, _ := errors.AsType[packets.Code](err)
 	reason := packet.Reason(max(code.Code, packets.ErrUnspecifiedError.Code))
 	return hook.Deny(reason, code.Reason).Because(method + " refuses it: " + err.Error())
+}
+
+// refuseChange refuses an operation in which a hook has made a change that works in mochi, and would have no effect here.
+func refuseChange(member string) hook.Result {
+	return hook.Deny(packet.ImplementationSpecificError, "").Because("a hook has changed " + member + ", which this broker does not support")
 }

@@ -7,9 +7,11 @@ import (
 	"github.com/mochi-mqtt/server/v2/packets"
 
 	"github.com/mqadmin/mqadmin/internal/base/fifo"
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
 )
 
-// This file calls OnPublished for the stored messages of one client, in their order, and OnDisconnect after the last one.
+// This file calls OnPublished for the stored messages of one client, in their order, and OnDisconnect after the last one. A
+// message is acknowledged when its hook has returned.
 //
 // The result of a message arrives on a goroutine that serves many clients, and that must not run a hook. If it arrives while
 // the reader of the connection is still routing the message, as is usual for QoS 0, the reader calls the hook. Otherwise a
@@ -34,6 +36,7 @@ type receipt struct {
 	queue   *reportQueue
 	packet  packets.Packet
 	outcome outcome // guarded by queue.mu
+	ack     hook.HeldAck
 }
 
 func (r *receipt) size() int { return receiptOverhead + len(r.packet.Payload) }
@@ -68,11 +71,11 @@ func (q *reportQueue) add(r *receipt) {
 	q.willFlush = true
 }
 
-func (r *receipt) OnRouted(isStored bool) {
+func (r *receipt) OnRouted(isStored bool, ack hook.HeldAck) {
 	q := r.queue
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	r.outcome = failed
+	r.outcome, r.ack = failed, ack
 	if isStored {
 		r.outcome = stored
 	}
@@ -116,9 +119,9 @@ func (q *reportQueue) report() {
 		q.bytes -= r.size()
 		q.mu.Unlock()
 		if r.outcome == stored {
-			_ = q.plugin.s.guard("OnPublished", func() { q.plugin.hooks.OnPublished(q.client, r.packet) })
+			q.callHooks(r)
 		}
-		r.queue, r.packet = nil, packets.Packet{}
+		r.queue, r.packet, r.ack = nil, packets.Packet{}, nil
 		q.plugin.receipts.Put(r)
 		q.mu.Lock()
 	}
@@ -130,4 +133,16 @@ func (q *reportQueue) report() {
 		_ = q.plugin.s.guard("OnDisconnect", last)
 		q.mu.Lock()
 	}
+}
+
+func (q *reportQueue) callHooks(r *receipt) {
+	s, hooks := q.plugin.s, q.plugin.hooks
+	if r.ack != nil {
+		defer r.ack.Release()
+		if r.packet.FixedHeader.Qos == 1 && hooks.has(mqtt.OnQosComplete) {
+			puback := packets.Packet{FixedHeader: packets.FixedHeader{Type: packets.Puback}, PacketID: r.packet.PacketID, Created: r.packet.Created}
+			_ = s.guard("OnQosComplete", func() { hooks.OnQosComplete(q.client, puback) })
+		}
+	}
+	_ = s.guard("OnPublished", func() { hooks.OnPublished(q.client, r.packet) })
 }

@@ -16,6 +16,7 @@ import (
 	"log/slog"
 	"net"
 	"sync"
+	"sync/atomic"
 
 	mqtt "github.com/mochi-mqtt/server/v2"
 	"github.com/mochi-mqtt/server/v2/listeners"
@@ -27,8 +28,8 @@ var ErrClosed = errors.New("the server is closed")
 
 // Server is one node of the broker. Its methods may be called from any goroutine.
 //
-// The node starts at the first call of Serve, Publish, InjectPacket, Subscribe, EstablishConnection or Admin. Options and
-// Log must not change afterwards.
+// The node starts at the first call of Serve, Publish, InjectPacket, Subscribe, Unsubscribe, EstablishConnection or Admin.
+// Options and Log must not change afterwards.
 type Server struct {
 	// Options are the options of New, with their defaults.
 	Options *mqtt.Options
@@ -47,9 +48,10 @@ type Server struct {
 	inline        *mqtt.Client
 	tasks         taskCounter
 
-	// launch starts the node, and differs between New and Main. start and serve run once.
-	launch       func() error
-	start, serve func() error
+	// launch starts the node, and differs between New and Main. The other functions run once.
+	launch                           func() error
+	addOptionHooks, startOnce, serve func() error
+	isAddingHooks                    atomic.Bool // addOptionHooks runs
 }
 
 // New returns a Server that has not started. The options may be nil. Each setting is a line of broker.conf, such as
@@ -71,7 +73,12 @@ func newServer(o *mqtt.Options) *Server {
 	if o.InlineClient {
 		s.Clients.Add(s.inline)
 	}
-	s.start, s.serve = sync.OnceValue(s.startNode), sync.OnceValue(s.serveClients)
+	s.startOnce, s.serve = sync.OnceValue(s.startNode), sync.OnceValue(s.serveClients)
+	s.addOptionHooks = sync.OnceValue(func() error {
+		s.isAddingHooks.Store(true)
+		defer s.isAddingHooks.Store(false)
+		return s.AddHooksFromConfig(s.Options.Hooks)
+	})
 	return s
 }
 
@@ -110,10 +117,16 @@ func (s *Server) Serve() error {
 func (s *Server) serveClients() error {
 	s.tasks.running.Add(1) // so that OnStarted precedes OnStopped
 	defer s.tasks.running.Add(-1)
-	if err := s.hooks.findRefusal(); err != nil {
+	if s.node.wanted.Err() != nil {
+		return ErrClosed
+	}
+	if err := cmp.Or(s.addOptionHooks(), s.hooks.findRefusal()); err != nil {
 		return err
 	}
 	if err := s.AddListenersFromConfig(s.Options.Listeners); err != nil {
+		return err
+	}
+	if err := checkPorts(s.external.list()); err != nil {
 		return err
 	}
 	s.plugin.isOpen.Store(true)
@@ -133,7 +146,7 @@ func (s *Server) NewClient(c net.Conn, listener, id string, inline bool) *mqtt.C
 // it returns the code if that is 0x80 or above.
 func (s *Server) DisconnectClient(cl *mqtt.Client, code packets.Code) error {
 	found, ok := s.plugin.connections.Load(cl)
-	if !ok {
+	if !ok || cl.Closed() {
 		return fmt.Errorf("client %s: %w", cl.ID, mqtt.ErrConnectionClosed)
 	}
 	found.(*connection).disconnect(code)

@@ -69,7 +69,7 @@ func requestStatus(t *testing.T, method, url, body string) int {
 
 func TestStartFailsAndNamesTheCause(t *testing.T) {
 	for want, prepare := range map[string]func(*embedded.Server){
-		"OnPacketRead":                         func(s *embedded.Server) { _ = s.AddHook(new(debughook.Hook), nil) },
+		"OnPacketSent":                         func(s *embedded.Server) { _ = s.AddHook(new(debughook.Hook), nil) },
 		"OnQosPublish":                         func(s *embedded.Server) { s.Options.Hooks = []mqtt.HookLoadConfig{{Hook: new(debughook.Hook)}} },
 		"initializing hook auth-ledger":        func(s *embedded.Server) { _ = s.AddHook(new(auth.Hook), "not its options") },
 		"Capabilities.MaximumQos":              func(s *embedded.Server) { s.Options.Capabilities.MaximumQos = 1 },

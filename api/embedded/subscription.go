@@ -2,8 +2,6 @@ package embedded
 
 import (
 	"context"
-	"crypto/rand"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"sync"
@@ -32,16 +30,20 @@ const (
 // the same filter and id replaces the handler. With a filter that begins with $share/, each message reaches one member of
 // that group in the cluster.
 //
+// The subscription lasts until Unsubscribe. If the node has a data_dir, it keeps its messages while the program does not run,
+// and continues at the next call with the same filter and id.
+//
 // A message is complete when handler returns, and a panic refuses it. A message can be repeated after a failure. On a
 // cordoned node, Subscribe returns at once, and the subscription begins when the cordon ends.
 func (s *Server) Subscribe(filter string, id int, handler mqtt.InlineSubFn) error {
 	if handler == nil {
 		return packets.ErrInlineSubscriptionHandlerInvalid
 	}
-	if topic.ValidateFilter(filter, 0) != nil {
+	if topic.ValidateFilter(readFilter(filter), 0) != nil {
 		return packets.ErrTopicFilterInvalid
 	}
-	if _, err := s.awaitRun(context.Background()); err != nil {
+	r, err := s.awaitRun(context.Background())
+	if err != nil {
 		return err
 	}
 	key := subscriptionKey{filter, id}
@@ -49,7 +51,7 @@ func (s *Server) Subscribe(filter string, id int, handler mqtt.InlineSubFn) erro
 	if err := s.guard("OnSubscribe", func() { pk = s.hooks.OnSubscribe(s.inline, pk) }); err != nil {
 		return err
 	}
-	sub, isNew := s.subscriptions.add(key, handler)
+	sub, isNew := s.subscriptions.add(key, handler, r.broker.HasInline)
 	if sub == nil {
 		return ErrClosed
 	}
@@ -65,9 +67,9 @@ func (s *Server) Subscribe(filter string, id int, handler mqtt.InlineSubFn) erro
 }
 
 // Unsubscribe ends a subscription. Its handler still gets the messages that are already queued. Unsubscribe does not wait for
-// that, so a handler may call it.
+// that, so a handler may call it. A subscription that only an earlier run of the program has made is deleted with its messages.
 func (s *Server) Unsubscribe(filter string, id int) error {
-	if topic.ValidateFilter(filter, 0) != nil {
+	if topic.ValidateFilter(readFilter(filter), 0) != nil {
 		return packets.ErrTopicFilterInvalid
 	}
 	key := subscriptionKey{filter, id}
@@ -77,8 +79,25 @@ func (s *Server) Unsubscribe(filter string, id int) error {
 	}
 	if sub := s.subscriptions.end(key); sub != nil {
 		<-sub.removed.Done()
+	} else if err := s.deleteStored(key); err != nil {
+		return fmt.Errorf("unsubscribing from %s: %w", filter, err)
 	}
 	_ = s.guard("OnUnsubscribed", func() { s.hooks.OnUnsubscribed(s.inline, pk) })
+	return nil
+}
+
+// deleteStored deletes the subscription that an earlier run of the program has left, if there is one.
+func (s *Server) deleteStored(key subscriptionKey) error {
+	r, err := s.awaitRun(context.Background())
+	if errors.Is(err, ErrClosed) { // as in mochi, a deferred call may follow Close
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if name := s.subscriptions.findStored(key, r.broker.HasInline); name != "" {
+		return r.broker.DeleteInline(r.ctx, name)
+	}
 	return nil
 }
 
@@ -131,8 +150,9 @@ func (s *Server) runSubscription(sub *subscription) {
 	defer sub.decide(ErrClosed)
 	defer sub.removed.Close()
 	pause := minReconnectPause
-	session := broker.InlineSubscription{Name: sub.name, Filter: sub.key.filter, IsNew: true, Ending: sub.ending, OnUnsubscribed: sub.removed.Close}
-	session.Handle = func(p *packet.Publish) bool { return s.callHandler(sub, p) }
+	session := broker.InlineSubscription{Name: sub.name, Filter: readFilter(sub.key.filter), IsNew: true}
+	session.Ending, session.Closing, session.OnUnsubscribed = sub.ending, s.subscriptions.closing.Done(), sub.removed.Close
+	session.Handle = func(p *packet.Publish, publisher string) bool { return s.callHandler(sub, p, publisher) }
 	session.OnSubscribed = func() {
 		session.IsNew, pause = false, minReconnectPause
 		sub.decide(nil)
@@ -143,7 +163,7 @@ func (s *Server) runSubscription(sub *subscription) {
 			return
 		}
 		switch err = r.broker.RunInline(r.ctx, session); {
-		case err == nil, errors.Is(err, broker.ErrSuspended) && sub.isEnding():
+		case err == nil, errors.Is(err, broker.ErrSuspended) && (sub.isEnding() || s.subscriptions.closing.IsClosed()):
 			return
 		case errors.Is(err, broker.ErrSuspended):
 			if sub.decide(nil) {
@@ -161,82 +181,15 @@ func (s *Server) runSubscription(sub *subscription) {
 	}
 }
 
-func (s *Server) callHandler(sub *subscription, p *packet.Publish) (isHandled bool) {
+func (s *Server) callHandler(sub *subscription, p *packet.Publish, publisher string) (isHandled bool) {
 	if s.node.isAborted.Load() {
 		return false
 	}
 	var pk packets.Packet
 	m := hook.Publish{Topic: p.Topic, QoS: p.QoS, Retain: p.Retain, Properties: p.Properties, Expiry: p.Expiry, HasExpiry: p.HasExpiry}
+	m.Client.ID.ClientID, m.Client.Version = publisher, packet.V5
 	convertPublish(&pk, &m, p.Payload[:len(p.Payload):len(p.Payload)]) // an append must not overwrite the next packet
 	return s.guard("the handler of "+sub.key.filter, func() {
 		(*sub.handler.Load())(s.inline, packets.Subscription{Filter: sub.key.filter, Identifier: sub.key.id}, pk)
 	}) == nil
-}
-
-// subscriptionSet has the subscriptions that have a goroutine.
-type subscriptionSet struct {
-	mu       sync.Mutex // guards the fields below
-	active   map[subscriptionKey]*subscription
-	names    map[string]bool // also of those that are ending
-	isClosed bool
-}
-
-// add returns nil after endAll.
-func (set *subscriptionSet) add(key subscriptionKey, handler mqtt.InlineSubFn) (_ *subscription, isNew bool) {
-	set.mu.Lock()
-	defer set.mu.Unlock()
-	if set.isClosed {
-		return nil, false
-	}
-	if sub := set.active[key]; sub != nil {
-		sub.handler.Store(&handler)
-		return sub, false
-	}
-	if set.active == nil {
-		set.active, set.names = map[subscriptionKey]*subscription{}, map[string]bool{}
-	}
-	// The name is the same after a crash of the program, which then continues with the messages that it has missed.
-	sum := sha256.Sum256([]byte(key.filter))
-	sub := &subscription{key: key, name: fmt.Sprintf("%d-%x", key.id, sum[:8]), ending: make(chan struct{}), decided: make(chan struct{})}
-	if set.names[sub.name] {
-		sub.name += "-" + rand.Text()[:8]
-	}
-	sub.handler.Store(&handler)
-	set.active[key], set.names[sub.name] = sub, true
-	return sub, true
-}
-
-func (set *subscriptionSet) end(key subscriptionKey) *subscription {
-	set.mu.Lock()
-	defer set.mu.Unlock()
-	sub := set.active[key]
-	if sub != nil {
-		close(sub.ending)
-		delete(set.active, key)
-	}
-	return sub
-}
-
-func (set *subscriptionSet) endAll() {
-	set.mu.Lock()
-	defer set.mu.Unlock()
-	for _, sub := range set.active {
-		close(sub.ending)
-	}
-	set.active, set.isClosed = nil, true
-}
-
-func (set *subscriptionSet) remove(sub *subscription) {
-	set.mu.Lock()
-	defer set.mu.Unlock()
-	delete(set.names, sub.name)
-	if set.active[sub.key] == sub {
-		delete(set.active, sub.key)
-	}
-}
-
-func (set *subscriptionSet) count() int {
-	set.mu.Lock()
-	defer set.mu.Unlock()
-	return len(set.names)
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	mqtt "github.com/mochi-mqtt/server/v2"
 	"github.com/mochi-mqtt/server/v2/packets"
@@ -176,4 +177,44 @@ func keepMessage(_ []string, a slog.Attr) slog.Attr {
 		return slog.Attr{}
 	}
 	return a
+}
+
+func TestSubscriptionOutlastsCloseAndRepeatsNothing(t *testing.T) {
+	const n = 100
+	settings := []string{"data_dir = " + t.TempDir(), "shutdown_timeout = 3s"}
+	var got journal
+	first := newServer(t, quiet(), settings...)
+	must(t, errors.Join(first.Subscribe("a", 1, got.handle), first.Unsubscribe("a", 1))) // so that the next one may get a further name
+	must(t, first.Subscribe("a", 1, func(cl *mqtt.Client, sub packets.Subscription, pk packets.Packet) {
+		time.Sleep(50 * time.Millisecond) // too slow to finish during Close
+		got.handle(cl, sub, pk)
+	}))
+	var want []string
+	for i := range n {
+		must(t, first.Publish("a", fmt.Append(nil, i), false, 1))
+		want = append(want, fmt.Sprint("a=", i))
+	}
+	must(t, first.Close())
+	second := newServer(t, quiet(), settings...)
+	must(t, errors.Join(second.Subscribe("a", 1, got.handle), second.Publish("a", []byte("end"), false, 1)))
+	if got.await(t, "a=end"); !slices.Equal(got.list(""), append(want, "a=end")) {
+		t.Errorf("got %q", got.list(""))
+	}
+}
+
+func TestDoctorNamesASubscriptionUntilUnsubscribe(t *testing.T) {
+	setting := "data_dir = " + t.TempDir()
+	first := newServer(t, quiet(), setting)
+	must(t, errors.Join(first.Subscribe("orders/#", 1, new(journal).handle), first.Close()))
+	second := newServer(t, quiet(), setting)
+	must(t, second.Serve())
+	socket, _ := sockets.Load(second)
+	if _, err := callMqadmin(t, socket.(string), "doctor"); err == nil || !strings.Contains(err.Error(), `"orders/#"`) {
+		t.Errorf("doctor: %v", err)
+	}
+	must(t, second.Unsubscribe("orders/#", 1))
+	if out, err := callMqadmin(t, socket.(string), "doctor", "--format=json"); strings.Contains(fmt.Sprint(out, err), "orders/#") {
+		t.Errorf("doctor: %s%v", out, err)
+	}
+	runMqadmin(t, second, "config", "diff")
 }

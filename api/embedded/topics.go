@@ -1,6 +1,8 @@
 package embedded
 
 import (
+	"slices"
+
 	mqtt "github.com/mochi-mqtt/server/v2"
 	"github.com/mochi-mqtt/server/v2/packets"
 
@@ -15,8 +17,10 @@ func (p *plugin) MayAccess(c *hook.Client, topic string, isWrite bool) bool {
 	return p.hooks.OnACLCheck(findConnection(c).client, topic, isWrite)
 }
 
+func needsRewriting(filter string) bool { return readFilter(filter) != filter }
+
 func (p *plugin) ChangeSubscribe(s *hook.Subscribe) []message.Subscription {
-	if !p.hooks.has(mqtt.OnSubscribe) {
+	if !p.hooks.has(mqtt.OnSubscribe) && !slices.ContainsFunc(hook.Filters(s.Subscriptions), needsRewriting) {
 		return nil
 	}
 	filters := p.hooks.OnSubscribe(findConnection(&s.Client).client, convertSubscribe(s)).Filters
@@ -43,13 +47,13 @@ func (p *plugin) OnSubscribed(s *hook.Subscribe, reasons []packet.Reason) {
 }
 
 func (p *plugin) ChangeUnsubscribe(u *hook.Unsubscribe) []string {
-	if !p.hooks.has(mqtt.OnUnsubscribe) {
+	if !p.hooks.has(mqtt.OnUnsubscribe) && !slices.ContainsFunc(u.Filters, needsRewriting) {
 		return nil
 	}
 	changed := p.hooks.OnUnsubscribe(findConnection(&u.Client).client, convertUnsubscribe(u)).Filters
 	filters := make([]string, len(changed))
 	for i, f := range changed {
-		filters[i] = f.Filter
+		filters[i] = readFilter(f.Filter)
 	}
 	return filters
 }

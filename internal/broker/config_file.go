@@ -25,6 +25,9 @@ func (c configFile) read() (*config.Config, error) {
 
 // Diff implements admin.ConfigFile.
 func (c configFile) Diff() ([]*pb.FileDifference, error) {
+	if c.b.reread == nil { // a program has given the settings, and no file can differ from them
+		return nil, nil
+	}
 	next, err := c.read()
 	if err != nil {
 		return nil, err

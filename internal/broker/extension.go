@@ -23,10 +23,10 @@ type Extension interface {
 	Hooks() hook.Interceptor
 	// OnServing is called when a Broker has opened its listeners. An error ends Run.
 	OnServing(b *Broker) error
-	// HasSubscriptions reports whether a planned stop has to call EndSubscriptions, which returns when the handlers of the
-	// program have the messages of the clients, or when ctx ends.
+	// HasSubscriptions reports whether a planned stop has to call CloseSubscriptions, which returns when the handlers of the
+	// program have stopped, or when ctx ends.
 	HasSubscriptions() bool
-	EndSubscriptions(ctx context.Context)
+	CloseSubscriptions(ctx context.Context)
 	// OnStop is called when the connections have ended. It returns when the program does not use the Broker any more.
 	OnStop()
 }
@@ -70,7 +70,7 @@ func (b *Broker) finishInline(ctx context.Context, limit time.Duration) {
 	b.sessions.FinishClients(finishing, shutdownReason)
 	handling, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	b.extension.EndSubscriptions(handling)
+	b.extension.CloseSubscriptions(handling)
 }
 
 // RefreshExtension must be called when the hook.Interests of the Extension have changed.

@@ -4,8 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"sync"
+	"sync/atomic"
 	"time"
 
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -16,8 +19,6 @@ import (
 // This file lets the program that embeds the broker publish and subscribe.
 
 const (
-	// inlineExpiry is how long the session of a subscription keeps its messages while the node restarts, in seconds.
-	inlineExpiry = 600
 	// A handler works on one message at a time, so a member of a group takes only a few jobs in advance.
 	inlineWindow    = 256
 	inlineJobWindow = 8
@@ -44,16 +45,33 @@ type InlineSubscription struct {
 	IsNew bool
 	// OnSubscribed is called when the subscription is in effect.
 	OnSubscribed func()
-	// Handle reports whether it has handled a message. It may keep the packet.
-	Handle func(*packet.Publish) bool
+	// Handle reports whether it has handled a message. It may keep the packet, whose QoS is that of the publisher.
+	Handle func(p *packet.Publish, publisher string) bool
+	// Closing is closed when the program stops. The session stays, and keeps the messages that Handle has not got.
+	Closing <-chan struct{}
 	// Ending is closed to end the subscription. Handle still gets the messages that are queued.
 	Ending <-chan struct{}
 	// OnUnsubscribed is called after that, when no new message matches. It does not wait for Handle.
 	OnUnsubscribed func()
 }
 
-// RunInline serves a subscription on one connection. It returns nil when the subscription has ended and its session is
-// deleted. After an error the session stays, and the caller may continue it. The end of ctx closes the connection.
+func (b *Broker) nameInline(name string) message.SessionID {
+	return message.SessionID{ClientID: message.InlinePrefix + b.name + "/" + name}
+}
+
+// HasInline reports whether the subscription with a name exists, perhaps from an earlier run of the program.
+func (b *Broker) HasInline(name string) bool {
+	return b.router.CountSubscriptions(b.nameInline(name)) > 0
+}
+
+// DeleteInline deletes a subscription that is not connected, with its messages.
+func (b *Broker) DeleteInline(ctx context.Context, name string) error {
+	_, err := b.cluster.Disconnect(ctx, &pb.DisconnectSessionRequest{ClientId: b.nameInline(name).ClientID, Cleanup: true})
+	return err
+}
+
+// RunInline serves a subscription on one connection. It returns nil when it has disconnected because of Ending or
+// Closing. After an error the session stays, and the caller may continue it. The end of ctx closes the connection.
 func (b *Broker) RunInline(ctx context.Context, s InlineSubscription) error {
 	cadence.Await(ctx, inlinePoll, func() bool { return b.cfg.IsWitness() || !bridgeHost{b}.IsCatchingUp() })
 	if err := b.checkReadyForWorkers(); err != nil {
@@ -67,8 +85,8 @@ func (b *Broker) RunInline(ctx context.Context, s InlineSubscription) error {
 	}, func() {})
 	defer near.Close()
 	defer context.AfterFunc(ctx, func() { near.Close() })()
-	c := inlineClient{
-		InlineSubscription: s, b: b, id: message.SessionID{ClientID: message.WorkerPrefix + "inline/" + b.name + "/" + s.Name},
+	c := &inlineClient{
+		InlineSubscription: s, b: b, id: b.nameInline(s.Name),
 		localClient: &localClient{conn: near, decoder: packet.Decoder{Version: packet.V5, Client: true}},
 	}
 	if err := c.connect(); err != nil {
@@ -83,15 +101,19 @@ type inlineClient struct {
 	*localClient
 	b  *Broker
 	id message.SessionID
+
+	isLeaving atomic.Bool // no further message is handled
+	handling  sync.Mutex  // locked from the start of Handle until its acknowledgement
 }
 
-func (c inlineClient) connect() error {
+func (c *inlineClient) connect() error {
 	window := uint16(inlineWindow)
 	if topic.IsShared(c.Filter) {
 		window = inlineJobWindow
 	}
 	err := c.send(&packet.Connect{
-		Version: packet.V5, ClientID: c.id.ClientID, SessionExpiry: inlineExpiry, HasSessionExpiry: true, ReceiveMaximum: window, RequestProblem: true,
+		Version: packet.V5, ClientID: c.id.ClientID, SessionExpiry: message.NeverExpires, HasSessionExpiry: true, ReceiveMaximum: window,
+		RequestProblem: true,
 	})
 	if err != nil {
 		return err
@@ -112,19 +134,20 @@ func (c inlineClient) connect() error {
 }
 
 // serve handles packets until the connection ends.
-func (c inlineClient) serve(ctx context.Context) error {
+func (c *inlineClient) serve(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
-	hasDeleted := make(chan bool, 1)
-	go func() { hasDeleted <- c.deleteAtEnd(ctx) }()
+	hasLeft := make(chan bool, 2)
+	go func() { hasLeft <- c.leaveAtEnd(ctx) }()
+	go func() { hasLeft <- c.leaveAtClose(ctx) }()
 	err := c.handlePackets()
 	cancel()
-	if <-hasDeleted {
+	if first, second := <-hasLeft, <-hasLeft; first || second {
 		return nil
 	}
 	return err
 }
 
-func (c inlineClient) handlePackets() error {
+func (c *inlineClient) handlePackets() error {
 	for {
 		p, err := c.receive()
 		if err != nil {
@@ -144,18 +167,25 @@ func (c inlineClient) handlePackets() error {
 	}
 }
 
-func (c inlineClient) handlePublish(p *packet.Publish) {
-	ack := &packet.Ack{Kind: packet.TypePuback, PacketID: p.PacketID}
-	if !c.Handle(p) {
+func (c *inlineClient) handlePublish(p *packet.Publish) {
+	c.handling.Lock()
+	defer c.handling.Unlock()
+	if c.isLeaving.Load() {
+		return
+	}
+	ack, needsAck := &packet.Ack{Kind: packet.TypePuback, PacketID: p.PacketID}, p.QoS > 0
+	var publisher string
+	p.Properties, publisher, p.QoS = p.Properties.CutPublisher()
+	if !c.Handle(p, publisher) {
 		ack.Reason = packet.ImplementationSpecificError
 	}
-	if p.QoS > 0 {
+	if needsAck {
 		_ = c.send(ack) // receive reports the end of the connection
 	}
 }
 
-// deleteAtEnd waits for Ending, unsubscribes, and deletes the session when its queue is empty. It returns false if ctx ends first.
-func (c inlineClient) deleteAtEnd(ctx context.Context) bool {
+// leaveAtEnd waits for Ending, unsubscribes, and deletes the session when its queue is empty. It returns false if ctx ends first.
+func (c *inlineClient) leaveAtEnd(ctx context.Context) bool {
 	select {
 	case <-c.Ending:
 	case <-ctx.Done():
@@ -164,12 +194,40 @@ func (c inlineClient) deleteAtEnd(ctx context.Context) bool {
 	// Not with UNSUBSCRIBE, whose answer would wait behind a handler that has called Unsubscribe.
 	_, err := c.b.sessions.Unsubscribe(ctx, c.id, c.Filter, false)
 	c.OnUnsubscribed()
-	isEmpty := func() bool {
-		info, _ := c.b.queues.Info(c.id)
-		return info.Pending+info.Inflight == 0
-	}
-	if err == nil && !cadence.Await(ctx, inlinePoll, isEmpty) {
+	if err == nil && !cadence.Await(ctx, inlinePoll, c.isQueueEmpty) {
 		return false
 	}
-	return c.send(&packet.Disconnect{HasSessionExpiry: true}) == nil
+	return c.leave()
+}
+
+// leaveAtClose waits for Closing, and gives the handler some time for its queue, because messages of QoS 0 are not stored. It
+// returns false if ctx ends first.
+func (c *inlineClient) leaveAtClose(ctx context.Context) bool {
+	select {
+	case <-c.Closing:
+	case <-ctx.Done():
+		return false
+	}
+	draining, cancel := context.WithTimeout(ctx, c.b.ShutdownTimeout()/6)
+	defer cancel()
+	cadence.Await(draining, inlinePoll, c.isQueueEmpty)
+	return ctx.Err() == nil && c.leave()
+}
+
+func (c *inlineClient) isQueueEmpty() bool {
+	info, _ := c.b.queues.Info(c.id)
+	return info.Pending+info.Inflight == 0
+}
+
+// leave disconnects after the current message. After Ending, that deletes the session.
+func (c *inlineClient) leave() bool {
+	c.isLeaving.Store(true)
+	c.handling.Lock()
+	defer c.handling.Unlock()
+	select {
+	case <-c.Ending:
+		return c.send(&packet.Disconnect{HasSessionExpiry: true}) == nil
+	default:
+		return c.send(&packet.Disconnect{}) == nil
+	}
 }

@@ -21,7 +21,7 @@ func (b *Broker) drain(isPlanned bool) {
 	b.listeners.SuspendAll()
 	b.stopSinks(ctx, timeout/6)
 	if isPlanned {
-		b.finishInline(ctx, timeout/6)
+		b.finishInline(ctx, timeout/2)
 		b.finishExchanges(ctx)
 	}
 	if err := b.sessions.Shutdown(ctx, shutdownReason, ""); err != nil {

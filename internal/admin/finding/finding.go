@@ -110,6 +110,9 @@ const (
 	FilterRefused Kind = "filter_refused"
 )
 
+// SubscriptionUnused is a stored subscription that the program which embeds a node does not make any more.
+const SubscriptionUnused Kind = "subscription_unused"
+
 // Findings of doctor about limits, which name the largest consumer.
 const (
 	RetainedFull  Kind = "retained_full"

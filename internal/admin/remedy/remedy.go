@@ -34,6 +34,7 @@ const (
 	SignOn           = "docs/guides/security.md#single-sign-on"
 	AuthFiles        = "docs/guides/access.md#password-and-acl-files"
 	Rules            = "docs/guides/users.md#warnings-about-rules"
+	Subscriptions    = "docs/guides/embedding.md#subscriptions"
 	WideFilters      = "docs/guides/users.md#wide-filters"
 	Bridge           = "docs/guides/bridges.md#when-messages-are-not-forwarded"
 	Backlog          = "docs/guides/work-queues.md#watch-the-rates"

@@ -290,6 +290,7 @@ type Publish struct {
 	Retain  bool
 	// PacketID is 0 unless the message is a PUBLISH of QoS 1 or 2.
 	PacketID uint16
+	Dup      bool
 	// Will: the message is the will of a CONNECT.
 	Will bool
 	// Expiry is the message expiry interval in seconds (MQTT 5).

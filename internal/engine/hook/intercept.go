@@ -19,6 +19,7 @@ type Interceptor interface {
 	ConnectInterceptor
 	TopicInterceptor
 	PublishInterceptor
+	PacketInterceptor
 	// Interests is read in Registry.Attach and Registry.Refresh.
 	Interests() Interests
 }
@@ -60,10 +61,28 @@ type PublishInterceptor interface {
 	ReportPublished(c *Client)
 }
 
+// PacketInterceptor follows single packets. Interests select its calls.
+type PacketInterceptor interface {
+	// ReadPacket gets the bytes of each valid packet before it is handled, and returns nil or the bytes of a replacement. With
+	// Refuse, the connection ends.
+	ReadPacket(t *Transport, version byte, encoded []byte) ([]byte, Result)
+	// OnExchangeEnd is called for a PUBACK, PUBREL or PUBCOMP of the client that has ended an exchange.
+	OnExchangeEnd(c *Client, ack *packet.Ack)
+	// OnWillSent is called on the node that has published a will. c has no connection.
+	OnWillSent(c *Client, will *message.Message)
+}
+
 // Receipt receives the result of one message.
 type Receipt interface {
 	// OnRouted is called once, on any goroutine, and must not wait. isStored says that every destination has the message.
-	OnRouted(isStored bool)
+	// ack is nil unless the client waits for the acknowledgement of a stored message.
+	OnRouted(isStored bool, ack HeldAck)
+}
+
+// HeldAck is an acknowledgement that waits for the Interceptor, so that the client repeats a message that a crash has kept from it.
+type HeldAck interface {
+	// Release must be called once. It does not wait.
+	Release()
 }
 
 // TopicPolicy says who decides about publishing and subscribing.
@@ -81,6 +100,9 @@ type Interests struct {
 	Topics           TopicPolicy
 	ChangesPublishes bool
 	TracksPublishes  bool
+	ReadsPackets     bool
+	TracksExchanges  bool
+	TracksWills      bool
 }
 
 // Transport is a connection as an Interceptor sees it.
@@ -92,6 +114,8 @@ type Transport struct {
 	IsAdopted bool
 	// Disconnect ends the connection, and does not wait. It is set before CONNECT is read, and is nil if Conn is nil.
 	Disconnect func(reason packet.Reason, text string)
+	// IsEnding reports whether the end of the connection has begun. It is nil if Conn is nil.
+	IsEnding func() bool
 	// State belongs to the Interceptor.
 	State any
 }

@@ -78,8 +78,11 @@ func (n *Notifier) SessionExpired(id message.SessionID, subs []message.Subscript
 	}
 }
 
-// WillPublished queues on_publish for the will of a client.
-func (n *Notifier) WillPublished(id message.SessionID, m *message.Message) {
+// WillPublished queues on_publish and the call of the Interceptor for the will of a client.
+func (n *Notifier) WillPublished(id message.SessionID, username string, m *message.Message) {
+	if n != nil && n.chain.Interests().TracksWills {
+		n.put(func() { n.chain.OnWillSent(&Client{ID: id, Username: username, HasUsername: username != ""}, m) })
+	}
 	if n.has(PointOnPublish) {
 		n.put(func() {
 			n.chain.OnPublish(&Publish{

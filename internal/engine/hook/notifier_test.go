@@ -59,7 +59,7 @@ func TestNotifier(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		go n.Run(ctx)
 		synctest.Wait()
-		n.WillPublished(id, m) // no listener for that
+		n.WillPublished(id, "", m) // no listener for that
 		cancel()
 		synctest.Wait()
 		if got := fmt.Sprint(l.heard); got != "[drop c 1 queue_full offline c expired c]" {

@@ -188,7 +188,11 @@ func (s *ackSlot) onRouted(res PublishResult) {
 	if isFull && !c.closed.Load() {
 		c.m.count.overflowRefused.Inc()
 	}
-	s.finishReceipt(res.Err == nil)
+	if s.receipt != nil && res.Err == nil {
+		s.holdForReceipt(reason)
+		return
+	}
+	s.finishReceipt()
 	s.setResult(reason, explainRefusal(res.Err), silent, res.Waker)
 	c.closeIfUnanswered(silent && !isFull) // publishDelayed first lets the client acknowledge its own messages
 }
@@ -298,6 +302,9 @@ func (c *conn) onAck(p *packet.Ack) bool {
 	}
 	switch {
 	case err == nil:
+		if c.isIntercepted() {
+			c.reportExchangeEnd(p)
+		}
 	case errors.Is(err, queue.ErrWrongAck): // [MQTT-4.8.0-1] of 3.1.1, [MQTT-4.13.1-1] of 5.0
 		c.m.count.invalidAcks[p.Kind][c.versionIndex()].Inc()
 		return c.fail(packet.ProtocolError, p.Kind.String()+" does not match the QoS or the state of the message")

@@ -131,7 +131,7 @@ func newConn(m *Manager, nc net.Conn, l *ListenerInfo, onClosed func()) *conn {
 	}
 	c.out.space.L = &c.out.mu
 	if c.isIntercepted() {
-		l.Transport.Disconnect = c.disconnectForProgram
+		l.Transport.Disconnect, l.Transport.IsEnding = c.disconnectForProgram, c.closed.Load
 	}
 	return c
 }
@@ -209,8 +209,14 @@ func (c *conn) handlePackets(b []byte) (size int, open bool) {
 			c.onResetSeen()
 			c.onResetSeen = nil
 		}
+		encoded := b[size : size+n]
+		if c.isIntercepted() && c.listener.Chain.Interests().ReadsPackets {
+			if p, encoded = c.showPacket(p, encoded); p == nil {
+				return size, false
+			}
+		}
 		c.applyJobRequestEarly(p)
-		isDeferred := c.hasToWait(p) && c.deferPacket(p, b[size:size+n])
+		isDeferred := c.hasToWait(p) && c.deferPacket(p, encoded)
 		ok := isDeferred || c.handlePacket(p)
 		size += n
 		if !ok {

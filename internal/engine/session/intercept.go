@@ -1,6 +1,8 @@
 package session
 
 import (
+	"fmt"
+
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
@@ -26,11 +28,41 @@ func (c *conn) reportEndToProgram(e *closeReason) {
 	c.listener.Chain.OnConnectionEnd(c.listener.Transport, end)
 }
 
+// showPacket passes a packet to the Interceptor, and returns it or its replacement. It returns nil if it has ended the connection.
+func (c *conn) showPacket(p packet.Packet, encoded []byte) (packet.Packet, []byte) {
+	c.round.Yield()
+	replacement, res := c.listener.Chain.ReadPacket(c.listener.Transport, c.dec.Version, encoded)
+	if res.Verdict == hook.Refuse {
+		c.refuse(res)
+		return nil, nil
+	}
+	if replacement == nil {
+		return p, encoded
+	}
+	if _, isFirst := p.(*packet.Connect); isFirst {
+		c.dec.Version = 0
+	}
+	p, _, err := c.dec.Decode(replacement)
+	if p == nil || err != nil {
+		c.refuse(hook.Deny(packet.UnspecifiedError, "").Because(fmt.Sprint("a hook of the program has made a packet invalid: ", err)))
+		return nil, nil
+	}
+	return p, replacement
+}
+
+func (c *conn) reportExchangeEnd(p *packet.Ack) {
+	if p.Kind != packet.TypePubrec && c.listener.Chain.Interests().TracksExchanges {
+		c.round.Yield()
+		c.listener.Chain.OnExchangeEnd(&c.client, p)
+	}
+}
+
 // answerRepeated answers a QoS 2 PUBLISH that was accepted before, without showing it to the hooks again. It returns false
 // for any other PUBLISH.
 func (c *conn) answerRepeated(p *packet.Publish, slot *ackSlot) bool {
-	// A resumed message may have to be retained again, and only the hooks know its final content.
-	id, state := c.attachment.ReceiveRepeat(slot.describeIncoming(), !p.Retain, slot.formerRoutedFn)
+	// A resumed message may have to be retained or tracked again, and only the hooks know its final content.
+	mayResume := !p.Retain && c.listener.Chain.FindTracker() == nil
+	id, state := c.attachment.ReceiveRepeat(slot.describeIncoming(), mayResume, slot.formerRoutedFn)
 	if state == queue.InboundNew {
 		return false
 	}
@@ -67,31 +99,47 @@ func (c *conn) rememberUnrouted(slot *ackSlot) {
 // consumePublish acknowledges a message that the Interceptor has taken.
 func (c *conn) consumePublish(h *hook.Publish, slot *ackSlot) {
 	c.rememberUnrouted(slot)
-	slot.complete(packet.Success, "")
+	tracker := c.listener.Chain.FindTracker()
 	c.round.Yield()
-	reportUntracked(c.listener.Chain, h, true)
+	if slot == nil || tracker == nil {
+		slot.complete(packet.Success, "")
+		reportUntracked(c.listener.Chain, h, true)
+		return
+	}
+	tracker.TrackPublish(h, true).OnRouted(true, slot)
+	tracker.ReportPublished(&h.Client)
 }
 
 // reportUntracked shows a message to the Interceptor after it was stored or consumed.
 func reportUntracked(chain *hook.Chain, h *hook.Publish, isConsumed bool) {
 	if tracker := chain.FindTracker(); tracker != nil {
-		tracker.TrackPublish(h, isConsumed).OnRouted(true)
+		tracker.TrackPublish(h, isConsumed).OnRouted(true, nil)
 		tracker.ReportPublished(&h.Client)
 	}
 }
 
-// finishReceipt passes the result of the slot's message to the Interceptor, if that waits for it.
-func (s *ackSlot) finishReceipt(isStored bool) {
+// finishReceipt tells the Interceptor, if that waits for it, that the slot's message was not stored.
+func (s *ackSlot) finishReceipt() {
 	if r := s.receipt; r != nil {
 		s.receipt = nil
-		r.OnRouted(isStored)
+		r.OnRouted(false, nil)
 	}
 }
+
+// holdForReceipt lets the Interceptor complete the slot of a stored message.
+func (s *ackSlot) holdForReceipt(reason packet.Reason) {
+	r := s.receipt
+	s.receipt, s.reason = nil, reason
+	r.OnRouted(true, s)
+}
+
+// Release implements hook.HeldAck.
+func (s *ackSlot) Release() { s.complete(s.reason, "") }
 
 // addReceipt returns a callback for a message of QoS 0 that also passes its result to r.
 func addReceipt(done func(PublishResult), r hook.Receipt) func(PublishResult) {
 	return func(res PublishResult) {
 		done(res)
-		r.OnRouted(res.Err == nil)
+		r.OnRouted(res.Err == nil, nil)
 	}
 }

@@ -33,7 +33,8 @@ type Internal struct {
 	IsObserver bool
 	// IsProbe marks a subscriber of a health check. Its connects and disconnects are neither events nor logged.
 	IsProbe bool
-	// IsInline marks a subscription of a program that embeds the broker. Only the limits in bytes apply to its queue.
+	// IsInline marks a subscription of a program that embeds the broker. Only the limits in bytes apply to its queue, and its
+	// messages have the property of message.Properties.WithPublisher.
 	IsInline bool
 	// Worker is nil unless the connection belongs to a built-in member of a group.
 	Worker Worker

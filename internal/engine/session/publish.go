@@ -259,10 +259,10 @@ func (c *conn) routeQoS2(m *message.Message, o PublishOptions, slot *ackSlot) {
 	receipt := slot.receipt
 	slot.receipt = nil // another goroutine may complete the slot of a repetition
 	id, state := att.ReceivePublish(slot.describeIncoming(), c.m.nextID, slot.formerRoutedFn)
-	if state == queue.InboundNew {
+	if state == queue.InboundNew || state == queue.InboundResumed { // a crash may have kept a resumed message from the Interceptor
 		slot.receipt = receipt
 	} else if receipt != nil {
-		receipt.OnRouted(false)
+		receipt.OnRouted(false, nil)
 	}
 	if state == queue.InboundRouting { // onFormerRouted completes the slot, perhaps already has
 		c.traceMessage(m, tap.Repeated, "")

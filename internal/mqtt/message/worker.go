@@ -13,3 +13,6 @@ const ProducerPrefix = WorkerPrefix + "producer/"
 
 // IsProducer reports whether the session belongs to such a caller.
 func (s SessionID) IsProducer() bool { return strings.HasPrefix(s.ClientID, ProducerPrefix) }
+
+// InlinePrefix begins the client ids of the subscriptions of a program that embeds the broker. The name of its node follows.
+const InlinePrefix = WorkerPrefix + "inline/"

@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 
 	"github.com/mqadmin/mqadmin/internal/admin/finding"
+	"github.com/mqadmin/mqadmin/internal/broker"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/kit/mqtttest"
 )
@@ -33,6 +34,15 @@ func listFilterRows() []row {
 			a.expectWords("places/+")
 			a.runCommand()
 			h.check(h.subscribe())
+		}},
+		{kind: finding.SubscriptionUnused, runReal: func(h *host) {
+			closing := make(chan struct{})
+			h.check(h.broker.RunInline(h.t.Context(), broker.InlineSubscription{
+				Name: "former", Filter: "orders/#", OnSubscribed: func() { close(closing) }, Closing: closing,
+			}))
+			a := h.find()
+			a.expectWords("orders/#")
+			a.runCommand()
 		}},
 		{kind: finding.FilterRefused, runReal: func(h *host) {
 			h.check(h.subscribe())

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/admin/finding"
+	"github.com/mqadmin/mqadmin/internal/broker"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
 	"github.com/mqadmin/mqadmin/internal/test/kit/brokertest"
@@ -29,6 +30,7 @@ const (
 // broker.key, the user ann with the password "secret" in the file passwd, the file acl, and the group billing with waiting jobs.
 type host struct {
 	*operator
+	broker       *broker.Broker
 	dir, address string
 	// certificate is the content of broker.crt.
 	certificate *certtest.Certificate
@@ -83,7 +85,7 @@ listener.ssl.default.keyfile = %[1]s/broker.key
 vmq_passwd.password_file = %[1]s/passwd
 vmq_acl.acl_file = %[1]s/acl
 `, dir, h.address))
-	brokertest.Start(t, brokertest.File(filepath.Join(dir, "broker.conf"), settings))
+	h.broker = brokertest.StartBroker(t, brokertest.File(filepath.Join(dir, "broker.conf"), settings))
 	h.run("mqadmin group add name=billing topic=jobs/#")
 	for range hostJobs {
 		h.run("mqadmin pub topic=jobs/a message=job --qos 2")

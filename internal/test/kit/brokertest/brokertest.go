@@ -45,6 +45,13 @@ func StartAtLevel(t testing.TB, source Source, level uint32) *Running {
 	return runner.Start(t, configuredBroker{read: source, firstLevel: level})
 }
 
+// StartBroker is Start for a test that calls methods of the broker.
+func StartBroker(t testing.TB, source Source) (b *broker.Broker) {
+	t.Helper()
+	runner.Start(t, configuredBroker{read: source, opened: &b})
+	return b
+}
+
 // Launch is Start for a broker that several tests share. The caller must stop it.
 func Launch(source Source) (*Running, error) {
 	return runner.Launch(configuredBroker{read: source})
@@ -54,6 +61,7 @@ func Launch(source Source) (*Running, error) {
 type configuredBroker struct {
 	read       Source
 	firstLevel uint32
+	opened     **broker.Broker // nil unless the test needs it
 }
 
 func (c configuredBroker) Run(ctx context.Context, onServing func(string)) error {
@@ -70,6 +78,9 @@ func (c configuredBroker) Run(ctx context.Context, onServing func(string)) error
 		return err
 	}
 	b, err := broker.New(broker.Options{Config: cfg, Logger: log, Reread: c.read, FirstLevel: c.firstLevel})
+	if c.opened != nil {
+		*c.opened = b
+	}
 	if err == nil {
 		err = b.Run(ctx, onServing)
 	}

@@ -1,0 +1,98 @@
+package embedded
+
+import (
+	"bytes"
+	"reflect"
+	"slices"
+	"time"
+
+	mqtt "github.com/mochi-mqtt/server/v2"
+	"github.com/mochi-mqtt/server/v2/packets"
+
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+)
+
+// This file implements hook.PacketInterceptor.
+
+// codec has mochi's functions for one type of packet.
+type codec struct {
+	decode func(*packets.Packet, []byte) error
+	encode func(*packets.Packet, *bytes.Buffer) error
+}
+
+// findCodec returns the zero value for a type that clients do not send.
+func findCodec(packetType byte) codec {
+	type pk = packets.Packet
+	return [16]codec{
+		packets.Connect:     {(*pk).ConnectDecode, (*pk).ConnectEncode},
+		packets.Publish:     {(*pk).PublishDecode, (*pk).PublishEncode},
+		packets.Puback:      {(*pk).PubackDecode, (*pk).PubackEncode},
+		packets.Pubrec:      {(*pk).PubrecDecode, (*pk).PubrecEncode},
+		packets.Pubrel:      {(*pk).PubrelDecode, (*pk).PubrelEncode},
+		packets.Pubcomp:     {(*pk).PubcompDecode, (*pk).PubcompEncode},
+		packets.Subscribe:   {(*pk).SubscribeDecode, (*pk).SubscribeEncode},
+		packets.Unsubscribe: {(*pk).UnsubscribeDecode, (*pk).UnsubscribeEncode},
+		packets.Pingreq:     {(*pk).PingreqDecode, (*pk).PingreqEncode},
+		packets.Disconnect:  {(*pk).DisconnectDecode, (*pk).DisconnectEncode},
+		packets.Auth:        {(*pk).AuthDecode, (*pk).AuthEncode},
+	}[packetType&0xf]
+}
+
+// decodePacket reads a packet that the broker has found to be valid. The result shares no memory with it.
+func decodePacket(version byte, encoded []byte) (pk packets.Packet, err error) {
+	pk.ProtocolVersion = version
+	if err := pk.FixedHeader.Decode(encoded[0]); err != nil {
+		return pk, err
+	}
+	if pk.FixedHeader.Remaining, _, err = packets.DecodeLength(bytes.NewReader(encoded[1:])); err != nil {
+		return pk, err
+	}
+	return pk, findCodec(pk.FixedHeader.Type).decode(&pk, slices.Clone(encoded[len(encoded)-pk.FixedHeader.Remaining:]))
+}
+
+func (p *plugin) ReadPacket(t *hook.Transport, version byte, encoded []byte) ([]byte, hook.Result) {
+	original, err := decodePacket(version, encoded)
+	if err != nil {
+		return nil, hook.Deny(packet.MalformedPacket, "").Because("mochi cannot decode the packet for OnPacketRead: " + err.Error())
+	}
+	pk, _ := decodePacket(version, encoded) // hooks change slices in place
+	if pk, err = p.hooks.OnPacketRead(p.ensureConnection(t).client, pk); err != nil {
+		return nil, refuseWith("OnPacketRead", err)
+	}
+	if reflect.DeepEqual(pk, original) {
+		return nil, hook.Pass()
+	}
+	if pk.FixedHeader.Type != original.FixedHeader.Type || pk.ProtocolVersion != original.ProtocolVersion {
+		return nil, refuseChange("FixedHeader.Type or ProtocolVersion of a packet")
+	}
+	var replacement bytes.Buffer
+	pk.Mods = packets.Mods{AllowResponseInfo: true} // so that all properties are written
+	if err := findCodec(pk.FixedHeader.Type).encode(&pk, &replacement); err != nil {
+		return nil, hook.Deny(packet.UnspecifiedError, "").Because("OnPacketRead has made a packet invalid: " + err.Error())
+	}
+	return replacement.Bytes(), hook.Pass()
+}
+
+func (p *plugin) OnExchangeEnd(c *hook.Client, ack *packet.Ack) {
+	pk := packets.Packet{FixedHeader: packets.FixedHeader{Type: byte(ack.Kind)}, ProtocolVersion: c.Version, PacketID: ack.PacketID, ReasonCode: byte(ack.Reason)}
+	if ack.Kind == packet.TypePubrel {
+		pk.FixedHeader.Qos = 1
+	}
+	p.hooks.OnQosComplete(findConnection(c).client, pk)
+}
+
+func (p *plugin) OnWillSent(c *hook.Client, will *message.Message) {
+	cl := p.factory.NewClient(nil, "", c.ID.ClientID, false)
+	if c.HasUsername {
+		cl.Properties.Username = []byte(c.Username)
+	}
+	pk := packets.Packet{
+		FixedHeader: packets.FixedHeader{Type: packets.Publish, Qos: will.QoS, Retain: will.Retain},
+		TopicName:   will.Topic, Payload: slices.Clone(will.Payload), Origin: cl.ID, Created: time.Now().Unix(),
+	}
+	convertProperties(&pk.Properties, will.Properties)
+	cl.Properties.Will = mqtt.Will{TopicName: pk.TopicName, Payload: pk.Payload, Qos: will.QoS, Retain: will.Retain, User: pk.Properties.User}
+	p.notify("OnWillSent", func() { p.hooks.OnWillSent(cl, pk) })
+}
