@@ -1,3 +1,5 @@
+//go:build !mqadmin_minimal
+
 package embedded
 
 import (

@@ -12,7 +12,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/listener"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/plugin/bridge"
-	"github.com/mqadmin/mqadmin/internal/plugin/lua"
 	"github.com/mqadmin/mqadmin/internal/plugin/webhooks"
 )
 
@@ -48,7 +47,7 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 		},
 		Plugins:      adapter.Plugins{All: b.pluginStates, Turn: b.switchPlugin},
 		Webhooks:     adapter.Webhooks{Find: func() *webhooks.Plugin { return findRunning[*webhooks.Plugin](b) }},
-		Scripts:      adapter.Scripts{Find: func() *lua.Engine { return findRunning[*lua.Engine](b) }},
+		Scripts:      adaptScripts(b),
 		Bridges:      adapter.Bridges{Name: b.name, Find: b.bridgeSet, ListRemoved: b.bridgeSessions.listRemoved},
 		Logs:         adapter.Logs{Log: b.log, Settings: settings},
 		Certificates: adapter.Certificates{Secrets: b.listSecrets, ReloadFiles: b.reloadSecrets},

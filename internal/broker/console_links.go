@@ -10,7 +10,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin"
-	"github.com/mqadmin/mqadmin/internal/admin/console"
+	"github.com/mqadmin/mqadmin/internal/admin/console/consoleurl"
 	"github.com/mqadmin/mqadmin/internal/admin/web"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/engine/listener"
@@ -25,7 +25,7 @@ func (c consoleLinks) CreateLink(id admin.Identity, dryRun bool) (string, time.T
 	if origin == "" {
 		return "", time.Time{}, apierror.New(pb.ErrorReason_ERROR_REASON_CONSOLE_OFF, c.b.name+" does not serve the web console on a TCP port")
 	}
-	target, expires, err := c.b.links.Create(id, dryRun)
+	target, expires, err := c.b.console.createLink(id, dryRun)
 	if err != nil || dryRun {
 		return "", expires, err
 	}
@@ -38,7 +38,7 @@ func (b *Broker) DescribeConsole() []string {
 	if origin == "" {
 		return nil
 	}
-	return []string{"web console: " + origin + console.Path + " (to log in, run: mqadmin console)"}
+	return []string{"web console: " + origin + consoleurl.Path + " (to log in, run: mqadmin console)"}
 }
 
 // findConsoleURL returns the scheme, host and port at which a browser reaches the console, or "" if no listener serves it.

@@ -9,12 +9,10 @@ import (
 	"net/http"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"google.golang.org/grpc"
 
 	"github.com/mqadmin/mqadmin/internal/admin"
-	"github.com/mqadmin/mqadmin/internal/admin/console"
 	"github.com/mqadmin/mqadmin/internal/admin/sso"
 	"github.com/mqadmin/mqadmin/internal/admin/web"
 	"github.com/mqadmin/mqadmin/internal/broker/adapter"
@@ -29,15 +27,10 @@ func (b *Broker) newHTTPHandler(c *listener.Config) (http.Handler, error) {
 	for i, name := range c.Modules {
 		modules[i] = web.Module{Name: name, APIKey: b.wantsKey(c, name)}
 	}
-	isOpen := slices.Contains(modules, web.Module{Name: web.ModuleConsole})
-	if slices.Contains(c.Modules, web.ModuleConsole) {
-		b.charts.Enable()
+	pages, err := b.console.newPages(modules)
+	if err != nil {
+		return nil, err
 	}
-	pages := console.New(console.Config{
-		Keys: b.keys, Links: b.links, IsOpen: isOpen, Secret: b.consoleSecret, MaxAge: b.cfg.Duration("console.login_lifetime"), Recorder: b.charts,
-		SignOn: b.signOn, URL: strings.TrimSuffix(b.cfg.String("console.url"), "/"),
-		Connect: b.connectIdentity, OnRefused: func(r admin.Refusal) { b.httpAdmin.AuditRefusal(r) }, Logger: b.log.With("part", "console"),
-	})
 	return web.Handler(web.Config{
 		Node: b.name, Namespace: b.cfg.String("prometheus_namespace"), Modules: modules, Keys: httpKeys{b.keys, b.signOn}, Registry: b.metrics,
 		Readiness: b.readiness(), Metrics: b.metrics, Status: adapter.StatusPage{Node: b.node(), Peers: b.peers()}, Logger: b.log.With("part", "web"),
@@ -45,6 +38,8 @@ func (b *Broker) newHTTPHandler(c *listener.Config) (http.Handler, error) {
 		StallError: b.StallError,
 	})
 }
+
+func isConsoleModule(m web.Module) bool { return m.Name == web.ModuleConsole }
 
 // apiModules are the modules that show or change data of clients.
 var apiModules = []string{web.ModuleCommands, web.ModuleClients, web.ModulePublish, web.ModuleREST, web.ModuleConsole}

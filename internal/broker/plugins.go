@@ -17,7 +17,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/plugin"
 	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
 	"github.com/mqadmin/mqadmin/internal/plugin/bridge"
-	"github.com/mqadmin/mqadmin/internal/plugin/diversity"
 	"github.com/mqadmin/mqadmin/internal/plugin/httppub"
 	"github.com/mqadmin/mqadmin/internal/plugin/jwt"
 	"github.com/mqadmin/mqadmin/internal/plugin/users"
@@ -33,7 +32,7 @@ func pluginKinds(b *Broker, losses *bridge.Losses) []plugin.Kind {
 		users.Kind(func() *users.Plugin { return b.users.plugin }),
 		authfile.PasswdKind(fileClients{b}),
 		authfile.ACLKind(fileClients{b}),
-		diversity.Kind(scriptSessions{b}),
+		newScriptKind(b),
 		webhooks.Kind(),
 		bridge.Kind(bridgeHost{b}, losses),
 		httppub.Kind(),

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/admin/console"
+	"github.com/mqadmin/mqadmin/internal/admin/console/consoleurl"
 	"github.com/mqadmin/mqadmin/internal/admin/finding"
 	"github.com/mqadmin/mqadmin/internal/admin/remedy"
 	"github.com/mqadmin/mqadmin/internal/admin/sso"
@@ -42,7 +42,7 @@ func (b *Broker) checkSignOn(ctx context.Context) (problems []*pb.Problem) {
 	defer cancel()
 	redirectURL := b.findConsoleURL()
 	if redirectURL != "" {
-		redirectURL += console.CallbackPath
+		redirectURL += consoleurl.CallbackPath
 	}
 	for _, f := range b.signOn.Diagnose(ctx, redirectURL) {
 		problems = append(problems, &pb.Problem{Kind: string(finding.SignOn), Check: "sign-on", Manual: remedy.SignOn, Text: f.Text, Help: f.Help})

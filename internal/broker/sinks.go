@@ -7,8 +7,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/sinkspec"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/plugin/sink"
-	"github.com/mqadmin/mqadmin/internal/plugin/sink/kafka"
-	"github.com/mqadmin/mqadmin/internal/plugin/sink/postgres"
 	"github.com/mqadmin/mqadmin/internal/plugin/sink/webhook"
 	"github.com/mqadmin/mqadmin/internal/plugin/worker"
 )
@@ -16,7 +14,7 @@ import (
 func (b *Broker) newSinks() *sink.Set {
 	return sink.NewSet(sink.Config{
 		Declarations: b.meta.Declarations, Log: b.log.With("part", "sink"), Metrics: b.metrics,
-		Openers: map[string]sink.Opener{sinkspec.Postgres: postgres.New, sinkspec.HTTP: webhook.New, sinkspec.Kafka: kafka.New},
+		Openers: map[string]sink.Opener{sinkspec.Postgres: openPostgres, sinkspec.HTTP: webhook.New, sinkspec.Kafka: openKafka},
 		Join: func(ctx context.Context, o worker.Options) (sink.Member, error) {
 			return b.workers.Join(ctx, o)
 		},

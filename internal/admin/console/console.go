@@ -19,17 +19,14 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/mqadmin/mqadmin/internal/admin"
+	"github.com/mqadmin/mqadmin/internal/admin/console/consoleurl"
 	"github.com/mqadmin/mqadmin/internal/admin/doctor"
 	"github.com/mqadmin/mqadmin/internal/admin/sso"
 	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 )
 
 // Path begins the paths of all pages.
-const Path = "/console/"
-
-// MaxBody is the largest size of a form in bytes, with room for a client id and a mountpoint of 64
-// KiB each in any characters.
-const MaxBody = 512 << 10
+const Path = consoleurl.Path
 
 // Keys are the API keys of the cluster; *apikey.Keyring is one.
 type Keys interface {
@@ -87,7 +84,7 @@ func New(c Config) *Console {
 	s.mux.HandleFunc("GET "+linkPath, s.followLink)
 	if c.SignOn != nil {
 		s.mux.HandleFunc("GET "+signOnPath, s.beginSignOn)
-		s.mux.HandleFunc("GET "+CallbackPath, s.finishSignOn)
+		s.mux.HandleFunc("GET "+consoleurl.CallbackPath, s.finishSignOn)
 	}
 	for pattern, page := range map[string]func(*request) error{
 		"GET {$}": s.overview, "GET nodes": s.nodes, "GET bridges": s.bridges, "GET losses": s.losses, "GET events": s.events, "GET audit": s.audit,
@@ -190,7 +187,7 @@ func (s *Console) page(show func(*request) error) http.Handler {
 		}
 		req := &request{Request: r, w: w, id: id, conn: s.Connect(id, r.RemoteAddr), token: s.formToken(r, id)}
 		if r.Method == http.MethodPost {
-			r.Body = http.MaxBytesReader(w, r.Body, MaxBody)
+			r.Body = http.MaxBytesReader(w, r.Body, consoleurl.MaxBody)
 			if err := r.ParseForm(); err != nil {
 				s.fail(req, http.StatusBadRequest, "The form could not be read: "+err.Error()+".")
 				return

@@ -16,6 +16,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin"
+	"github.com/mqadmin/mqadmin/internal/admin/console/consoleurl"
 	"github.com/mqadmin/mqadmin/internal/admin/fanout"
 	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 )
@@ -143,7 +144,7 @@ func (s *Console) writeLogin(w http.ResponseWriter, r *http.Request, status int,
 
 // login takes an API key and answers with a cookie that stands for it.
 func (s *Console) login(w http.ResponseWriter, r *http.Request) {
-	r.Body = http.MaxBytesReader(w, r.Body, MaxBody)
+	r.Body = http.MaxBytesReader(w, r.Body, consoleurl.MaxBody)
 	next := ownPage(r.PostFormValue("next"))
 	key, err := s.Keys.Check(r.RemoteAddr, strings.TrimSpace(r.PostFormValue("key")), apikey.Management)
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin"
+	"github.com/mqadmin/mqadmin/internal/admin/console/consoleurl"
 	"github.com/mqadmin/mqadmin/internal/admin/sso"
 	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 )
@@ -23,9 +24,7 @@ import (
 // tokens of its forms stay valid. A second cookie has the state that each renewal changes.
 
 const (
-	signOnPath = Path + "sso"
-	// CallbackPath is the page to which the identity provider returns a browser.
-	CallbackPath = signOnPath + "/callback"
+	signOnPath = consoleurl.SignOnPath
 
 	attemptCookie = cookieName + "_attempt"
 	accountCookie = cookieName + "_account"
@@ -80,7 +79,7 @@ func (s *Console) beginSignOn(w http.ResponseWriter, r *http.Request) {
 		origin = "https://" + r.Host
 	}
 	next := ownPage(r.URL.Query().Get("next"))
-	page, attempt, err := s.SignOn.BeginLogin(r.Context(), cmp.Or(s.URL, origin)+CallbackPath)
+	page, attempt, err := s.SignOn.BeginLogin(r.Context(), cmp.Or(s.URL, origin)+consoleurl.CallbackPath)
 	if err != nil {
 		s.writeLogin(w, r, http.StatusServiceUnavailable, loginPage{Next: next, SignOnError: capitalize(err.Error())})
 		return

@@ -18,7 +18,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"google.golang.org/grpc"
 
-	"github.com/mqadmin/mqadmin/internal/admin/console"
+	"github.com/mqadmin/mqadmin/internal/admin/console/consoleurl"
 	"github.com/mqadmin/mqadmin/internal/admin/rest"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
@@ -216,8 +216,8 @@ func (h *handler) consoleRoutes() (map[string]http.Handler, error) {
 		return nil, nil
 	}
 	return map[string]http.Handler{
-		"GET " + strings.TrimSuffix(console.Path, "/"): h.Console, "GET " + console.Path: h.Console, "POST " + console.Path: h.Console,
-		"GET /{$}": http.RedirectHandler(console.Path, http.StatusSeeOther),
+		"GET " + strings.TrimSuffix(consoleurl.Path, "/"): h.Console, "GET " + consoleurl.Path: h.Console, "POST " + consoleurl.Path: h.Console,
+		"GET /{$}": http.RedirectHandler(consoleurl.Path, http.StatusSeeOther),
 	}, nil
 }
 
@@ -230,7 +230,7 @@ func (h *handler) modules() []module {
 		{name: ModuleClients, scope: "api2", routes: h.clientRoutes, api: true},
 		{name: ModulePublish, scope: "httppub", routes: h.publishRoutes, api: true, path: publishPath, maxBody: maxPublish},
 		{name: ModuleREST, scope: "mgmt", routes: h.restRoutes, api: true, path: restPath, maxBody: rest.MaxBody},
-		{name: ModuleConsole, routes: h.consoleRoutes, path: console.Path, maxBody: console.MaxBody},
+		{name: ModuleConsole, routes: h.consoleRoutes, path: consoleurl.Path, maxBody: consoleurl.MaxBody},
 	}
 }
 

@@ -1,0 +1,12 @@
+// Package consoleurl has what the HTTP server and the identity provider have to know about the console, which a build may leave out.
+package consoleurl
+
+const (
+	// Path begins the paths of all pages.
+	Path = "/console/"
+	// SignOnPath is the page that sends a browser to the identity provider, and CallbackPath the one to which it returns.
+	SignOnPath   = Path + "sso"
+	CallbackPath = SignOnPath + "/callback"
+	// MaxBody is the largest size of a form in bytes, with room for a client id and a mountpoint of 64 KiB each in any characters.
+	MaxBody = 512 << 10
+)

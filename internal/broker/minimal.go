@@ -1,0 +1,73 @@
+//go:build mqadmin_minimal
+
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin"
+	"github.com/mqadmin/mqadmin/internal/admin/web"
+	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
+	"github.com/mqadmin/mqadmin/internal/config"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/plugin"
+	"github.com/mqadmin/mqadmin/internal/plugin/sink"
+)
+
+// This file replaces optional.go and console.go with parts that say what is missing.
+
+const (
+	leftOut     = "is not part of this program, because it was built with the tag mqadmin_minimal"
+	scriptsName = "vmq_diversity"
+)
+
+var openPostgres, openKafka sink.Opener = refuseSink, refuseSink
+
+func refuseSink(_ string, definition groupinfo.Sink) (sink.Target, error) {
+	return nil, &groupinfo.FieldError{Field: "type", Rule: definition.Type + " " + leftOut}
+}
+
+func newScriptKind(*Broker) plugin.Kind {
+	refuse := func(*config.Config) error { return errors.New("it " + leftOut) }
+	return plugin.Kind{
+		Name: scriptsName, CheckSettings: refuse, CheckFiles: refuse, NeedsValidFiles: true,
+		Open: func(_ plugin.Env, c *config.Config) (plugin.Instance, error) { return nil, refuse(c) },
+	}
+}
+
+// missingScripts implements admin.Scripts.
+type missingScripts struct{ err error }
+
+func adaptScripts(*Broker) admin.Scripts {
+	return missingScripts{apierror.New(pb.ErrorReason_ERROR_REASON_PLUGIN_OFF, scriptsName+" "+leftOut, "plugin", scriptsName)}
+}
+
+func (m missingScripts) List(context.Context) ([]*pb.Script, error) { return nil, m.err }
+func (m missingScripts) Load(context.Context, string, bool) error   { return m.err }
+func (m missingScripts) Reload(context.Context, string, bool) error { return m.err }
+func (m missingScripts) Unload(context.Context, string, bool) error { return m.err }
+
+type webConsole struct{}
+
+var errNoConsole = errors.New("the console " + leftOut)
+
+func newWebConsole(*Broker) webConsole { return webConsole{} }
+
+func (webConsole) newPages(modules []web.Module) (http.Handler, error) {
+	if slices.ContainsFunc(modules, isConsoleModule) {
+		return nil, fmt.Errorf("%w; remove it from http_modules", errNoConsole)
+	}
+	return nil, nil //nolint:nilnil // see web.Config.Console
+}
+
+func (webConsole) createLink(admin.Identity, bool) (string, time.Time, error) {
+	return "", time.Time{}, errNoConsole
+}
+
+func (webConsole) recordCharts(context.Context) {}
