@@ -144,7 +144,7 @@ func (c restCall) checkSlips(selectsExisting bool) {
 				c.expectRefusal(name + "=other")
 			}
 			if selectsExisting && name != "redirect" && name != "username" {
-				c.with(name, "unknown").send("") // may succeed, but must change nothing
+				c.with(name, "nonexistent").send("") // may succeed, but must change nothing
 			}
 		}
 	}
