@@ -183,7 +183,8 @@ func (p *plugin) OnRegister(r *hook.Register) {
 	c.applied = readSettings(c.client)
 	p.hooks.OnSessionEstablished(c.client, *pk)
 	if name := readSettings(c.client).nameChange(c.applied); name != "" {
-		p.s.Log.Error("OnSessionEstablished has changed a field of the client too late; change it in OnSessionEstablish", "field", name, "client", r.Client.ID.String())
+		p.s.Log.Error("OnSessionEstablished has changed a field of the client too late; change it in OnSessionEstablish",
+			"field", name, "client", r.Client.ID.String())
 		c.disconnect(packets.ErrImplementationSpecificError)
 	}
 }

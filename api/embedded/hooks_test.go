@@ -113,7 +113,8 @@ func TestRepeatedQoS2ReachesTheHooksAgainOnlyAfterACrash(t *testing.T) {
 	p = join(t, n.Address, durable("pub"))
 	send(true, "a/change")
 	want := []string{ // the node cannot know whether the crash has come before the hook
-		"OnPublish a/change", "OnPublish a/change", "OnPublish a/ignore", "OnPublish a/reject", "OnPublished a/changed", "OnPublished a/changed", "OnPublished a/ignore",
+		"OnPublish a/change", "OnPublish a/change", "OnPublish a/ignore", "OnPublish a/reject",
+		"OnPublished a/changed", "OnPublished a/changed", "OnPublished a/ignore",
 	}
 	if diff := cmp.Diff(want, slices.Sorted(slices.Values(calls.list("")))); diff != "" {
 		t.Error(diff)

@@ -37,7 +37,8 @@ func (b *publishBatch) hookOf(p *packet.Publish) *hook.Publish {
 	h.Payload, h.Properties = p.Payload, p.Properties
 	h.QoS, h.Retain = p.QoS, p.Retain
 	h.Expiry, h.HasExpiry = p.Expiry, p.HasExpiry
-	h.PacketID, h.Dup, h.Throttle = p.PacketID, p.Dup, 0
+	h.PacketID, h.Dup = p.PacketID, p.Dup
+	h.Throttle = 0
 	return h
 }
 

@@ -211,7 +211,8 @@ func (c *conn) handlePackets(b []byte) (size int, open bool) {
 		}
 		encoded := b[size : size+n]
 		if c.isIntercepted() && c.listener.Chain.Interests().ReadsPackets {
-			if p, encoded = c.showPacket(p, encoded); p == nil {
+			p, encoded = c.showPacket(p, encoded)
+			if p == nil {
 				return size, false
 			}
 		}
