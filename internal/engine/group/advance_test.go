@@ -70,13 +70,13 @@ func TestJobWaitsBrieflyForALocalMember(t *testing.T) {
 func TestJobHasTheOptionsOfItsMember(t *testing.T) {
 	for _, isSet := range []bool{true, false} {
 		withPair(t, func(c *testCluster, a, b *node) {
-			c.declare(groupinfo.Declaration{RetriesRejected: isSet})
+			c.declare(groupinfo.Declaration{})
 			w := b.join("w", durable1)
 			w.member.RetainAsPublished, w.member.SubscriptionIDs = isSet, []uint32{7}
 			w.subscribe(workKey)
 			a.publishWith(func(a *Arrival) { a.Message.Retain = true }, "job")
 			w.expect("job")
-			if out := w.publishes["job"]; out.QoS != 1 || out.Retain != isSet || (out.Attempt == 1) != isSet || len(out.SubscriptionIDs) != 1 {
+			if out := w.publishes["job"]; out.QoS != 1 || out.Retain != isSet || out.Attempt != 1 || len(out.SubscriptionIDs) != 1 {
 				c.t.Errorf("with the options set to %t, the member gets %+v", isSet, out)
 			}
 		})
