@@ -40,9 +40,6 @@ func (top topology) form(t *testing.T, seed uint64, programs string) *ring {
 	t.Helper()
 	var configs []clustertest.Config
 	for i, settings := range top.listSettings() {
-		if programs != "" && programs != clustertest.Bin() { // as its own "broker init" has written; its defaults drop messages
-			settings = append([]string{"max_online_messages = auto", "max_offline_messages = auto", "retry_interval = 0"}, settings...)
-		}
 		configs = append(configs, clustertest.Config{Bin: programs, Name: fmt.Sprintf("n%d@127.0.0.1", i+1), Settings: settings})
 	}
 	r := formRing(t.Context(), t, seed, configs)
