@@ -35,7 +35,7 @@ type connection struct {
 	transport *hook.Transport
 	connect   *packets.Packet // nil from OnSessionEstablished on
 	stage     stage
-	// applied has the fields of the client that the broker has taken over.
+	// applied has the fields of the client that the broker has taken over. It is empty from OnSessionEstablished on.
 	applied clientSettings
 	// former is the previous connection with this client id, while its end may not be reported yet.
 	former *connection
@@ -178,11 +178,11 @@ func (c *connection) awaitFormer() {
 func (p *plugin) OnRegister(r *hook.Register) {
 	c := findConnection(&r.Client)
 	pk := c.connect
-	c.connect = nil
+	c.connect, c.applied = nil, clientSettings{}
 	c.awaitFormer()
-	c.applied = readSettings(c.client)
+	before := readSettings(c.client)
 	p.hooks.OnSessionEstablished(c.client, *pk)
-	if name := readSettings(c.client).nameChange(c.applied); name != "" {
+	if name := readSettings(c.client).nameChange(before); name != "" {
 		p.s.Log.Error("OnSessionEstablished has changed a field of the client too late; change it in OnSessionEstablish",
 			"field", name, "client", r.Client.ID.String())
 		c.disconnect(packets.ErrImplementationSpecificError)

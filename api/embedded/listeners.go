@@ -66,7 +66,7 @@ func (s *Server) EstablishConnection(listener string, c net.Conn) error {
 	s.tasks.running.Add(1)
 	defer s.tasks.running.Add(-1)
 	defer c.Close()
-	if !s.plugin.isOpen.Load() && s.node.wanted.Err() == nil {
+	if !s.plugin.isOpen.Load() {
 		if err := cmp.Or(s.addOptionHooks(), s.hooks.findRefusal()); err != nil {
 			return err
 		}

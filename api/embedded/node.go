@@ -125,7 +125,7 @@ func (n *node) explainEnd() error {
 
 // start starts the node once. The Init of a hook in Options.Hooks may call it, so it must not wait for those hooks then.
 func (s *Server) start() error {
-	if !s.isAddingHooks.Load() && s.node.wanted.Err() == nil {
+	if !s.isAddingHooks.Load() {
 		if err := s.addOptionHooks(); err != nil {
 			return err
 		}

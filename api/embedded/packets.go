@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"reflect"
 	"slices"
-	"time"
 
 	mqtt "github.com/mochi-mqtt/server/v2"
 	"github.com/mochi-mqtt/server/v2/packets"
@@ -88,11 +87,9 @@ func (p *plugin) OnWillSent(c *hook.Client, will *message.Message) {
 	if c.HasUsername {
 		cl.Properties.Username = []byte(c.Username)
 	}
-	pk := packets.Packet{
-		FixedHeader: packets.FixedHeader{Type: packets.Publish, Qos: will.QoS, Retain: will.Retain},
-		TopicName:   will.Topic, Payload: slices.Clone(will.Payload), Origin: cl.ID, Created: time.Now().Unix(),
-	}
-	convertProperties(&pk.Properties, will.Properties)
+	var pk packets.Packet
+	m := hook.Publish{Client: *c, Topic: will.Topic, QoS: will.QoS, Retain: will.Retain, Properties: will.Properties}
+	convertPublish(&pk, &m, slices.Clone(will.Payload))
 	cl.Properties.Will = mqtt.Will{TopicName: pk.TopicName, Payload: pk.Payload, Qos: will.QoS, Retain: will.Retain, User: pk.Properties.User}
 	p.notify("OnWillSent", func() { p.hooks.OnWillSent(cl, pk) })
 }

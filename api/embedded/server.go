@@ -75,6 +75,9 @@ func newServer(o *mqtt.Options) *Server {
 	}
 	s.startOnce, s.serve = sync.OnceValue(s.startNode), sync.OnceValue(s.serveClients)
 	s.addOptionHooks = sync.OnceValue(func() error {
+		if s.node.wanted.Err() != nil { // nothing would stop the hooks
+			return ErrClosed
+		}
 		s.isAddingHooks.Store(true)
 		defer s.isAddingHooks.Store(false)
 		return s.AddHooksFromConfig(s.Options.Hooks)
