@@ -20,7 +20,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/plugin/sink"
 )
 
-// This file replaces optional.go and console.go with parts that say what is missing.
+// This file replaces optional.go and console.go with a plugin, sinks and a console whose errors name the build tag.
 
 const (
 	leftOut     = "is not part of this program, because it was built with the tag mqadmin_minimal"

@@ -18,7 +18,7 @@ const (
 	refusalMemory = 15 * time.Minute
 )
 
-// Fault is a mistake in the set-up, and what to do about it.
+// Fault is a mistake in the set-up of single sign-on, with advice for the operator.
 type Fault struct{ Text, Help string }
 
 // Diagnose asks the provider whether it agrees with the settings. redirectURL is empty if this node has no console.

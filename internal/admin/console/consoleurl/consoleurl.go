@@ -1,4 +1,4 @@
-// Package consoleurl has what the HTTP server and the identity provider have to know about the console, which a build may leave out.
+// Package consoleurl has the paths of the web console and the size of its forms, for packages that a build without the console keeps.
 package consoleurl
 
 const (
