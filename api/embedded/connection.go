@@ -53,7 +53,11 @@ func findConnection(c *hook.Client) *connection { return c.Connection.Transport.
 
 func (c *connection) disconnect(code packets.Code) {
 	c.requested.CompareAndSwap(nil, &code)
-	c.transport.Disconnect(packet.Reason(code.Code), code.Reason)
+	if c.reports.holdsAck.Load() { // mochi acknowledges a message before OnPublished
+		c.transport.DisconnectAfterAcks(packet.Reason(code.Code), code.Reason)
+	} else {
+		c.transport.Disconnect(packet.Reason(code.Code), code.Reason)
+	}
 }
 
 func (p *plugin) InterceptConnect(r *hook.Register) hook.Result {

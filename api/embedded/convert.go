@@ -134,16 +134,19 @@ func readSubscription(s packets.Subscription) message.Subscription {
 }
 
 func convertSubscribe(s *hook.Subscribe) packets.Packet {
-	pk := packets.Packet{FixedHeader: packets.FixedHeader{Type: packets.Subscribe, Qos: 1}, ProtocolVersion: s.Client.Version}
+	pk := packets.Packet{FixedHeader: packets.FixedHeader{Type: packets.Subscribe, Qos: 1}, ProtocolVersion: s.Client.Version, PacketID: s.PacketID}
 	pk.Properties.User = convertUser(s.User)
 	for _, sub := range s.Subscriptions {
 		pk.Filters = append(pk.Filters, convertSubscription(sub))
+	}
+	if len(pk.Filters) > 0 && pk.Filters[0].Identifier > 0 { // all filters of a packet have the same one
+		pk.Properties.SubscriptionIdentifier = []int{pk.Filters[0].Identifier}
 	}
 	return pk
 }
 
 func convertUnsubscribe(u *hook.Unsubscribe) packets.Packet {
-	pk := packets.Packet{FixedHeader: packets.FixedHeader{Type: packets.Unsubscribe, Qos: 1}, ProtocolVersion: u.Client.Version}
+	pk := packets.Packet{FixedHeader: packets.FixedHeader{Type: packets.Unsubscribe, Qos: 1}, ProtocolVersion: u.Client.Version, PacketID: u.PacketID}
 	pk.Properties.User = convertUser(u.User)
 	for _, filter := range u.Filters {
 		pk.Filters = append(pk.Filters, packets.Subscription{Filter: filter})

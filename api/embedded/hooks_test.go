@@ -102,7 +102,7 @@ func TestRepeatedQoS2ReachesTheHooksAgainOnlyAfterACrash(t *testing.T) {
 			expect(t, p, fmt.Sprint("PUBREC ", i+1))
 		}
 	}
-	all := []string{"a/change", "a/ignore", "a/reject"}
+	all := []string{"a/change", "a/ignore"}
 	send(false, all...)
 	send(true, all...)
 	p = join(t, n.Address, durable("pub"))
@@ -113,7 +113,7 @@ func TestRepeatedQoS2ReachesTheHooksAgainOnlyAfterACrash(t *testing.T) {
 	p = join(t, n.Address, durable("pub"))
 	send(true, "a/change")
 	want := []string{ // the node cannot know whether the crash has come before the hook
-		"OnPublish a/change", "OnPublish a/change", "OnPublish a/ignore", "OnPublish a/reject",
+		"OnPublish a/change", "OnPublish a/change", "OnPublish a/ignore",
 		"OnPublished a/changed", "OnPublished a/changed", "OnPublished a/ignore",
 	}
 	if diff := cmp.Diff(want, slices.Sorted(slices.Values(calls.list("")))); diff != "" {

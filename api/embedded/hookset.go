@@ -80,8 +80,7 @@ func (s *hookSet) add(h mqtt.Hook, config any) (err error) {
 func nameUnsupported(method byte) string {
 	return [mqtt.StoredSysInfo + 1]string{
 		mqtt.OnSysInfoTick: "OnSysInfoTick", mqtt.OnAuthPacket: "OnAuthPacket",
-		mqtt.OnPacketEncode: "OnPacketEncode",
-		mqtt.OnPacketSent:   "OnPacketSent", mqtt.OnPacketProcessed: "OnPacketProcessed",
+		mqtt.OnPacketEncode: "OnPacketEncode", mqtt.OnPacketProcessed: "OnPacketProcessed",
 		mqtt.OnSelectSubscribers: "OnSelectSubscribers", mqtt.OnPublishDropped: "OnPublishDropped",
 		mqtt.OnRetainMessage: "OnRetainMessage", mqtt.OnRetainPublished: "OnRetainPublished", mqtt.OnRetainedExpired: "OnRetainedExpired",
 		mqtt.OnQosPublish: "OnQosPublish", mqtt.OnQosDropped: "OnQosDropped",

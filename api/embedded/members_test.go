@@ -23,7 +23,7 @@ func listAnswers() map[reflect.Type]answers {
 	return map[reflect.Type]answers{
 		reflect.TypeFor[mqtt.Hook](): {
 			asInMochi: "ID Provides Init Stop SetOpts OnStarted OnStopped OnConnectAuthenticate OnSessionEstablish OnSessionEstablished OnDisconnect " +
-				"OnPacketRead OnSubscribed OnUnsubscribe OnQosComplete",
+				"OnPacketRead OnPacketSent OnSubscribed OnUnsubscribe OnQosComplete",
 			differ: "OnConnect OnACLCheck OnSubscribe OnUnsubscribed OnPublish OnPublished OnWillSent OnClientExpired " + refusedMethods,
 		},
 		reflect.TypeFor[mqtt.Options](): {
@@ -51,7 +51,7 @@ func listAnswers() map[reflect.Type]answers {
 }
 
 const (
-	refusedMethods = "OnSysInfoTick OnAuthPacket OnPacketEncode OnPacketSent OnPacketProcessed OnSelectSubscribers OnPublishDropped OnRetainMessage " +
+	refusedMethods = "OnSysInfoTick OnAuthPacket OnPacketEncode OnPacketProcessed OnSelectSubscribers OnPublishDropped OnRetainMessage " +
 		"OnRetainPublished OnQosPublish OnQosDropped OnPacketIDExhausted OnWill OnRetainedExpired " +
 		"StoredClients StoredSubscriptions StoredInflightMessages StoredRetainedMessages StoredSysInfo"
 	refusedCapabilities = "SharedSubAvailable MaximumQos RetainAvailable WildcardSubAvailable SubIDAvailable"

@@ -73,7 +73,7 @@ func (h *recorder) OnACLCheck(cl *mqtt.Client, topic string, write bool) bool {
 }
 
 func (h *recorder) OnSubscribe(cl *mqtt.Client, pk packets.Packet) packets.Packet {
-	h.add(cl.ID, "OnSubscribe", pk.Filters[0].Filter)
+	h.add(cl.ID, "OnSubscribe", pk.Filters[0].Filter, pk.PacketID)
 	if pk.Filters[0].Filter == "old/#" {
 		pk.Filters[0].Filter = "a/#"
 	}
@@ -90,7 +90,7 @@ func (h *recorder) OnUnsubscribe(cl *mqtt.Client, pk packets.Packet) packets.Pac
 }
 
 func (h *recorder) OnUnsubscribed(cl *mqtt.Client, pk packets.Packet) {
-	h.add(cl.ID, "OnUnsubscribed", len(pk.Filters), cl.State.Subscriptions.Len())
+	h.add(cl.ID, "OnUnsubscribed", pk.PacketID, len(pk.Filters), cl.State.Subscriptions.Len())
 }
 
 func (h *recorder) OnPublish(cl *mqtt.Client, pk packets.Packet) (packets.Packet, error) {
@@ -215,6 +215,9 @@ func listEqualScenarios() []scenario {
 			r.exchange(pub("a/1", 0, 0), pub("a/locked", 0, 0), pub("a/secret", 1, 1), pub("a/change", 1, 2), pub("a/ignore", 1, 3), pub("a/reject", 0, 0),
 				pub("a/ignore", 2, 4), &packet.Ack{Kind: packet.TypePubrel, PacketID: 4}, pub("a/2", 2, 5), &packet.Ack{Kind: packet.TypePubrel, PacketID: 5})
 		}},
+		{name: "rejected message of MQTT 3", run: func(r *trial) {
+			r.exchange(pub("a/reject", 1, 1), pub("a/reject", 2, 2), pub("a/1", 2, 2))
+		}, versions: []byte{packet.V311}},
 		{name: "forbidden message", run: func(r *trial) { r.exchange(pub("a/locked", 1, 1)) }, versions: v5},
 		{name: "properties and codes", run: func(r *trial) {
 			p := pub("a/1", 0, 0)
@@ -235,6 +238,8 @@ func listEqualScenarios() []scenario {
 			r.note(until(c, "closed")...)
 			r.noteCalls("c")
 		}, versions: v5},
+		{name: "DisconnectClient in OnPublished", run: disconnectInOnPublished, versions: v5},
+		{name: "OnPacketSent", run: followSentPackets},
 		{name: "resumed session", run: func(r *trial) {
 			c := join(r, r.address, durable("c"))
 			must(r, errors.Join(c.Subscribe("a/#", 1), c.Send(&packet.Disconnect{})))
@@ -254,8 +259,49 @@ func listEqualScenarios() []scenario {
 	}
 }
 
+// disconnectInOnPublished has a message that is complete at once, and one that waits for the disk.
+func disconnectInOnPublished(r *trial) {
+	must(r, r.AddHook(&funcs{published: func(cl *mqtt.Client, _ packets.Packet) { _ = r.DisconnectClient(cl, packets.ErrAdministrativeAction) }}, nil))
+	must(r, join(r, r.address, durable("sub")).Subscribe("stored", 1))
+	for _, p := range []*packet.Publish{pub("a", 1, 1), pub("a", 2, 1), pub("stored", 1, 1), pub("stored", 2, 1)} {
+		c := join(r, r.address, hello(r.version, fmt.Sprint(p.Topic, p.QoS)))
+		must(r, c.Send(p))
+		r.note(until(c, "closed")...)
+		c.Close()
+	}
+}
+
+// sentRecorder records OnPacketSent.
+type sentRecorder struct {
+	mqtt.HookBase
+	journal
+}
+
+func (*sentRecorder) Provides(method byte) bool { return method == mqtt.OnPacketSent }
+
+func (h *sentRecorder) OnPacketSent(cl *mqtt.Client, pk packets.Packet, _ []byte) {
+	h.add(cl.ID, packets.PacketNames[pk.FixedHeader.Type], pk.TopicName, len(pk.Payload), pk.ReasonCodes)
+}
+
+func followSentPackets(r *trial) {
+	sent := new(sentRecorder)
+	must(r, r.AddHook(sent, nil))
+	c := join(r, r.address, hello(r.version, "c"))
+	must(r, c.Subscribe("a/#", 0))
+	for _, size := range []int{1, 1 << 20, 2} { // the broker writes a large payload in parts
+		must(r, r.Publish("a/1", make([]byte, size), false, 0))
+		next(c)
+		sent.await(r, fmt.Sprint("c Publish a/1 ", size, " "))
+	}
+	must(r, c.Send(&packet.Unsubscribe{PacketID: 2, Filters: []string{"a/#"}}))
+	sent.await(r, "c Unsuback")
+	r.note(sent.list("c Connack")...)
+	r.note(sent.list("c Suback")...)
+	r.note(sent.list("c Publish")...)
+}
+
 func listDifferentScenarios() []scenario {
-	v3, v5 := []byte{packet.V311}, []byte{packet.V5}
+	v5 := []byte{packet.V5}
 	repeated := pub("a/1", 2, 1)
 	repeated.Dup = true
 	return []scenario{
@@ -271,10 +317,6 @@ func listDifferentScenarios() []scenario {
 		{
 			name: "rejected message", run: func(r *trial) { r.exchange(pub("a/reject", 1, 1)) }, versions: v5,
 			difference: "`OnPublish` returns `ErrRejectPacket`", onlyOurs: []string{"PUBACK 1 0x83"},
-		},
-		{
-			name: "rejected message of MQTT 3", run: func(r *trial) { r.exchange(pub("a/reject", 1, 1)) }, versions: v3,
-			difference: "`OnPublish` returns `ErrRejectPacket`", onlyOurs: []string{"PUBACK 1"},
 		},
 		{
 			name: "repeated QoS 2", run: func(r *trial) { r.exchange(pub("a/1", 2, 1), repeated) }, versions: v5,

@@ -21,42 +21,48 @@ type codec struct {
 	encode func(*packets.Packet, *bytes.Buffer) error
 }
 
-// findCodec returns the zero value for a type that clients do not send.
 func findCodec(packetType byte) codec {
 	type pk = packets.Packet
 	return [16]codec{
 		packets.Connect:     {(*pk).ConnectDecode, (*pk).ConnectEncode},
+		packets.Connack:     {(*pk).ConnackDecode, (*pk).ConnackEncode},
 		packets.Publish:     {(*pk).PublishDecode, (*pk).PublishEncode},
 		packets.Puback:      {(*pk).PubackDecode, (*pk).PubackEncode},
 		packets.Pubrec:      {(*pk).PubrecDecode, (*pk).PubrecEncode},
 		packets.Pubrel:      {(*pk).PubrelDecode, (*pk).PubrelEncode},
 		packets.Pubcomp:     {(*pk).PubcompDecode, (*pk).PubcompEncode},
 		packets.Subscribe:   {(*pk).SubscribeDecode, (*pk).SubscribeEncode},
+		packets.Suback:      {(*pk).SubackDecode, (*pk).SubackEncode},
 		packets.Unsubscribe: {(*pk).UnsubscribeDecode, (*pk).UnsubscribeEncode},
+		packets.Unsuback:    {(*pk).UnsubackDecode, (*pk).UnsubackEncode},
 		packets.Pingreq:     {(*pk).PingreqDecode, (*pk).PingreqEncode},
+		packets.Pingresp:    {(*pk).PingrespDecode, (*pk).PingrespEncode},
 		packets.Disconnect:  {(*pk).DisconnectDecode, (*pk).DisconnectEncode},
 		packets.Auth:        {(*pk).AuthDecode, (*pk).AuthEncode},
 	}[packetType&0xf]
 }
 
-// decodePacket reads a packet that the broker has found to be valid. The result shares no memory with it.
-func decodePacket(version byte, encoded []byte) (pk packets.Packet, err error) {
+// decodePacket reads the first of some packets that the broker has found to be valid. The result shares no memory with them.
+func decodePacket(version byte, encoded []byte) (pk packets.Packet, size int, err error) {
 	pk.ProtocolVersion = version
 	if err := pk.FixedHeader.Decode(encoded[0]); err != nil {
-		return pk, err
+		return pk, 0, err
 	}
-	if pk.FixedHeader.Remaining, _, err = packets.DecodeLength(bytes.NewReader(encoded[1:])); err != nil {
-		return pk, err
+	remaining, lengthSize, err := packets.DecodeLength(bytes.NewReader(encoded[1:]))
+	if err != nil {
+		return pk, 0, err
 	}
-	return pk, findCodec(pk.FixedHeader.Type).decode(&pk, slices.Clone(encoded[len(encoded)-pk.FixedHeader.Remaining:]))
+	pk.FixedHeader.Remaining, size = remaining, 1+lengthSize+remaining
+	err = findCodec(pk.FixedHeader.Type).decode(&pk, slices.Clone(encoded[size-remaining:size]))
+	return pk, size, err
 }
 
 func (p *plugin) ReadPacket(t *hook.Transport, version byte, encoded []byte) ([]byte, hook.Result) {
-	original, err := decodePacket(version, encoded)
+	original, _, err := decodePacket(version, encoded)
 	if err != nil {
 		return nil, hook.Deny(packet.MalformedPacket, "").Because("mochi cannot decode the packet for OnPacketRead: " + err.Error())
 	}
-	pk, _ := decodePacket(version, encoded) // hooks change slices in place
+	pk, _, _ := decodePacket(version, encoded) // hooks change slices in place
 	if pk, err = p.hooks.OnPacketRead(p.ensureConnection(t).client, pk); err != nil {
 		return nil, refuseWith("OnPacketRead", err)
 	}
@@ -72,6 +78,19 @@ func (p *plugin) ReadPacket(t *hook.Transport, version byte, encoded []byte) ([]
 		return nil, hook.Deny(packet.UnspecifiedError, "").Because("OnPacketRead has made a packet invalid: " + err.Error())
 	}
 	return replacement.Bytes(), hook.Pass()
+}
+
+func (p *plugin) OnOutput(t *hook.Transport, version byte, encoded []byte) {
+	c, _ := t.State.(*connection) // nil if the broker has refused the client before any hook
+	for c != nil && len(encoded) > 0 {
+		pk, size, err := decodePacket(version, encoded)
+		if err != nil {
+			p.s.Log.Error("mochi cannot decode a packet for OnPacketSent", "type", packets.PacketNames[pk.FixedHeader.Type], "error", err)
+			return
+		}
+		p.hooks.OnPacketSent(c.client, pk, slices.Clone(encoded[:size]))
+		encoded = encoded[size:]
+	}
 }
 
 func (p *plugin) OnExchangeEnd(c *hook.Client, ack *packet.Ack) {

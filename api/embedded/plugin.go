@@ -54,6 +54,7 @@ func (p *plugin) Interests() hook.Interests {
 		ChangesPublishes: p.hooks.has(mqtt.OnPublish) || p.maxExpiry > 0,
 		TracksPublishes:  p.hooks.has(mqtt.OnPublished) || p.hooks.has(mqtt.OnQosComplete),
 		ReadsPackets:     p.hooks.has(mqtt.OnPacketRead),
+		ReadsOutput:      p.hooks.has(mqtt.OnPacketSent),
 		TracksExchanges:  p.hooks.has(mqtt.OnQosComplete),
 		TracksWills:      p.hooks.has(mqtt.OnWillSent),
 	}

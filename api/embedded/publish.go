@@ -40,7 +40,7 @@ func judgePublishError(err error, qos byte) hook.Result {
 	}
 	res := refuseWith("OnPublish", err)
 	res.V3 = hook.ChooseV3Refusal(qos)
-	if errors.Is(err, packets.ErrRejectPacket) { // the client would repeat the message forever
+	if errors.Is(err, packets.ErrRejectPacket) { // as in mochi; after a disconnect the client would repeat the message at once
 		res.V3 = hook.RefuseQuietly
 	}
 	return res

@@ -2,6 +2,7 @@ package embedded
 
 import (
 	"sync"
+	"sync/atomic"
 
 	mqtt "github.com/mochi-mqtt/server/v2"
 	"github.com/mochi-mqtt/server/v2/packets"
@@ -44,6 +45,8 @@ func (r *receipt) size() int { return receiptOverhead + len(r.packet.Payload) }
 type reportQueue struct {
 	plugin *plugin
 	client *mqtt.Client
+	// holdsAck says that an acknowledgement waits for the hook that is running.
+	holdsAck atomic.Bool
 
 	mu       sync.Mutex // guards the fields below
 	progress sync.Cond  // signals that a receipt was removed, or that isReporting was cleared
@@ -138,6 +141,8 @@ func (q *reportQueue) report() {
 func (q *reportQueue) callHooks(r *receipt) {
 	s, hooks := q.plugin.s, q.plugin.hooks
 	if r.ack != nil {
+		q.holdsAck.Store(true)
+		defer q.holdsAck.Store(false)
 		defer r.ack.Release()
 		if r.packet.FixedHeader.Qos == 1 && hooks.has(mqtt.OnQosComplete) {
 			puback := packets.Packet{FixedHeader: packets.FixedHeader{Type: packets.Puback}, PacketID: r.packet.PacketID, Created: r.packet.Created}

@@ -339,6 +339,8 @@ type Subscribe struct {
 	Subscriptions []message.Subscription
 	// User are the user properties of the packet.
 	User []message.UserProperty
+	// PacketID is 0 if existing subscriptions are authorized again.
+	PacketID uint16
 	// Reasons has the reason code of each subscription for SUBACK, 0x80 or above
 	// for a refusal. It is nil if all are granted.
 	Reasons []packet.Reason
@@ -368,9 +370,10 @@ type TopicModifier struct {
 // Unsubscribe is an UNSUBSCRIBE. The chain replaces Filters if a plugin changes
 // them.
 type Unsubscribe struct {
-	Client  Client
-	Filters []string
-	User    []message.UserProperty
+	Client   Client
+	Filters  []string
+	User     []message.UserProperty
+	PacketID uint16
 }
 
 // Deliver is a message before it is sent to a client.

@@ -43,7 +43,8 @@ type TopicInterceptor interface {
 	MayAccess(c *Client, topic string, isWrite bool) bool
 	// ChangeSubscribe returns a replacement for each filter of a SUBSCRIBE that is not authorized yet, or nil.
 	ChangeSubscribe(s *Subscribe) []message.Subscription
-	// OnSubscribed is called before SUBACK, with its reason codes. Subscriptions that other plugins have added have none.
+	// OnSubscribed is called before SUBACK, with its reason codes, of which it may replace one failure with another. Subscriptions
+	// that other plugins have added have none.
 	OnSubscribed(s *Subscribe, reasons []packet.Reason)
 	// ChangeUnsubscribe returns other filters for an UNSUBSCRIBE, or nil.
 	ChangeUnsubscribe(u *Unsubscribe) []string
@@ -66,6 +67,8 @@ type PacketInterceptor interface {
 	// ReadPacket gets the bytes of each valid packet before it is handled, and returns nil or the bytes of a replacement. With
 	// Refuse, the connection ends.
 	ReadPacket(t *Transport, version byte, encoded []byte) ([]byte, Result)
+	// OnOutput gets the bytes of whole packets that were sent. It must not keep them.
+	OnOutput(t *Transport, version byte, encoded []byte)
 	// OnExchangeEnd is called for a PUBACK, PUBREL or PUBCOMP of the client that has ended an exchange.
 	OnExchangeEnd(c *Client, ack *packet.Ack)
 	// OnWillSent is called on the node that has published a will. c has no connection.
@@ -101,6 +104,7 @@ type Interests struct {
 	ChangesPublishes bool
 	TracksPublishes  bool
 	ReadsPackets     bool
+	ReadsOutput      bool
 	TracksExchanges  bool
 	TracksWills      bool
 }
@@ -114,8 +118,12 @@ type Transport struct {
 	IsAdopted bool
 	// Disconnect ends the connection, and does not wait. It is set before CONNECT is read, and is nil if Conn is nil.
 	Disconnect func(reason packet.Reason, text string)
+	// DisconnectAfterAcks is Disconnect after the acknowledgements that the client is owed, or after a second.
+	DisconnectAfterAcks func(reason packet.Reason, text string)
 	// IsEnding reports whether the end of the connection has begun. It is nil if Conn is nil.
 	IsEnding func() bool
+	// Output belongs to the writer of the connection, and has the argument of the next OnOutput.
+	Output []byte
 	// State belongs to the Interceptor.
 	State any
 }

@@ -24,6 +24,11 @@ func (c *Chain) ReadPacket(t *Transport, version byte, encoded []byte) (replacem
 	return replacement, res
 }
 
+// OnOutput notifies the Interceptor.
+func (c *Chain) OnOutput(t *Transport, version byte, encoded []byte) {
+	c.askInterceptor(PointOnDeliver, func(i Interceptor) Result { i.OnOutput(t, version, encoded); return Pass() })
+}
+
 // OnExchangeEnd notifies the Interceptor.
 func (c *Chain) OnExchangeEnd(client *Client, ack *packet.Ack) {
 	c.askInterceptor(PointOnDeliver, func(i Interceptor) Result { i.OnExchangeEnd(client, ack); return Pass() })

@@ -16,7 +16,7 @@ type V3Refusal uint8
 const (
 	// RefuseByVersion follows the protocol version and disconnect_on_unauthorized_publish_v3.
 	RefuseByVersion V3Refusal = iota
-	// RefuseQuietly acknowledges the message and keeps the connection.
+	// RefuseQuietly keeps the connection, and sends no acknowledgement.
 	RefuseQuietly
 	// RefuseByClosing closes the connection without an acknowledgement.
 	RefuseByClosing

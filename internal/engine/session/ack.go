@@ -148,8 +148,7 @@ func (n *ackCount) add(kind packet.Type) {
 // complete sets the reason code and lets the acknowledgement be written.
 func (s *ackSlot) complete(r packet.Reason, text string) { s.setResult(r, text, false, wake.Waker{}) }
 
-// skip removes the acknowledgement. The connection must end, so that the client repeats its packet
-// on the next one.
+// skip removes the acknowledgement. The client repeats its packet only on its next connection.
 func (s *ackSlot) skip() { s.setResult(packet.Success, "", true, wake.Waker{}) }
 
 // setResult completes the slot. It ignores a nil slot, which belongs to a PUBLISH of QoS 0. by belongs

@@ -132,6 +132,7 @@ func newConn(m *Manager, nc net.Conn, l *ListenerInfo, onClosed func()) *conn {
 	c.out.space.L = &c.out.mu
 	if c.isIntercepted() {
 		l.Transport.Disconnect, l.Transport.IsEnding = c.disconnectForProgram, c.closed.Load
+		l.Transport.DisconnectAfterAcks = c.disconnectAfterAcks
 	}
 	return c
 }

@@ -32,8 +32,7 @@ type finishing struct {
 
 // advanceFinish takes the next step, and reports whether the connection can be closed.
 func (c *conn) advanceFinish(f *finishing) bool {
-	intake := c.intake.Load()
-	isClosed := intake == intakeIgnoring || intake == intakeClosing && !c.busy.Load()
+	isClosed := c.isIntakeClosed()
 	c.out.mu.Lock()
 	att, isConnecting := c.out.attachment, c.out.connackDue
 	c.out.mu.Unlock()
@@ -52,6 +51,12 @@ func (c *conn) advanceFinish(f *finishing) bool {
 	c.intake.CompareAndSwap(intakeOpen, intakeClosing)
 	// Even a durable publisher gets all the time: some libraries publish a message again if they reconnect before its PUBCOMP.
 	return isClosed && open.Inbound == 0 && !c.out.owesAcks()
+}
+
+// isIntakeClosed reports whether the reader has handled the last PUBLISH that gets an answer.
+func (c *conn) isIntakeClosed() bool {
+	intake := c.intake.Load()
+	return intake == intakeIgnoring || intake == intakeClosing && !c.busy.Load()
 }
 
 // owesAcks reports whether a packet of the client is still being processed.

@@ -1,8 +1,12 @@
 package session
 
 import (
+	"context"
 	"fmt"
+	"slices"
+	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
@@ -16,6 +20,41 @@ func (c *conn) isIntercepted() bool { return c.listener.Transport != nil }
 // disconnectForProgram implements hook.Transport.Disconnect.
 func (c *conn) disconnectForProgram(reason packet.Reason, text string) {
 	c.terminate(closeReason{code: reason, text: text, notify: true})
+}
+
+// disconnectAfterAcks implements hook.Transport.DisconnectAfterAcks.
+func (c *conn) disconnectAfterAcks(reason packet.Reason, text string) {
+	c.intake.CompareAndSwap(intakeOpen, intakeClosing)
+	go func() {
+		ctx, cancel := context.WithTimeout(c.ctx, refusalGrace)
+		defer cancel()
+		cadence.Await(ctx, time.Millisecond, func() bool { return c.isIntakeClosed() && !c.out.owesAcks() })
+		c.disconnectForProgram(reason, text)
+	}()
+}
+
+func (c *conn) showsOutput() bool {
+	return c.isIntercepted() && c.listener.Chain.Interests().ReadsOutput
+}
+
+// keepOutput keeps the packets of the next write for showOutput, with the payload that later writes will send.
+func (c *conn) keepOutput(data []byte) {
+	if len(data) == 0 { // no write follows
+		return
+	}
+	if c.out.payload != nil {
+		data = slices.Concat(data, *c.out.payload)
+	}
+	c.listener.Transport.Output = data
+}
+
+// showOutput passes the packets of keepOutput to the Interceptor, unless their write has failed.
+func (c *conn) showOutput(err error) {
+	t := c.listener.Transport
+	if len(t.Output) > 0 && err == nil {
+		c.listener.Chain.OnOutput(t, c.version, t.Output)
+	}
+	t.Output = nil
 }
 
 func (c *conn) reportEndToProgram(e *closeReason) {

@@ -119,7 +119,11 @@ var scratchPool = sync.Pool{New: func() any { return &scratch{outs: make([]queue
 // AppendData implements netio.Source. A panic ends the connection at once.
 func (c *conn) AppendData(b []byte, mayWait bool) (data []byte, next netio.Next) {
 	next = netio.End
+	isShown := mayWait && c.out.payload == nil && c.showsOutput()
 	c.m.runGuarded(c, func() { data, next = c.appendOutput(b, mayWait) })
+	if isShown {
+		c.keepOutput(data)
+	}
 	return data, next
 }
 
@@ -127,6 +131,9 @@ func (c *conn) AppendData(b []byte, mayWait bool) (data []byte, next netio.Next)
 func (c *conn) OnWritten(n int, err error) {
 	c.m.count.bytesSent.Add(n)
 	c.bytesSent.Add(uint64(n))
+	if c.isIntercepted() {
+		c.showOutput(err)
+	}
 	if err != nil {
 		c.terminate(closeReason{code: packet.UnspecifiedError, cause: connectionLost})
 	}
@@ -200,7 +207,7 @@ func (c *conn) hasToWaitForOutput() bool {
 	o := &c.out
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.closeReason != nil || o.attachment != nil && c.listener.Chain.MayWait(hook.PointOnDeliver)
+	return o.closeReason != nil || c.showsOutput() || o.attachment != nil && c.listener.Chain.MayWait(hook.PointOnDeliver)
 }
 
 // gatherAnswers moves the waiting answers and the completed acknowledgements to s.buf.

@@ -163,7 +163,8 @@ func (c *conn) refusePublish(slot *ackSlot, res hook.Result) bool {
 		return c.refuse(res)
 	}
 	if c.version != packet.V5 && res.V3 == hook.RefuseQuietly {
-		c.rememberUnrouted(slot)
+		slot.skip()
+		return true
 	}
 	if slot != nil { // [MQTT-3.4.2-1] [MQTT-3.5.2-1]
 		slot.complete(c.refusalReason(packet.ServerReason(slot.kind, res.Reason, packet.NotAuthorized)), cmp.Or(res.Text, refusedByPlugin))

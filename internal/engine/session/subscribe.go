@@ -32,7 +32,7 @@ func (c *conn) processSubscribes(batch []packet.Packet) {
 		for n, sub := range p.Subscriptions {
 			p.Subscriptions[n] = hook.ExpandQueue(sub)
 		}
-		hooks[i] = &hook.Subscribe{Client: c.client, Subscriptions: p.Subscriptions, User: p.User}
+		hooks[i] = &hook.Subscribe{Client: c.client, Subscriptions: p.Subscriptions, User: p.User, PacketID: p.PacketID}
 		answer := &packet.Suback{PacketID: p.PacketID, Reasons: make([]packet.Reason, len(p.Subscriptions))}
 		filters, answer.ReasonString = c.authorizeSubscribe(filters, hooks[i])
 		answers[i] = answer
@@ -161,7 +161,7 @@ func (c *conn) processUnsubscribe(p *packet.Unsubscribe) {
 	if c.retainedTasks != nil {
 		c.retainedTasks.late.Wait()
 	}
-	h := &hook.Unsubscribe{Client: c.client, Filters: c.expandUnsubscribed(p.Filters), User: p.User}
+	h := &hook.Unsubscribe{Client: c.client, Filters: c.expandUnsubscribed(p.Filters), User: p.User, PacketID: p.PacketID}
 	c.listener.Chain.OnUnsubscribe(c.ctx, h)
 	existed, err := c.removeSubscriptions(h.Filters)
 	if c.ctx.Err() != nil {
