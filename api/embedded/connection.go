@@ -31,17 +31,22 @@ const (
 
 // connection is the Transport.State of a client.
 type connection struct {
+	plugin    *plugin
 	client    *mqtt.Client
 	transport *hook.Transport
 	connect   *packets.Packet // nil from OnSessionEstablished on
 	stage     stage
-	// applied has the fields of the client that the broker has taken over. It is empty from OnSessionEstablished on.
-	applied clientSettings
+	// applied has the fields of the client that the broker has taken over.
+	applied       clientSettings
+	isChangedLate atomic.Bool
+	// isStoppedByBroker says that Client.Stop was not called by the program first.
+	isStoppedByBroker atomic.Bool
 	// former is the previous connection with this client id, while its end may not be reported yet.
 	former *connection
 	// isReplacedByClean says that a connection with a clean start has taken over, and reported is closed after OnDisconnect.
 	isReplacedByClean atomic.Bool
 	reported          latch.Latch
+	endError          error // for OnDisconnect and EstablishConnection
 	// requested is the argument of DisconnectClient, if that was called.
 	requested atomic.Pointer[packets.Code]
 	// payloadCopy is the payload that OnPublish has received for the current message.
@@ -103,8 +108,12 @@ func (p *plugin) ensureConnection(t *hook.Transport) *connection {
 	if c, ok := t.State.(*connection); ok {
 		return c
 	}
-	c := &connection{client: p.factory.NewClient(t.Conn, t.Listener, "", false), transport: t}
-	c.reports.init(p, c.client)
+	c, nc := &connection{plugin: p, transport: t}, t.Conn
+	if accepted, ok := nc.(*acceptedConn); ok {
+		accepted.state, nc = c, accepted.Conn
+	}
+	c.client = p.factory.NewClient(nc, t.Listener, "", false)
+	c.reports.init(c)
 	t.State = c
 	if t.Conn != nil {
 		p.connections.Store(c.client, c)
@@ -118,7 +127,7 @@ func (c *connection) parseConnect(r *hook.Register) {
 	if peer := r.Client.Connection.Peer; peer.IsValid() { // it may come from the PROXY protocol
 		c.client.Net.Remote = peer.String()
 	}
-	c.applied = readSettings(c.client)
+	c.applied = c.readSettings()
 }
 
 func (p *plugin) ConfirmConnect(r *hook.Register) hook.Result {
@@ -132,8 +141,7 @@ func (p *plugin) ConfirmConnect(r *hook.Register) hook.Result {
 	if c.transport.Conn == nil {
 		return hook.Pass()
 	}
-	if p.admitted.Add(1) > p.s.Options.Capabilities.MaximumClients {
-		p.admitted.Add(-1)
+	if !p.s.admitClient() {
 		return hook.Deny(packet.ServerBusy, "").Because("the node has reached Capabilities.MaximumClients")
 	}
 	c.stage = admitted
@@ -182,15 +190,10 @@ func (c *connection) awaitFormer() {
 func (p *plugin) OnRegister(r *hook.Register) {
 	c := findConnection(&r.Client)
 	pk := c.connect
-	c.connect, c.applied = nil, clientSettings{}
+	c.connect = nil
 	c.awaitFormer()
-	before := readSettings(c.client)
 	p.hooks.OnSessionEstablished(c.client, *pk)
-	if name := readSettings(c.client).nameChange(before); name != "" {
-		p.s.Log.Error("OnSessionEstablished has changed a field of the client too late; change it in OnSessionEstablish",
-			"field", name, "client", r.Client.ID.String())
-		c.disconnect(packets.ErrImplementationSpecificError)
-	}
+	c.refuseLateChange()
 }
 
 func (p *plugin) OnConnectionEnd(t *hook.Transport, e hook.End) {
@@ -199,16 +202,22 @@ func (p *plugin) OnConnectionEnd(t *hook.Transport, e hook.End) {
 		return
 	}
 	if c.stage >= admitted {
-		p.admitted.Add(-1)
+		p.s.releaseClient()
 	}
+	c.refuseLateChange()
 	if e.By == hook.EndedByBroker && e.Reason == packet.SessionTakenOver {
 		markTakenOver(c.client)
 	}
+	c.isStoppedByBroker.Store(!c.client.Closed())
 	c.client.Stop(c.explainEnd(e)) // it keeps the cause of an earlier call
+	if isNormal := e.By == hook.EndedByClient && e.Reason == packet.NormalDisconnection; !isNormal {
+		c.endError = c.client.StopCause()
+	}
 	if c.stage == established {
 		c.reports.finish(func() { p.reportDisconnect(c, e) })
 	} else {
 		p.connections.Delete(c.client)
+		c.reported.Close()
 	}
 }
 
@@ -221,7 +230,7 @@ func (c *connection) explainEnd(e hook.End) error {
 		return *code
 	}
 	for _, code := range []packets.Code{
-		packets.CodeDisconnect, packets.CodeDisconnectWillMessage, packets.ErrNotAuthorized, packets.ErrServerShuttingDown,
+		packets.CodeDisconnect, packets.CodeDisconnectWillMessage, packets.ErrNotAuthorized, packets.ErrBadUsernameOrPassword, packets.ErrServerShuttingDown,
 		packets.ErrKeepAliveTimeout, packets.ErrSessionTakenOver, packets.ErrAdministrativeAction, packets.ErrUseAnotherServer,
 	} {
 		if code.Code == byte(e.Reason) {
@@ -234,12 +243,8 @@ func (c *connection) explainEnd(e hook.End) error {
 func (p *plugin) reportDisconnect(c *connection, e hook.End) {
 	cl := c.client
 	defer c.reported.Close()
-	defer p.removeClient(cl)
-	err := cl.StopCause()
-	if e.By == hook.EndedByClient && e.Reason == packet.NormalDisconnection {
-		err = nil
-	}
-	p.hooks.OnDisconnect(cl, err, e.EndsSession)
+	defer p.removeClient(c)
+	p.hooks.OnDisconnect(cl, c.endError, e.EndsSession)
 	if !e.EndsSession && !c.isReplacedByClean.Load() {
 		return
 	}
@@ -251,11 +256,11 @@ func (p *plugin) reportDisconnect(c *connection, e hook.End) {
 	p.hooks.OnUnsubscribed(cl, pk)
 }
 
-func (p *plugin) removeClient(cl *mqtt.Client) {
+func (p *plugin) removeClient(c *connection) {
 	p.clientsMu.Lock()
 	defer p.clientsMu.Unlock()
-	p.connections.Delete(cl)
-	if current, _ := p.s.Clients.Get(cl.ID); current == cl {
-		p.s.Clients.Delete(cl.ID)
+	p.connections.Delete(c.client)
+	if current, _ := p.s.Clients.Get(c.applied.ID); current == c.client {
+		p.s.Clients.Delete(c.applied.ID)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -47,6 +48,7 @@ type server interface {
 	InjectPacket(*mqtt.Client, packets.Packet) error
 	Subscribe(string, int, mqtt.InlineSubFn) error
 	Unsubscribe(string, int) error
+	EstablishConnection(string, net.Conn) error
 	DisconnectClient(*mqtt.Client, packets.Code) error
 }
 

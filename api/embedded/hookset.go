@@ -2,11 +2,13 @@ package embedded
 
 import (
 	"fmt"
+	"log/slog"
 	"strings"
 	"sync/atomic"
 
 	mqtt "github.com/mochi-mqtt/server/v2"
 	"github.com/mochi-mqtt/server/v2/hooks/auth"
+	"github.com/mochi-mqtt/server/v2/hooks/debug"
 )
 
 // methodSet has one bit for each of mochi's constants for the methods of a hook.
@@ -41,7 +43,7 @@ func (s *hookSet) findRefusal() error {
 	return nil
 }
 
-func (s *hookSet) add(h mqtt.Hook, config any) (err error) {
+func (s *hookSet) add(h mqtt.Hook, config any, log *slog.Logger) (err error) {
 	defer func() {
 		if err != nil {
 			s.refusal.CompareAndSwap(nil, &err)
@@ -61,7 +63,9 @@ func (s *hookSet) add(h mqtt.Hook, config any) (err error) {
 			unsupported = append(unsupported, name)
 		}
 	}
-	if unsupported != nil {
+	if _, onlyLogs := h.(*debug.Hook); onlyLogs {
+		log.Warn("the debug hook logs less than in mochi, because this broker does not call some of its methods", "methods", strings.Join(unsupported, ", "))
+	} else if unsupported != nil {
 		_ = h.Stop() // the refusal matters more than this error
 		return fmt.Errorf("hook %s provides %s, which this broker does not call; remove the hook, or make its Provides return false for them",
 			h.ID(), strings.Join(unsupported, ", "))
@@ -79,7 +83,7 @@ func (s *hookSet) add(h mqtt.Hook, config any) (err error) {
 // nameUnsupported returns the name of a method that this broker never calls, and "" for any other one.
 func nameUnsupported(method byte) string {
 	return [mqtt.StoredSysInfo + 1]string{
-		mqtt.OnSysInfoTick: "OnSysInfoTick", mqtt.OnAuthPacket: "OnAuthPacket",
+		mqtt.OnAuthPacket:   "OnAuthPacket",
 		mqtt.OnPacketEncode: "OnPacketEncode", mqtt.OnPacketProcessed: "OnPacketProcessed",
 		mqtt.OnSelectSubscribers: "OnSelectSubscribers", mqtt.OnPublishDropped: "OnPublishDropped",
 		mqtt.OnRetainMessage: "OnRetainMessage", mqtt.OnRetainPublished: "OnRetainPublished", mqtt.OnRetainedExpired: "OnRetainedExpired",

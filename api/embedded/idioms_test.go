@@ -47,6 +47,10 @@ func (h *packetHook) OnPacketRead(cl *mqtt.Client, pk packets.Packet) (packets.P
 		pk.Connect.ClientIdentifier = "new"
 	case pk.TopicName == "old":
 		pk.TopicName = "a"
+	case pk.TopicName == "a": // in place, like the filter below
+		pk.Payload[0] = 'y'
+	case len(pk.Filters) > 0:
+		pk.Filters[0].Filter = "a"
 	case pk.TopicName == "forbidden":
 		return pk, packets.ErrRejectPacket
 	}
@@ -67,7 +71,8 @@ func TestHooksFollowPacketsExchangesAndWills(t *testing.T) {
 			h := new(packetHook)
 			address := serve(t, s, allow(), h)
 			sub := join(t, address, hello(version, "sub"))
-			must(t, sub.Subscribe("a", 1))
+			must(t, errors.Join(sub.Subscribe("old", 1), sub.Send(pub("a", 0, 0))))
+			expect(t, sub, "a=y")
 			connect := hello(version, "old")
 			connect.Will = &packet.Will{Topic: "gone", Payload: []byte("bye")}
 			p := join(t, address, connect)

@@ -34,15 +34,20 @@ func (s *Server) InjectPacket(cl *mqtt.Client, pk packets.Packet) error {
 		return s.node.explainEnd()
 	}
 	pk.Origin, pk.Created, pk.ProtocolVersion = cl.ID, time.Now().Unix(), cl.Properties.ProtocolVersion
+	s.injected.Add(1)
+	before := readEnvelope(&pk)
 	var refusal error
 	if err := s.guard("OnPublish", func() { pk, refusal = s.hooks.OnPublish(cl, pk) }); err != nil {
 		return err
 	}
-	switch {
+	before.packetID = pk.PacketID // no acknowledgement needs it
+	switch changed := before.nameChange(&pk); {
 	case errors.Is(refusal, packets.CodeSuccessIgnore):
 		pk.Ignore = true
 	case refusal != nil:
 		return refusal
+	case changed != "":
+		return newChangeError(changed)
 	case !pk.Ignore:
 		if err := s.routePacket(cl.ID, &pk); err != nil {
 			return err

@@ -37,7 +37,7 @@ func (s *Server) AddListener(l listeners.Listener) error {
 	return nil
 }
 
-// AddListenersFromConfig calls AddListener for each element. It supports the types tcp, ws, unix and healthcheck.
+// AddListenersFromConfig calls AddListener for each element. It supports the types tcp, ws, unix, healthcheck and sysinfo.
 func (s *Server) AddListenersFromConfig(configs []listeners.Config) error {
 	for _, c := range configs {
 		var l listeners.Listener
@@ -50,8 +50,10 @@ func (s *Server) AddListenersFromConfig(configs []listeners.Config) error {
 			l = listeners.NewUnixSock(c)
 		case listeners.TypeHealthCheck:
 			l = listeners.NewHTTPHealthCheck(c)
+		case listeners.TypeSysInfo:
+			l = listeners.NewHTTPStats(c, s.Info)
 		default:
-			return fmt.Errorf("listener %s has the type %q; use tcp, ws, unix or healthcheck", c.ID, c.Type)
+			return fmt.Errorf("listener %s has the type %q; use tcp, ws, unix, healthcheck or sysinfo", c.ID, c.Type)
 		}
 		if err := s.AddListener(l); err != nil {
 			return err
@@ -61,7 +63,7 @@ func (s *Server) AddListenersFromConfig(configs []listeners.Config) error {
 }
 
 // EstablishConnection serves MQTT on a connection, closes it, and returns at its end. The hooks get listener as the
-// Net.Listener of the client. The error is nil unless the node has refused the connection before its CONNECT.
+// Net.Listener of the client. The error is that of OnDisconnect, or the reason for which the node has refused the connection.
 func (s *Server) EstablishConnection(listener string, c net.Conn) error {
 	s.tasks.running.Add(1)
 	defer s.tasks.running.Add(-1)
@@ -79,7 +81,40 @@ func (s *Server) EstablishConnection(listener string, c net.Conn) error {
 	if err != nil {
 		return err
 	}
-	return r.broker.Adopt(key, listener, c)
+	accepted := &acceptedConn{Conn: c}
+	if err := r.broker.Adopt(key, listener, accepted); err != nil {
+		return err
+	}
+	return accepted.awaitEnd(s.node.alive)
+}
+
+// acceptedConn connects a call of EstablishConnection with the state of its client. Hooks get the connection inside.
+type acceptedConn struct {
+	net.Conn
+	state *connection // nil if the node has called no hook
+}
+
+// NetConn lets the node find a TLS connection or a socket.
+func (c *acceptedConn) NetConn() net.Conn { return c.Conn }
+
+// CloseWrite lets the client read the last packets, if the connection supports it.
+func (c *acceptedConn) CloseWrite() error {
+	if w, ok := c.Conn.(interface{ CloseWrite() error }); ok {
+		return w.CloseWrite()
+	}
+	return errors.ErrUnsupported
+}
+
+// awaitEnd returns after OnDisconnect, which waits for the client's last messages to be stored.
+func (c *acceptedConn) awaitEnd(ctx context.Context) error {
+	if c.state == nil {
+		return errors.New("the connection ended without an acceptable CONNECT")
+	}
+	select {
+	case <-c.state.reported.Done():
+	case <-ctx.Done():
+	}
+	return c.state.endError
 }
 
 // checkPorts tries the addresses of those listeners of mochi that open their sockets only in Serve, which cannot return an error.
@@ -105,14 +140,19 @@ func checkPorts(list []listeners.Listener) error {
 
 func (s *Server) serveListeners() {
 	for _, l := range s.external.list() {
-		s.tasks.spawn(func() { l.Serve(s.establishQuietly) })
+		establish := s.EstablishConnection
+		switch l.(type) {
+		case *listeners.TCP, *listeners.Websocket, *listeners.UnixSock, *listeners.Net:
+			establish = s.establishQuietly
+		}
+		s.tasks.spawn(func() { l.Serve(establish) })
 	}
 }
 
-// establishQuietly hides the refusals from mochi's listeners, which would log each of them. The node counts them.
+// establishQuietly hides the errors from mochi's listeners, which would only log each of them. The node counts and logs them itself.
 func (s *Server) establishQuietly(listener string, c net.Conn) error {
 	if err := s.EstablishConnection(listener, c); err != nil {
-		s.Log.Debug("a connection was refused", "listener", listener, "error", err)
+		s.Log.Debug("a connection was refused or has failed", "listener", listener, "error", err)
 	}
 	return nil
 }

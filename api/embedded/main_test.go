@@ -11,7 +11,6 @@ import (
 	"testing"
 
 	mqtt "github.com/mochi-mqtt/server/v2"
-	debughook "github.com/mochi-mqtt/server/v2/hooks/debug"
 	"github.com/mochi-mqtt/server/v2/packets"
 
 	"github.com/mqadmin/mqadmin/api/embedded"
@@ -34,7 +33,7 @@ func runRole(role string) {
 				acl:          func(*mqtt.Client, string, bool) bool { return true },
 			}, nil))
 		},
-		"unsupported": func(s *embedded.Server) error { _ = s.AddHook(new(debughook.Hook), nil); return nil },
+		"unsupported": func(s *embedded.Server) error { _ = s.AddHook(new(providesAll), nil); return nil },
 		"option":      func(s *embedded.Server) error { s.Options.Capabilities.MaximumPacketSize = 100; return nil },
 		"late error": func(s *embedded.Server) error {
 			return errors.Join(s.Publish("a", nil, false, 0), errors.New("no database"))
@@ -98,7 +97,7 @@ func TestMainRunsTheHooksOfSetup(t *testing.T) {
 }
 
 func TestMainFailsWithItsSetup(t *testing.T) {
-	for role, want := range map[string]string{"unsupported": "OnPacketSent", "option": "set max_message_size", "late error": "no database"} {
+	for role, want := range map[string]string{"unsupported": "OnPacketEncode", "option": "set max_message_size", "late error": "no database"} {
 		p := startProcess(t, role)
 		if _ = p.Wait(); p.ProcessState.ExitCode() != 1 || !strings.Contains(p.output.String(), want) {
 			t.Errorf("%s: %v\n%s", role, p.ProcessState, &p.output)

@@ -23,7 +23,7 @@ func listAnswers() map[reflect.Type]answers {
 	return map[reflect.Type]answers{
 		reflect.TypeFor[mqtt.Hook](): {
 			asInMochi: "ID Provides Init Stop SetOpts OnStarted OnStopped OnConnectAuthenticate OnSessionEstablish OnSessionEstablished OnDisconnect " +
-				"OnPacketRead OnPacketSent OnSubscribed OnUnsubscribe OnQosComplete",
+				"OnSysInfoTick OnPacketRead OnPacketSent OnSubscribed OnUnsubscribe OnQosComplete",
 			differ: "OnConnect OnACLCheck OnSubscribe OnUnsubscribed OnPublish OnPublished OnWillSent OnClientExpired " + refusedMethods,
 		},
 		reflect.TypeFor[mqtt.Options](): {
@@ -34,6 +34,10 @@ func listAnswers() map[reflect.Type]answers {
 			asInMochi: "MaximumClients MinimumProtocolVersion",
 			differ: "MaximumMessageExpiryInterval MaximumClientWritesPending MaximumSessionExpiryInterval MaximumPacketSize ReceiveMaximum MaximumInflight " +
 				"TopicAliasMaximum Compatibilities " + refusedCapabilities,
+		},
+		reflect.TypeFor[mqtt.Compatibilities](): {
+			asInMochi: "ObscureNotAuthorized AlwaysReturnResponseInfo RestoreSysInfoOnRestart", // the last two need a hook that is refused
+			differ:    "PassiveClientDisconnect NoInheritedPropertiesOnAck",
 		},
 		reflect.TypeFor[mqtt.Client]():           {asInMochi: "ID Properties State Net RWMutex"},
 		reflect.TypeFor[mqtt.ClientConnection](): {asInMochi: "Conn Remote Listener Inline"},
@@ -51,7 +55,7 @@ func listAnswers() map[reflect.Type]answers {
 }
 
 const (
-	refusedMethods = "OnSysInfoTick OnAuthPacket OnPacketEncode OnPacketProcessed OnSelectSubscribers OnPublishDropped OnRetainMessage " +
+	refusedMethods = "OnAuthPacket OnPacketEncode OnPacketProcessed OnSelectSubscribers OnPublishDropped OnRetainMessage " +
 		"OnRetainPublished OnQosPublish OnQosDropped OnPacketIDExhausted OnWill OnRetainedExpired " +
 		"StoredClients StoredSubscriptions StoredInflightMessages StoredRetainedMessages StoredSysInfo"
 	refusedCapabilities = "SharedSubAvailable MaximumQos RetainAvailable WildcardSubAvailable SubIDAvailable"
@@ -101,12 +105,7 @@ func TestRefusalsNameTheirMembers(t *testing.T) {
 	for name := range strings.FieldsSeq(refusedCapabilities) {
 		capabilities.FieldByName(name).SetZero()
 	}
-	names := refusedCapabilities
-	for field, value := range capabilities.FieldByName("Compatibilities").Fields() {
-		value.SetBool(true)
-		names += " " + field.Name
-	}
-	expectNames(t, s.Serve(), names)
+	expectNames(t, s.Serve(), refusedCapabilities)
 	expectNames(t, s.AddHook(new(providesAll), nil), refusedMethods)
 }
 

@@ -143,6 +143,10 @@ func (s *Server) startNode() error {
 	if err := s.hooks.findRefusal(); err != nil {
 		return err
 	}
+	if s.Options.Capabilities.Compatibilities.PassiveClientDisconnect {
+		s.Log.Warn("Compatibilities.PassiveClientDisconnect has no effect: the node closes a connection after DISCONNECT, " +
+			"because its session may continue on another node")
+	}
 	s.plugin.maxExpiry = readMaxExpiry(s.Options.Capabilities)
 	return s.launch()
 }

@@ -22,11 +22,6 @@ func checkCapabilities(c *mqtt.Capabilities) error {
 		{"SubIDAvailable", c.SubIDAvailable == 0},
 		{"MaximumSessionExpiryInterval", c.MaximumSessionExpiryInterval == 0},
 		{"ReceiveMaximum", c.ReceiveMaximum == 0},
-		{"Compatibilities.ObscureNotAuthorized", c.Compatibilities.ObscureNotAuthorized},
-		{"Compatibilities.PassiveClientDisconnect", c.Compatibilities.PassiveClientDisconnect},
-		{"Compatibilities.AlwaysReturnResponseInfo", c.Compatibilities.AlwaysReturnResponseInfo},
-		{"Compatibilities.RestoreSysInfoOnRestart", c.Compatibilities.RestoreSysInfoOnRestart},
-		{"Compatibilities.NoInheritedPropertiesOnAck", c.Compatibilities.NoInheritedPropertiesOnAck},
 	} {
 		if o.isRefused {
 			names = append(names, "Capabilities."+o.name)

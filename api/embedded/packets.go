@@ -42,7 +42,7 @@ func findCodec(packetType byte) codec {
 	}[packetType&0xf]
 }
 
-// decodePacket reads the first of some packets that the broker has found to be valid. The result shares no memory with them.
+// decodePacket reads the first of some packets that the broker has found to be valid. The bytes of the result are part of encoded.
 func decodePacket(version byte, encoded []byte) (pk packets.Packet, size int, err error) {
 	pk.ProtocolVersion = version
 	if err := pk.FixedHeader.Decode(encoded[0]); err != nil {
@@ -53,20 +53,32 @@ func decodePacket(version byte, encoded []byte) (pk packets.Packet, size int, er
 		return pk, 0, err
 	}
 	pk.FixedHeader.Remaining, size = remaining, 1+lengthSize+remaining
-	err = findCodec(pk.FixedHeader.Type).decode(&pk, slices.Clone(encoded[size-remaining:size]))
+	err = findCodec(pk.FixedHeader.Type).decode(&pk, encoded[size-remaining:size:size])
 	return pk, size, err
 }
 
+// cloneLists returns a packet that shares only its bytes with pk.
+func cloneLists(pk packets.Packet) packets.Packet {
+	pk.Filters = slices.Clone(pk.Filters)
+	for _, p := range []*packets.Properties{&pk.Properties, &pk.Connect.WillProperties} {
+		p.User, p.SubscriptionIdentifier = slices.Clone(p.User), slices.Clone(p.SubscriptionIdentifier)
+	}
+	return pk
+}
+
 func (p *plugin) ReadPacket(t *hook.Transport, version byte, encoded []byte) ([]byte, hook.Result) {
-	original, _, err := decodePacket(version, encoded)
+	lent := slices.Clone(encoded) // hooks keep its bytes, and change them in place
+	original, _, err := decodePacket(version, lent)
 	if err != nil {
 		return nil, hook.Deny(packet.MalformedPacket, "").Because("mochi cannot decode the packet for OnPacketRead: " + err.Error())
 	}
-	pk, _, _ := decodePacket(version, encoded) // hooks change slices in place
-	if pk, err = p.hooks.OnPacketRead(p.ensureConnection(t).client, pk); err != nil {
+	c := p.ensureConnection(t)
+	pk, err := p.hooks.OnPacketRead(c.client, cloneLists(original))
+	if err != nil {
 		return nil, refuseWith("OnPacketRead", err)
 	}
-	if reflect.DeepEqual(pk, original) {
+	c.refuseLateChange()
+	if bytes.Equal(lent, encoded) && reflect.DeepEqual(&pk, &original) {
 		return nil, hook.Pass()
 	}
 	if pk.FixedHeader.Type != original.FixedHeader.Type || pk.ProtocolVersion != original.ProtocolVersion {
@@ -81,15 +93,18 @@ func (p *plugin) ReadPacket(t *hook.Transport, version byte, encoded []byte) ([]
 }
 
 func (p *plugin) OnOutput(t *hook.Transport, version byte, encoded []byte) {
-	c, _ := t.State.(*connection) // nil if the broker has refused the client before any hook
-	for c != nil && len(encoded) > 0 {
-		pk, size, err := decodePacket(version, encoded)
+	c, _ := t.State.(*connection)
+	if c == nil { // the broker has refused the client before any hook
+		return
+	}
+	for lent := slices.Clone(encoded); len(lent) > 0; {
+		pk, size, err := decodePacket(version, lent)
 		if err != nil {
 			p.s.Log.Error("mochi cannot decode a packet for OnPacketSent", "type", packets.PacketNames[pk.FixedHeader.Type], "error", err)
 			return
 		}
-		p.hooks.OnPacketSent(c.client, pk, slices.Clone(encoded[:size]))
-		encoded = encoded[size:]
+		p.hooks.OnPacketSent(c.client, pk, lent[:size:size])
+		lent = lent[size:]
 	}
 }
 

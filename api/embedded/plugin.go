@@ -2,6 +2,7 @@ package embedded
 
 import (
 	"errors"
+	"hash/maphash"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -24,16 +25,16 @@ type plugin struct {
 	maxExpiry uint32
 	// isOpen says that Serve was called. Until then hooks may be missing, so the listeners of the settings refuse all clients.
 	isOpen      atomic.Bool
-	connections sync.Map // *mqtt.Client to *connection
-	admitted    atomic.Int64
-	receipts    sync.Pool  // *receipt
-	clientsMu   sync.Mutex // orders the changes of Server.Clients during a takeover
+	connections sync.Map     // *mqtt.Client to *connection
+	seed        maphash.Seed // of hashWill
+	receipts    sync.Pool    // *receipt
+	clientsMu   sync.Mutex   // orders the changes of Server.Clients during a takeover
 }
 
 func newPlugin(s *Server) *plugin {
 	caps := mqtt.NewDefaultServerCapabilities()
 	caps.MaximumClientWritesPending = 0 // the buffer would take 64 KB for each client
-	p := &plugin{s: s, hooks: &s.hooks}
+	p := &plugin{s: s, hooks: &s.hooks, seed: maphash.MakeSeed()}
 	p.factory = mqtt.New(&mqtt.Options{Capabilities: caps, ClientNetReadBufferSize: 16, Logger: slog.New(slog.DiscardHandler)})
 	_ = p.factory.AddHook(new(writeGuard), nil) // its Init cannot fail
 	p.receipts.New = func() any { return new(receipt) }
@@ -113,5 +114,9 @@ func refuseWith(method string, err error) hook.Result {
 
 // refuseChange refuses an operation in which a hook has made a change that works in mochi, and would have no effect here.
 func refuseChange(member string) hook.Result {
-	return hook.Deny(packet.ImplementationSpecificError, "").Because("a hook has changed " + member + ", which this broker does not support")
+	return hook.Deny(packet.ImplementationSpecificError, "").Because(newChangeError(member).Error())
+}
+
+func newChangeError(member string) error {
+	return errors.New("a hook has changed " + member + ", which this broker does not support")
 }

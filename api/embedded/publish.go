@@ -18,9 +18,16 @@ func (p *plugin) ChangePublish(m *hook.Publish) hook.Result {
 		payload := slices.Clone(m.Payload) // hooks keep and change it, and the original is part of a read buffer
 		var pk packets.Packet
 		convertPublish(&pk, m, payload)
+		before := readEnvelope(&pk)
 		pk, err := p.hooks.OnPublish(c.client, pk)
+		c.refuseLateChange()
 		if err != nil {
 			return judgePublishError(err, m.QoS)
+		}
+		if name := before.nameChange(&pk); name != "" {
+			res := refuseChange(name)
+			res.V3 = hook.ChooseV3Refusal(m.QoS)
+			return res
 		}
 		readPublish(m, &pk)
 		if pk.Ignore {
@@ -32,6 +39,36 @@ func (p *plugin) ChangePublish(m *hook.Publish) hook.Result {
 	}
 	p.limitExpiry(m)
 	return hook.Allow()
+}
+
+// envelope has the fields of a PUBLISH that OnPublish cannot change.
+type envelope struct {
+	origin   string
+	created  int64
+	mods     packets.Mods
+	packetID uint16
+	version  byte
+}
+
+func readEnvelope(pk *packets.Packet) envelope {
+	return envelope{pk.Origin, pk.Created, pk.Mods, pk.PacketID, pk.ProtocolVersion}
+}
+
+// nameChange returns the name of a field that differs in pk, or "".
+func (e envelope) nameChange(pk *packets.Packet) string {
+	switch {
+	case pk.Origin != e.origin:
+		return "Packet.Origin"
+	case pk.Created != e.created && pk.Created != 0: // mochi replaces 0 with the current time
+		return "Packet.Created"
+	case pk.Mods != e.mods:
+		return "Packet.Mods"
+	case pk.PacketID != e.packetID:
+		return "Packet.PacketID"
+	case pk.ProtocolVersion != e.version:
+		return "Packet.ProtocolVersion"
+	}
+	return ""
 }
 
 func judgePublishError(err error, qos byte) hook.Result {

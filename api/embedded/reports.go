@@ -43,8 +43,7 @@ type receipt struct {
 func (r *receipt) size() int { return receiptOverhead + len(r.packet.Payload) }
 
 type reportQueue struct {
-	plugin *plugin
-	client *mqtt.Client
+	conn *connection
 	// holdsAck says that an acknowledgement waits for the hook that is running.
 	holdsAck atomic.Bool
 
@@ -57,8 +56,8 @@ type reportQueue struct {
 	last                   func() // set by finish
 }
 
-func (q *reportQueue) init(p *plugin, cl *mqtt.Client) {
-	q.plugin, q.client = p, cl
+func (q *reportQueue) init(c *connection) {
+	q.conn = c
 	q.progress.L = &q.mu
 }
 
@@ -86,7 +85,7 @@ func (r *receipt) OnRouted(isStored bool, ack hook.HeldAck) {
 		return
 	}
 	q.isReporting = true
-	q.plugin.s.tasks.spawn(func() {
+	q.conn.plugin.s.tasks.spawn(func() {
 		q.mu.Lock()
 		defer q.mu.Unlock()
 		q.report()
@@ -125,7 +124,7 @@ func (q *reportQueue) report() {
 			q.callHooks(r)
 		}
 		r.queue, r.packet, r.ack = nil, packets.Packet{}, nil
-		q.plugin.receipts.Put(r)
+		q.conn.plugin.receipts.Put(r)
 		q.mu.Lock()
 	}
 	q.isReporting = false
@@ -133,21 +132,30 @@ func (q *reportQueue) report() {
 	if last := q.last; last != nil && q.receipts.Len() == 0 {
 		q.last = nil
 		q.mu.Unlock()
-		_ = q.plugin.s.guard("OnDisconnect", last)
+		_ = q.conn.plugin.s.guard("OnDisconnect", last)
 		q.mu.Lock()
 	}
 }
 
 func (q *reportQueue) callHooks(r *receipt) {
-	s, hooks := q.plugin.s, q.plugin.hooks
+	c, s, hooks := q.conn, q.conn.plugin.s, q.conn.plugin.hooks
 	if r.ack != nil {
 		q.holdsAck.Store(true)
-		defer q.holdsAck.Store(false)
-		defer r.ack.Release()
+		defer q.releaseAck(r.ack, c.client.Closed())
 		if r.packet.FixedHeader.Qos == 1 && hooks.has(mqtt.OnQosComplete) {
 			puback := packets.Packet{FixedHeader: packets.FixedHeader{Type: packets.Puback}, PacketID: r.packet.PacketID, Created: r.packet.Created}
-			_ = s.guard("OnQosComplete", func() { hooks.OnQosComplete(q.client, puback) })
+			_ = s.guard("OnQosComplete", func() { hooks.OnQosComplete(c.client, puback) })
 		}
 	}
-	_ = s.guard("OnPublished", func() { hooks.OnPublished(q.client, r.packet) })
+	_ = s.guard("OnPublished", func() { hooks.OnPublished(c.client, r.packet) })
+	c.refuseLateChange()
+}
+
+// releaseAck follows the hooks of a message. wasClosed is the state of the client before them.
+func (q *reportQueue) releaseAck(ack hook.HeldAck, wasClosed bool) {
+	ack.Release()
+	q.holdsAck.Store(false)
+	if c := q.conn; !wasClosed && c.client.Closed() && !c.isStoppedByBroker.Load() {
+		c.plugin.s.Log.Error("Client.Stop during OnPublished has prevented the acknowledgement of the message; use DisconnectClient", "client", c.applied.ID)
+	}
 }

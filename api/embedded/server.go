@@ -21,6 +21,7 @@ import (
 	mqtt "github.com/mochi-mqtt/server/v2"
 	"github.com/mochi-mqtt/server/v2/listeners"
 	"github.com/mochi-mqtt/server/v2/packets"
+	"github.com/mochi-mqtt/server/v2/system"
 )
 
 // ErrClosed is returned by the methods of a Server whose node has stopped.
@@ -39,6 +40,9 @@ type Server struct {
 	Listeners *listeners.Listeners
 	// Clients has the clients that are connected to this node.
 	Clients *mqtt.Clients
+	// Info has figures of this node. Read them with atomic.LoadInt64 or Info.Clone. ClientsConnected and ClientsMaximum are
+	// current, and the others are updated once in each Options.SysTopicResendInterval.
+	Info *system.Info
 
 	hooks         hookSet
 	plugin        *plugin
@@ -46,6 +50,7 @@ type Server struct {
 	external      externalListeners
 	subscriptions subscriptionSet
 	inline        *mqtt.Client
+	injected      atomic.Int64 // calls of InjectPacket
 	tasks         taskCounter
 
 	// launch starts the node, and differs between New and Main. The other functions run once.
@@ -66,7 +71,7 @@ func New(options *mqtt.Options, settings ...string) *Server {
 func newServer(o *mqtt.Options) *Server {
 	o.Capabilities = cmp.Or(o.Capabilities, mqtt.NewDefaultServerCapabilities())
 	o.Logger = cmp.Or(o.Logger, slog.Default())
-	s := &Server{Options: o, Log: o.Logger, Listeners: listeners.New(), Clients: mqtt.NewClients(), node: newNode()}
+	s := &Server{Options: o, Log: o.Logger, Listeners: listeners.New(), Clients: mqtt.NewClients(), Info: newInfo(), node: newNode()}
 	s.hooks.Log = slog.New(slog.DiscardHandler) // mochi would log whole packets, with their payloads
 	s.plugin = newPlugin(s)
 	s.inline = s.NewClient(nil, mqtt.LocalListener, mqtt.InlineClientId, true)
@@ -89,7 +94,7 @@ func newServer(o *mqtt.Options) *Server {
 // call. After any error Serve fails too, so that a program never serves without one of its hooks by accident.
 func (s *Server) AddHook(hook mqtt.Hook, config any) error {
 	hook.SetOpts(s.Log.With("hook", hook.ID()), &mqtt.HookOptions{Capabilities: s.Options.Capabilities})
-	if err := s.hooks.add(hook, config); err != nil {
+	if err := s.hooks.add(hook, config, s.Log); err != nil {
 		return err
 	}
 	if r := s.node.findRun(); r != nil {
@@ -137,6 +142,8 @@ func (s *Server) serveClients() error {
 		return err
 	}
 	s.serveListeners()
+	s.updateInfo()
+	s.tasks.spawn(s.keepInfoCurrent)
 	return s.guard("OnStarted", s.hooks.OnStarted)
 }
 

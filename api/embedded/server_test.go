@@ -17,7 +17,6 @@ import (
 
 	mqtt "github.com/mochi-mqtt/server/v2"
 	"github.com/mochi-mqtt/server/v2/hooks/auth"
-	debughook "github.com/mochi-mqtt/server/v2/hooks/debug"
 	"github.com/mochi-mqtt/server/v2/listeners"
 	"github.com/mochi-mqtt/server/v2/packets"
 	"go.uber.org/goleak"
@@ -69,13 +68,12 @@ func requestStatus(t *testing.T, method, url, body string) int {
 
 func TestStartFailsAndNamesTheCause(t *testing.T) {
 	for want, prepare := range map[string]func(*embedded.Server){
-		"OnPacketSent":                         func(s *embedded.Server) { _ = s.AddHook(new(debughook.Hook), nil) },
-		"OnQosPublish":                         func(s *embedded.Server) { s.Options.Hooks = []mqtt.HookLoadConfig{{Hook: new(debughook.Hook)}} },
-		"initializing hook auth-ledger":        func(s *embedded.Server) { _ = s.AddHook(new(auth.Hook), "not its options") },
-		"Capabilities.MaximumQos":              func(s *embedded.Server) { s.Options.Capabilities.MaximumQos = 1 },
-		"Capabilities.RetainAvailable":         func(s *embedded.Server) { s.Options.Capabilities.RetainAvailable = 0 },
-		"Compatibilities.ObscureNotAuthorized": func(s *embedded.Server) { s.Options.Capabilities.Compatibilities.ObscureNotAuthorized = true },
-		`"sysinfo"`:                            func(s *embedded.Server) { s.Options.Listeners = []listeners.Config{{Type: "sysinfo"}} },
+		"OnPacketEncode":                func(s *embedded.Server) { _ = s.AddHook(new(providesAll), nil) },
+		"OnQosPublish":                  func(s *embedded.Server) { s.Options.Hooks = []mqtt.HookLoadConfig{{Hook: new(providesAll)}} },
+		"initializing hook auth-ledger": func(s *embedded.Server) { _ = s.AddHook(new(auth.Hook), "not its options") },
+		"Capabilities.MaximumQos":       func(s *embedded.Server) { s.Options.Capabilities.MaximumQos = 1 },
+		"Capabilities.RetainAvailable":  func(s *embedded.Server) { s.Options.Capabilities.RetainAvailable = 0 },
+		`"udp"`:                         func(s *embedded.Server) { s.Options.Listeners = []listeners.Config{{Type: "udp"}} },
 	} {
 		s := newServer(t, quiet())
 		prepare(s)

@@ -3,6 +3,7 @@ package embedded
 import (
 	"crypto/sha256"
 	"fmt"
+	"strconv"
 	"sync"
 
 	mqtt "github.com/mochi-mqtt/server/v2"
@@ -13,14 +14,14 @@ import (
 // storedNames is the number of names under which findStored looks for the session of a key.
 const storedNames = 64
 
-// nameSession returns one of the names for the session of a key. They are the same in each run of the program. A key needs a
+// nameSessions yields the names for the session of a key. They are the same in each run of the program. A key needs a
 // further name if the program subscribes again while the former session still empties its queue.
-func (k subscriptionKey) nameSession(number int) string {
+func (k subscriptionKey) nameSessions(yield func(number int, name string) bool) {
 	sum := sha256.Sum256([]byte(k.filter))
-	if number == 0 {
-		return fmt.Sprintf("%d-%x", k.id, sum[:8])
+	first := fmt.Sprintf("%d-%x", k.id, sum[:8])
+	for number, name := 0, first; yield(number, name); number++ {
+		name = first + "-" + strconv.Itoa(number+1)
 	}
-	return fmt.Sprintf("%d-%x-%d", k.id, sum[:8], number)
 }
 
 // subscriptionSet has the subscriptions that have a goroutine.
@@ -36,7 +37,10 @@ type subscriptionSet struct {
 
 // add returns nil after closeAll. isStored reports whether the node has a subscription with a name.
 func (set *subscriptionSet) add(key subscriptionKey, handler mqtt.InlineSubFn, isStored func(string) bool) (_ *subscription, isNew bool) {
-	name := set.findStored(key, isStored)
+	var name string
+	if !set.isActive(key) {
+		name = set.findStored(key, isStored)
+	}
 	set.mu.Lock()
 	defer set.mu.Unlock()
 	if set.closing.IsClosed() {
@@ -49,8 +53,11 @@ func (set *subscriptionSet) add(key subscriptionKey, handler mqtt.InlineSubFn, i
 	if set.active == nil {
 		set.active, set.names = map[subscriptionKey]*subscription{}, map[string]bool{}
 	}
-	for number := 0; name == "" || set.names[name]; number++ {
-		name = key.nameSession(number)
+	for _, next := range key.nameSessions {
+		if name != "" && !set.names[name] {
+			break
+		}
+		name = next
 	}
 	sub := &subscription{key: key, name: name, ending: make(chan struct{}), decided: make(chan struct{})}
 	sub.handler.Store(&handler)
@@ -60,14 +67,27 @@ func (set *subscriptionSet) add(key subscriptionKey, handler mqtt.InlineSubFn, i
 
 // findStored returns the name of the subscription that an earlier run has left for a key, or "".
 func (set *subscriptionSet) findStored(key subscriptionKey, isStored func(string) bool) string {
-	set.mu.Lock()
-	defer set.mu.Unlock()
-	for number := range storedNames {
-		if name := key.nameSession(number); !set.names[name] && isStored(name) {
+	for number, name := range key.nameSessions {
+		if number == storedNames {
+			break
+		}
+		if isStored(name) && !set.hasName(name) {
 			return name
 		}
 	}
 	return ""
+}
+
+func (set *subscriptionSet) isActive(key subscriptionKey) bool {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	return set.active[key] != nil
+}
+
+func (set *subscriptionSet) hasName(name string) bool {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	return set.names[name]
 }
 
 func (set *subscriptionSet) end(key subscriptionKey) *subscription {

@@ -32,11 +32,15 @@ func (p *plugin) ChangeSubscribe(s *hook.Subscribe) []message.Subscription {
 }
 
 func (p *plugin) OnSubscribed(s *hook.Subscribe, reasons []packet.Reason) {
-	cl, pk := findConnection(&s.Client).client, convertSubscribe(s)
+	c := findConnection(&s.Client)
+	cl, pk := c.client, convertSubscribe(s)
 	pk.Filters = pk.Filters[:len(reasons)]
 	codes := make([]byte, len(reasons))
 	for i, reason := range reasons {
-		codes[i] = byte(reason)
+		if reason == packet.NotAuthorized && p.s.Options.Capabilities.Compatibilities.ObscureNotAuthorized {
+			reasons[i] = packet.UnspecifiedError
+		}
+		codes[i] = byte(reasons[i])
 		if !reason.Failed() {
 			cl.State.Subscriptions.Add(pk.Filters[i].Filter, pk.Filters[i])
 		} else if s.Client.Version < packet.V5 {
@@ -44,6 +48,7 @@ func (p *plugin) OnSubscribed(s *hook.Subscribe, reasons []packet.Reason) {
 		}
 	}
 	p.hooks.OnSubscribed(cl, pk, codes)
+	c.refuseLateChange()
 }
 
 func (p *plugin) ChangeUnsubscribe(u *hook.Unsubscribe) []string {
@@ -59,9 +64,10 @@ func (p *plugin) ChangeUnsubscribe(u *hook.Unsubscribe) []string {
 }
 
 func (p *plugin) OnUnsubscribed(u *hook.Unsubscribe) {
-	cl := findConnection(&u.Client).client
+	c := findConnection(&u.Client)
 	for _, filter := range u.Filters {
-		cl.State.Subscriptions.Delete(filter)
+		c.client.State.Subscriptions.Delete(filter)
 	}
-	p.hooks.OnUnsubscribed(cl, convertUnsubscribe(u))
+	p.hooks.OnUnsubscribed(c.client, convertUnsubscribe(u))
+	c.refuseLateChange()
 }
