@@ -139,10 +139,10 @@ func (l *leadership) addMember(ctx context.Context, m *state.Member) (*metapb.Co
 			return nil, fmt.Errorf("%s: %w", m.Address, ErrAddressTaken)
 		}
 	}
-	if err := l.adding.Acquire(ctx, 1); err != nil {
+	if err := l.reconfiguring.Acquire(ctx, 1); err != nil {
 		return nil, err
 	}
-	defer l.adding.Release(1)
+	defer l.reconfiguring.Release(1)
 	l.mu.Lock()
 	if pr := l.progress[m.ID]; pr != nil { // the silence since an earlier, failed join must not end this one
 		pr.reportedAt = time.Now()
@@ -176,17 +176,29 @@ func (l *leadership) removeMember(ctx context.Context, id message.NodeID) (*meta
 		}
 		return nil, ErrNoQuorum // sendControl retries with the next leader
 	}
-	if server {
-		if err := l.node.awaitFuture(l.node.raft.RemoveServer(raft.ServerID(id.String()), 0, barrierLimit)); err != nil {
-			return nil, fmt.Errorf("removing member %s: %w", id, err)
+	if err := l.reconfiguring.Acquire(ctx, 1); err != nil {
+		return nil, err
+	}
+	defer l.reconfiguring.Release(1)
+	if err := l.dropMember(ctx, id); err != nil {
+		return nil, err
+	}
+	return l.controlResponse(s.committed(), false), nil
+}
+
+// dropMember removes another node. The caller holds reconfiguring.
+func (l *leadership) dropMember(ctx context.Context, id message.NodeID) error {
+	if sv, ok := l.node.server(id); ok {
+		if err := l.node.awaitFuture(l.node.raft.RemoveServer(sv.ID, 0, barrierLimit)); err != nil {
+			return fmt.Errorf("removing member %s: %w", id, err)
 		}
 	}
 	// A node that removes itself ends the call as soon as Raft has removed it. The
 	// second half must happen nevertheless.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), controlLimit)
 	defer cancel()
-	if _, err := s.propose(ctx, &metapb.DropMember{Id: uint64(id)}, Options{}); err != nil && !errors.Is(err, state.ErrNoMember) {
-		return nil, err
+	if _, err := l.store.propose(ctx, &metapb.DropMember{Id: uint64(id)}, Options{}); err != nil && !errors.Is(err, state.ErrNoMember) {
+		return err
 	}
-	return l.controlResponse(s.committed(), false), nil
+	return nil
 }

@@ -2,7 +2,6 @@ package meta
 
 import (
 	"context"
-	"errors"
 	"runtime"
 	"slices"
 	"sync"
@@ -61,9 +60,10 @@ type leadership struct {
 	batcher *batcher
 	ctx     context.Context
 
-	// adding is acquired while a member is added, or gets another address: Raft has it before the record of
-	// the member.
-	adding *semaphore.Weighted
+	// reconfiguring is held from reading the configuration of Raft until the change that depends on it is complete, with the
+	// record of the member. A promotion or a new address would otherwise add a member again that has just been removed.
+	// Raft's prevIndex cannot prevent that, because GetConfiguration does not return the index.
+	reconfiguring *semaphore.Weighted
 
 	mu       sync.Mutex // guards the fields up to formerContacts
 	progress map[message.NodeID]*memberProgress
@@ -90,7 +90,7 @@ func (s *Store) runLeader(ctx context.Context, n *node) error {
 	}
 	ctx, fail := context.WithCancelCause(ctx)
 	l := &leadership{store: s, node: n, ctx: ctx, progress: map[message.NodeID]*memberProgress{}, formerContacts: map[message.NodeID]time.Time{}}
-	l.batcher, l.adding = newBatcher(n), semaphore.NewWeighted(1)
+	l.batcher, l.reconfiguring = newBatcher(n), semaphore.NewWeighted(1)
 	l.updateMembers()
 	for _, pr := range l.progress {
 		pr.inherited = true
@@ -163,9 +163,9 @@ func (l *leadership) updateMembers() {
 		pr.isWitness = slices.Contains(witnesses, id)
 	}
 	l.mu.Unlock()
-	if l.adding.TryAcquire(1) {
+	if l.reconfiguring.TryAcquire(1) {
 		members := l.store.committed()
-		for _, sv := range servers {
+		for _, sv := range l.node.servers() { // a removal may have ended since the first reading
 			l.updateServer(sv, members)
 		}
 		for range 2 * MaxVoters { // enough to replace every voter
@@ -173,7 +173,7 @@ func (l *leadership) updateMembers() {
 				break
 			}
 		}
-		l.adding.Release(1)
+		l.reconfiguring.Release(1)
 	}
 	l.mu.Lock()
 	l.caughtUpIndex = l.store.indexes.raftApplied.load()
@@ -274,7 +274,7 @@ func (l *leadership) updateServer(sv server, members *state.View) {
 	switch {
 	case isSilent && sv.Suffrage != raft.Voter && isJoining:
 		l.store.log.Warn("a node did not finish joining the cluster; removing that node", "node", id, "address", sv.Address)
-		if _, err := l.removeMember(l.ctx, id); err != nil && !errors.Is(err, state.ErrNoMember) {
+		if err := l.dropMember(l.ctx, id); err != nil {
 			l.store.log.Warn("could not remove a node that did not finish joining the cluster", "node", id, "error", err)
 		}
 		return

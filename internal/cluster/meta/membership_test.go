@@ -326,3 +326,28 @@ func TestFailedPrepareJoin(t *testing.T) {
 		t.Errorf("session %v, status %+v", ok, n.store.Status())
 	}
 }
+
+// TestPromotionDoesNotUndoRemoval lets a member become due for promotion while its removal waits for an earlier change to commit.
+func TestPromotionDoesNotUndoRemoval(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := cluster(t, 3, func(c *Config) { c.LeaderTimeout = 2 * time.Second })
+		lead := leaderOf(t, nodes)
+		removed := nodes[slices.IndexFunc(nodes, func(n *testNode) bool { return n != lead })]
+		time.Sleep(time.Second)
+
+		lead.trans.DisconnectAll() // stops the log, but not the reports of the members
+		lead.store.node.raft.DemoteVoter(removed.store.node.id, 0, 0)
+		result := make(chan error, 1)
+		go func() { result <- lead.store.RemoveMember(t.Context(), removed.id) }()
+		time.Sleep(2 * updateEvery)
+		lead.net.connect(lead)
+		if err := <-result; err != nil {
+			t.Fatal(err)
+		}
+
+		time.Sleep(time.Second)
+		if sv, ok := lead.store.node.server(removed.id); ok {
+			t.Errorf("the removed member is in the configuration of Raft again, as a %v", sv.Suffrage)
+		}
+	})
+}
