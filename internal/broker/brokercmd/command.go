@@ -132,7 +132,7 @@ func (c *command) root() *cobra.Command {
 		_, err := fmt.Fprintln(cmd.OutOrStdout(), version.String())
 		return err
 	})
-	root.AddCommand(c.configCommand(), c.passwdCommand(), c.initCommand(), c.deployCommand(), c.probeCommand())
+	root.AddCommand(c.configCommand(), c.passwdCommand(), c.initCommand(), c.deployCommand(), c.probeCommand(), c.updateWitnessCommand())
 	root.AddCommand(c.serviceCommands()...)
 	arrangeHelp(root)
 	return root
