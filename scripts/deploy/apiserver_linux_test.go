@@ -1,10 +1,15 @@
 package deploy
 
 import (
+	"context"
 	"crypto/rand"
+	"crypto/tls"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -93,7 +98,7 @@ func testManifestReplacesReleasedOne(t *testing.T) {
 }
 
 // startAPIServer starts etcd and an API server on loopback, and points kubectl and helm at it.
-func startAPIServer(t *testing.T) {
+func startAPIServer(t *testing.T) *apiServer {
 	dir, ca, token := t.TempDir(), certtest.NewCA(), rand.Text()
 	cert, key := ca.Issue("apiserver").Files(t)
 	store, peers, server := "http://"+reserveAddress(t), "http://"+reserveAddress(t), reserveAddress(t)
@@ -123,6 +128,43 @@ func startAPIServer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	transport := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: ca.Pool()}}
+	t.Cleanup(transport.CloseIdleConnections)
+	return &apiServer{port: port, token: token, caFile: ca.File(t), transport: transport}
+}
+
+// apiServer is for the requests that are too frequent to start kubectl for each.
+type apiServer struct {
+	port, token, caFile string
+	transport           *http.Transport
+}
+
+// call sends a request as the administrator. The result may be nil.
+func (s *apiServer) call(ctx context.Context, method, path, body string, result any) error {
+	req, err := http.NewRequestWithContext(ctx, method, "https://localhost:"+s.port+path, strings.NewReader(body))
+	if err != nil {
+		return err
+	}
+	req.Header.Set("Authorization", "Bearer "+s.token)
+	req.Header.Set("Content-Type", "application/json")
+	if method == http.MethodPatch {
+		req.Header.Set("Content-Type", "application/merge-patch+json")
+	}
+	resp, err := s.transport.RoundTrip(req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	switch {
+	case err != nil:
+		return err
+	case resp.StatusCode >= http.StatusMultipleChoices:
+		return fmt.Errorf("%s %s: %s", method, path, text)
+	case result == nil:
+		return nil
+	}
+	return json.Unmarshal(text, result)
 }
 
 func reserveAddress(t *testing.T) string {

@@ -107,13 +107,17 @@ func (s *site) install(members int, flags ...string) {
 	s.awaitCluster(members)
 }
 
-func (s *site) installOldRelease() {
-	dir := s.t.TempDir()
+// extractPreviousChart returns a directory with the chart of the previous release.
+func extractPreviousChart(t *testing.T) string {
+	dir := t.TempDir()
 	archive := filepath.Join(dir, "old.tar")
-	run(s.t, "git", "-C", "../..", "archive", "--output="+archive, findPreviousCommit(s.t), "scripts/deploy/chart", "docs/guides/monitor")
-	run(s.t, "tar", "-C", dir, "-xf", archive)
-	s.helm("install", "mqadmin", filepath.Join(dir, "scripts/deploy/chart"), "--values="+s.values,
-		selectImage(oldImage()), "--wait", "--timeout="+stepTimeout)
+	run(t, "git", "-C", "../..", "archive", "--output="+archive, findPreviousCommit(t), "scripts/deploy/chart", "docs/guides/monitor")
+	run(t, "tar", "-C", dir, "-xf", archive)
+	return filepath.Join(dir, "scripts/deploy/chart")
+}
+
+func (s *site) installOldRelease() {
+	s.helm("install", "mqadmin", extractPreviousChart(s.t), "--values="+s.values, selectImage(oldImage()), "--wait", "--timeout="+stepTimeout)
 	s.awaitCluster(3)
 }
 

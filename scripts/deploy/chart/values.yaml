@@ -10,6 +10,8 @@ removedPod: ""
 witness:
   enabled: false
   volumeSize: 4Gi
+  # A job updates the witness after the data nodes. Set this if you may not create its Role, and then update the witness yourself.
+  manualUpdate: false
   # Where these four are empty, the witness gets the values of the data nodes. It needs five eighths of their memory.
   resources: {}
   nodeSelector: {}
@@ -73,6 +75,8 @@ networkPolicy:
   apiFrom: []
   adminFrom: []
   metricsFrom: []
+  # All other ports are closed. Add a rule for each listener in settings, such as {ports: [{port: 1884}]}.
+  extraIngress: []
 
 # Users, rules, groups, API keys and the other sections of "mqadmin export". A second container applies them.
 definitions: {}

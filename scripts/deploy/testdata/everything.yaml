@@ -39,7 +39,7 @@ serviceMonitor: {create: true, labels: {release: prometheus}}
 commonLabels: {example.com/cost: 7}
 serviceAccount: {create: true, annotations: {example.com/role: mqtt}}
 ingress: {enabled: true, className: edge, hosts: [mqtt.example.com], tlsSecretName: certificate}
-networkPolicy: {enabled: true, metricsFrom: [{namespaceSelector: {matchLabels: {team: monitoring}}}]}
+networkPolicy: {enabled: true, extraIngress: [{ports: [{port: 1884}]}], metricsFrom: [{namespaceSelector: {matchLabels: {team: monitoring}}}]}
 probes: {readiness: {periodSeconds: 2}}
 affinity:
   nodeAffinity:

@@ -27,4 +27,5 @@ spec:
         - podSelector: {matchLabels: {app.kubernetes.io/name: {{ $name }}-test}}
       {{- end }}
     {{- end }}
+    {{- with $policy.extraIngress }}{{ toYaml . | nindent 4 }}{{ end }}
 {{- end }}

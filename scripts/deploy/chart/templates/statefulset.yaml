@@ -29,6 +29,11 @@ spec:
   replicas: {{ $set.replicas }}
   serviceName: {{ $set.service }}
   podManagementPolicy: Parallel # no pod is ready until the first ones have found each other
+  {{- if eq $set.role "witness" }}
+  updateStrategy: # keeps the witness as it is until a job has seen that the new data nodes are ready
+    type: RollingUpdate
+    rollingUpdate: {partition: 1}
+  {{- end }}
   selector:
     matchLabels: {app.kubernetes.io/name: {{ $set.name }}}
   template:
@@ -87,7 +92,7 @@ spec:
             # The delay lets the Service stop sending new clients to this pod. The hook then waits until the pod that
             # restarted before this one has caught up, and all second copies are current.
             {{- if $hasWitness }}
-            # Kubernetes updates both StatefulSets at once, so the pods reserve their turn.
+            # Kubernetes can stop pods of both StatefulSets at once, so the pods reserve their turn.
             {{- end }}
             preStop:
               exec:
