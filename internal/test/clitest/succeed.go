@@ -23,6 +23,15 @@ import (
 // from the API's description, so a new call needs no code here. onCall gets each request with the name of its method.
 func SucceedingFactory(t testing.TB, onCall func(method string, req proto.Message)) (f *command.Factory, stdout, stderr *bytes.Buffer) {
 	t.Helper()
+	return serveAnyCall(t, onCall, func(stream grpc.ServerStream, method protoreflect.MethodDescriptor) error {
+		return stream.SendMsg(newSuccess(method.Output()))
+	})
+}
+
+func serveAnyCall(t testing.TB, onCall func(method string, req proto.Message), respond func(grpc.ServerStream, protoreflect.MethodDescriptor) error) (
+	f *command.Factory, stdout, stderr *bytes.Buffer,
+) {
+	t.Helper()
 	return connect(t, grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
 		path, _ := grpc.MethodFromServerStream(stream)
 		path = strings.NewReplacer("/"+client.Revision5Prefix, "/", "/"+client.Revision6Prefix, "/").Replace(path)
@@ -46,7 +55,7 @@ func SucceedingFactory(t testing.TB, onCall func(method string, req proto.Messag
 		if method.Name() == "CreateBackup" {
 			return sendEmptyBackup(stream)
 		}
-		return stream.SendMsg(newSuccess(method.Output()))
+		return respond(stream, method)
 	})))
 }
 
