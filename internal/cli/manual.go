@@ -32,14 +32,14 @@ func newManualTopic() *cobra.Command {
 		Short: "The manual, with a search",
 		Long: `This program contains the manual. To read a page, or one of its sections, run:
 
-  mqadmin help manual recovery
-  mqadmin help manual recovery a-node-is-down
+  mqadmin help manual troubleshooting
+  mqadmin help manual troubleshooting a-node-is-down
 
 To find the sections that contain some words, run:
 
   mqadmin help manual search dead letter
 
-"mqadmin help" also accepts a path that a message names, such as docs/guides/recovery.md.`,
+"mqadmin help" also accepts a path that a message names, such as docs/guides/sizing.md.`,
 	}
 }
 
@@ -57,7 +57,8 @@ func listManualPages(w io.Writer) {
 	}
 }
 
-// printManual prints the page that the first word names, or the section of it that the second word names.
+// printManual prints the page that the first word names, or the section of it that the second word names. If there is none,
+// it prints a section of that name from another page.
 func printManual(f *command.Factory, words []string) error {
 	ref := manual.ParseReference(words[0])
 	switch {
@@ -69,8 +70,14 @@ func printManual(f *command.Factory, words []string) error {
 		return command.Usage("give one page of the manual, and at most one section; to search for words, run: %s help manual search WORDS", f.Name)
 	}
 	d, err := manual.Open(ref)
+	wanted := cmp.Or(ref.Section, ref.Page)
 	if err != nil {
-		return &kv.Error{Message: err.Error(), Hint: "to list or search the pages, run: " + f.Name + " help manual"}
+		if elsewhere, ok := manual.FindSection(wanted); ok {
+			d, err = manual.Open(elsewhere)
+		}
+	}
+	if err != nil {
+		return &kv.Error{Message: err.Error(), Hint: "to search the manual, run: " + f.Name + " help manual search " + strings.ReplaceAll(wanted, "-", " ")}
 	}
 	_, err = fmt.Fprint(f.IO.Out, manualtext.Format(d, f.Name, measureManualRoom(f.IO)))
 	return err
@@ -91,5 +98,5 @@ func measureManualRoom(streams command.IO) int {
 
 func isManualPage(word string) bool {
 	_, err := manual.Open(manual.Reference{Page: manual.ParseReference(word).Page})
-	return err == nil
+	return err == nil || strings.HasPrefix(word, "docs/")
 }

@@ -35,3 +35,19 @@ func TestASearchPrintsCommandsThatOpenItsHits(t *testing.T) {
 		t.Error(text)
 	}
 }
+
+func TestAnUnknownPageLeadsToASectionOrASearch(t *testing.T) {
+	for line, want := range map[string]string{
+		"help manual recovery a-node-is-down":          "A node is down",
+		"help " + "docs/guides/" + "tls.md":            "TLS",
+		"help manual clustering when-a-node-is-silent": "When a node is silent",
+		"help manual load-balancers":                   "Load balancers",
+		"help manual two-nodes":                        "hint: to search the manual, run: mqadmin help manual search two nodes",
+	} {
+		f, out, stderr := clitest.Factory(t, &clitest.API{})
+		executeLine(t.Context(), f, newTree(f), strings.Fields(line))
+		if title, _, _ := strings.Cut(out.String(), "\n"); !strings.Contains(title+stderr.String(), want) {
+			t.Errorf("%s does not print %q:\n%s%s", line, want, out, stderr)
+		}
+	}
+}

@@ -4,8 +4,8 @@ import (
 	"html/template"
 	"net/http"
 	"net/url"
+	"strings"
 
-	"github.com/mqadmin/mqadmin/internal/admin/display"
 	"github.com/mqadmin/mqadmin/internal/admin/manual"
 )
 
@@ -59,22 +59,26 @@ func listManualChapters(currentPage string) (chapters []manualChapter) {
 
 // manualIndex shows the index, or the sections that match the parameter q.
 func (s *Console) manualIndex(r *request) error {
-	p := manualPage{Chapters: listManualChapters(""), Query: r.queryText("q")}
+	s.renderSearch(r, http.StatusOK, r.queryText("q"))
+	return nil
+}
+
+func (s *Console) renderSearch(r *request, status int, query string) {
+	p := manualPage{Chapters: listManualChapters(""), Query: query}
 	hits, total := manual.Search(p.Query, manualHits)
 	for _, hit := range hits {
 		p.Hits = append(p.Hits, manualHit{hit, manualURL(hit.Reference)})
 	}
 	p.Total = int64(total)
-	s.render(r, http.StatusOK, "manual", "Manual", p)
-	return nil
+	s.render(r, status, "manual", "Manual", p)
 }
 
 func (s *Console) manual(r *request) error {
 	page := r.PathValue("page")
 	d, err := manual.Open(manual.Reference{Page: page})
 	if err != nil {
-		s.fail(r, http.StatusNotFound, display.Name(sentence(err.Error())))
-		return nil //nolint:nilerr // the page shows the error
+		s.renderSearch(r, http.StatusNotFound, strings.ReplaceAll(page, "-", " "))
+		return nil //nolint:nilerr // a search for the name takes the place of the page
 	}
 	title := d.Text(d.Blocks[0])
 	text, err := d.RenderHTML(manualURL)

@@ -37,6 +37,17 @@ var listSections = sync.OnceValue(func() (sections []section) {
 	return sections
 })
 
+// FindSection returns the first section with this id, on whichever page it is. Nodes of another release can name a page that
+// this one does not have.
+func FindSection(id string) (ref Reference, ok bool) {
+	for _, s := range listSections() {
+		if id != "" && s.Section == id {
+			return s.Reference, true
+		}
+	}
+	return Reference{}, false
+}
+
 // splitSections also gives the first section the page's summary, so that a search finds the words of the index.
 func (d *Document) splitSections(entry Entry) []section {
 	title := newPassage(entry.Title)
