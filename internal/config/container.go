@@ -126,7 +126,7 @@ func (k *container) applyDefaults() {
 	k.addListeners()
 	k.warn(containerKey, k.at, `unlike VerneMQ's image, this image has no shell and no curl: health checks, probes and hooks must run a program `+
 		`directly, such as ["vernemq", "ping"], or request /health on port 8888. For other differences (working directory, users from variables, loss of `+
-		`the first node's volume), see docs/reference/compat.md`)
+		`the first node's volume), see docs/reference/compat.md#containers`)
 	if k.opts.getenv("API_KEY") != "" {
 		k.warn("API_KEY", variableOrigin("API_KEY"), "has no effect; add the key once with `vmq-admin api-key add key=...`, and the cluster will store it")
 	}

@@ -9,7 +9,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is not responding"
           remedy: "Run mqadmin cluster show on another node, and journalctl -u mqadmin on this one"
-          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/recovery.md#a-node-is-down
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/troubleshooting.md#a-node-is-down
       - alert: NoNodeAcceptsClients
         expr: max by (job) (vernemq_node_ready unless vernemq_node_witness == 1) == 0
         for: 1m
@@ -17,7 +17,7 @@ groups:
         annotations:
           summary: "no node is ready for clients"
           remedy: "Run mqadmin doctor. To end a cordon, run mqadmin node uncordon"
-          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/load-balancers.md#why-a-node-is-not-ready
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/troubleshooting.md#why-a-node-is-not-ready
       - alert: NodeNotReady
         expr: vernemq_node_not_ready{reason!="cordoned"} == 1
         for: 5m
@@ -25,7 +25,7 @@ groups:
         annotations:
           summary: "{{ $labels.node }} is not ready for clients: {{ $labels.reason }}"
           remedy: "mqadmin doctor"
-          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/load-balancers.md#why-a-node-is-not-ready
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/troubleshooting.md#why-a-node-is-not-ready
       - alert: NodeStaysCordoned
         expr: vernemq_node_not_ready{reason="cordoned"} == 1
         for: 1h
@@ -41,7 +41,7 @@ groups:
         annotations:
           summary: "{{ $labels.node }} cannot reach a majority of the cluster"
           remedy: "Start the missing nodes"
-          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/recovery.md#a-node-is-down
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/troubleshooting.md#a-node-is-down
       - alert: WitnessUnreachable
         expr: vernemq_cluster_witnesses_unreachable > 0
         for: 5m
@@ -49,7 +49,7 @@ groups:
         annotations:
           summary: "{{ $labels.node }} cannot reach the witness, so the failure of another node can stop the service"
           remedy: "Run mqadmin cluster show, and start the witness or repair its network. If that takes long, remove it to return to a plain pair"
-          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/witness.md#when-the-witness-is-down
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/clustering.md#when-the-witness-is-down
       - alert: NextFailureMayStopCluster
         expr: vernemq_cluster_weakness{reason!="witness_unreachable"} == 1
         for: 1m
@@ -59,21 +59,21 @@ groups:
           description: >-
             {{ range query (printf "vernemq_cluster_voter_lag_seconds{node=%q} > 0" $labels.node) }}A voter is {{ .Value }} s behind the leader.{{ end }}
           remedy: "mqadmin doctor"
-          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/witness.md#check-the-protection
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/clustering.md#check-the-protection
       - alert: BrokerCannotWrite
         expr: vernemq_message_store_unavailable == 1
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.node }} cannot write messages to its disk"
           remedy: "Check df and dmesg on that host. The node recovers automatically when the disk works again"
-          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/disks.md#a-full-disk
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/troubleshooting.md#a-full-disk
       - alert: MessagesDropped
         expr: increase(vernemq_queue_message_drop[10m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "queues on {{ $labels.node }} are full, and messages are dropped"
           remedy: "mqadmin session show --client_id --offline_messages --dropped_messages --order-by=-dropped_messages"
-          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/losses.md#reasons-for-lost-messages
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/troubleshooting.md#reasons-for-lost-messages
       - alert: MessagesLost
         expr: >-
           increase(vernemq_router_shared_lost[10m]) > 0
@@ -83,7 +83,7 @@ groups:
         annotations:
           summary: "{{ $labels.node }} may have lost messages for a shared group or an unreachable node"
           remedy: "mqadmin losses show"
-          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/losses.md#reasons-for-lost-messages
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/troubleshooting.md#reasons-for-lost-messages
       - alert: PublishesRefused
         expr: sum by (node) (rate(vernemq_mqtt_publish_error[5m])) > 0
         for: 2m
@@ -91,7 +91,7 @@ groups:
         annotations:
           summary: "{{ $labels.node }} does not acknowledge publishes, because the cluster is not ready"
           remedy: "mqadmin cluster show"
-          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/load-balancers.md#why-a-node-is-not-ready
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/troubleshooting.md#why-a-node-is-not-ready
       - alert: JobsWaitForOperator
         expr: vernemq_cluster_stranded_jobs > 0
         for: 1m
@@ -99,7 +99,7 @@ groups:
         annotations:
           summary: "{{ $labels.node }} holds back {{ $value }} jobs, because an unreachable node may have done them"
           remedy: "Start that node. If you know that it is off, run mqadmin node release-held --node {{ $labels.node }}. Add a witness to avoid such waits"
-          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/two-nodes.md#when-a-node-is-silent
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/reliability.md#when-a-node-is-silent
       - alert: MessagesWaitForNode
         expr: vernemq_cluster_spool_bytes > 1e9
         for: 5m
@@ -107,7 +107,7 @@ groups:
         annotations:
           summary: "{{ $labels.node }} is storing {{ $value | humanize1024 }}B of messages for unreachable nodes"
           remedy: "Start those nodes or remove them"
-          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/recovery.md#a-node-is-down
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/troubleshooting.md#a-node-is-down
       - alert: SecondCopyMissing
         expr: vernemq_message_store_copy_missing == 1
         for: 10m
@@ -115,7 +115,7 @@ groups:
         annotations:
           summary: "{{ $labels.node }} has no current second copy of its queued messages"
           remedy: "Run mqadmin cluster show, and start the node that holds the copy or check its disk"
-          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/recovery.md#a-second-copy-is-not-current
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/troubleshooting.md#a-second-copy-is-not-current
       - alert: ConnectionsRefused
         expr: sum by (node, listener) (rate(vernemq_listener_connections_refused[5m])) > 0
         for: 2m
@@ -131,7 +131,7 @@ groups:
         annotations:
           summary: "the certificate files of {{ $labels.listener }} on {{ $labels.node }} are invalid, so the node still uses the old ones"
           remedy: "mqadmin tls check"
-          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/tls.md#renewing-certificates
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/security.md#renewing-certificates
       - alert: CertificateExpiring
         expr: vernemq_tls_certificate_seconds_left < 14 * 86400
         for: 5m
@@ -139,7 +139,7 @@ groups:
         annotations:
           summary: "a certificate of {{ $labels.node }} has expired, or expires within 14 days"
           remedy: "Renew it. To find it, run mqadmin tls show --node {{ $labels.node }}"
-          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/tls.md#renewing-certificates
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/security.md#renewing-certificates
       - alert: AuthFileUnusable
         expr: vernemq_auth_file_error == 1
         for: 1m
@@ -147,7 +147,7 @@ groups:
         annotations:
           summary: "{{ $labels.node }} cannot load the file of {{ $labels.plugin }}, so changes to it have no effect"
           remedy: "Correct the file. The node's log shows which line is invalid"
-          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/access.md#password-and-acl-files
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/users.md#password-and-acl-files
       - alert: LoginsFailBehindBroker
         expr: sum by (node) (rate(vernemq_auth_database_errors[5m])) > 0 or sum by (node) (rate(vernemq_webhooks_endpoint_failures[5m])) > 0
         for: 2m
@@ -155,7 +155,7 @@ groups:
         annotations:
           summary: "the authentication database or webhook of {{ $labels.node }} is failing"
           remedy: "Search the log for level=error to see which one is failing"
-          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/access.md#how-plugins-work-together
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/users.md#how-plugins-work-together
       - alert: DiskSpaceLow
         expr: vernemq_disk_free_bytes / vernemq_disk_size_bytes < 0.1
         for: 5m
@@ -163,14 +163,14 @@ groups:
         annotations:
           summary: "only {{ $value | humanizePercentage }} of the disk of {{ $labels.node }} is free"
           remedy: "Add disk space, or find long queues with mqadmin top"
-          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/disks.md#a-full-disk
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/troubleshooting.md#a-full-disk
       - alert: BacklogFillsDisk
         expr: vernemq_backlog_largest_bytes > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.node }} is running out of disk space for backlogs; the largest is that of {{ if $labels.backlog }}the group {{ $labels.backlog }}{{ else }}a session{{ end }}"
           remedy: "Start its consumers or add disk space before its publishers are refused. mqadmin queue purge or mqadmin group purge deletes the backlog, and mqadmin doctor names it and prints the whole command"
-          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/disks.md#room-for-backlogs
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/sizing.md#room-for-backlogs
       - alert: MemoryShort
         expr: vernemq_memory_pressure >= 1
         for: 1m
@@ -186,7 +186,7 @@ groups:
         annotations:
           summary: "disk writes on {{ $labels.node }} take {{ $value | humanize }} microseconds, which delays publishers"
           remedy: "Check whether other processes are using the same disk"
-          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/disks.md#a-slow-disk
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/troubleshooting.md#a-slow-disk
       - alert: GroupBacklogGrows
         expr: >-
           sum by (mountpoint, group, topic) (delta(vernemq_group_jobs_waiting[5m])) > 0
@@ -217,7 +217,7 @@ groups:
         annotations:
           summary: "a worker of the group {{ $labels.group }} on {{ $labels.node }} holds jobs and acknowledges none"
           remedy: "Run mqadmin group inspect to find the worker, and take its jobs back with mqadmin group release"
-          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/work-queues.md#hung-workers-and-poison-jobs
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/work-queues.md#hung-workers
       - alert: GroupNearlyFull
         expr: vernemq_group_fill_percent >= 80
         for: 1m
@@ -233,7 +233,7 @@ groups:
         annotations:
           summary: "the group {{ $labels.group }} sends no jobs on {{ $labels.node }}, because its dead letters have reached their limit"
           remedy: "Fix the cause, and replay or delete the dead letters with mqadmin dead-letter"
-          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/work-queues.md#hung-workers-and-poison-jobs
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/work-queues.md#room-for-dead-letters
       - alert: SinkUnavailable
         expr: vernemq_sink_unavailable > 0
         for: 1m
@@ -256,7 +256,7 @@ groups:
         annotations:
           summary: "QoS 2 jobs on {{ $labels.node }} may not have been done, because their worker was interrupted"
           remedy: "Run mqadmin group show --wide to find the group, and then mqadmin dead-letter show reason=unconfirmed"
-          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/work-queues.md#when-a-job-counts-as-done
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/workers.md#rules-for-mqtt-workers
       - alert: GroupHasDeadLetters
         expr: sum by (mountpoint, group, topic) (vernemq_group_dead_letters) > 0
         for: 1m
@@ -264,4 +264,4 @@ groups:
         annotations:
           summary: "the group {{ $labels.group }} has {{ $value }} dead letters"
           remedy: "Run mqadmin dead-letter show, and then replay or delete them"
-          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/work-queues.md#hung-workers-and-poison-jobs
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/work-queues.md#dead-letters

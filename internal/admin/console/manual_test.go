@@ -26,6 +26,11 @@ func TestEveryRemedyOpensInTheConsole(t *testing.T) {
 			addresses = append(addresses, linkManual(reference))
 		}
 	}
+	for _, step := range stepPages {
+		if strings.HasPrefix(step.page, "manual/") {
+			addresses = append(addresses, Path+step.page)
+		}
+	}
 	_, overview := v.page("")
 	links := regexp.MustCompile(`/console/manual/[^"]+#[^"]+`).FindAllString(overview, -1)
 	if len(addresses) < 15 || len(links) == 0 || strings.Contains(overview, "docs/guides") {
@@ -37,8 +42,8 @@ func TestEveryRemedyOpensInTheConsole(t *testing.T) {
 			t.Errorf("%s: status %d, or the section is missing", address, code)
 		}
 	}
-	if code, _ := v.page("manual/nothing"); code != http.StatusNotFound {
-		t.Errorf("an unknown page has the status %d", code)
+	if code, page := v.page("manual/lost-disk"); code != http.StatusNotFound || !strings.Contains(page, "#replace-a-lost-disk") {
+		t.Errorf("an unknown page has the status %d, or no search for its name", code)
 	}
 }
 
@@ -53,7 +58,7 @@ func TestTheManualHasAnIndexAndASearch(t *testing.T) {
 	}
 	for query, want := range map[string]string{
 		"max_inflight_messages": `<mark>max_inflight_messages</mark>`,
-		"node is down":          `href="/console/manual/recovery#a-node-is-down"`,
+		"node is down":          `href="/console/manual/troubleshooting#a-node-is-down"`,
 		"node":                  "These are the best 50",
 		"<command>":             `<mark>&lt;command&gt;</mark>`,
 		`"><script>alert(1)`:    `value="&#34;&gt;&lt;script&gt;alert(1)"`,
@@ -73,7 +78,7 @@ func TestSystemManualInABrowser(t *testing.T) {
 	b := browser.Start(t, srv.URL+Path)
 	b.Open("manual", ".chapters")
 	b.Do("searching", browser.Press("/"), browser.Type("input[name=q]", "node is down"+browser.Enter), browser.Click(".hit a"), browser.WaitVisible(":target"))
-	for _, path := range []string{"manual", "manual?q=listener.ssl", "manual/browsers"} {
+	for _, path := range []string{"manual", "manual?q=listener.ssl", "manual/clients#browsers-and-websocket"} {
 		b.PNG(path, browser.Screen{Name: "phone", Width: 390, Scheme: "dark"}) // fails if the page is wider
 	}
 }

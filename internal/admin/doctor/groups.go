@@ -58,8 +58,10 @@ func FindGroupRemedy(f *pb.GroupFinding) string {
 	switch f.GetKind() {
 	case groupstats.KindFull:
 		return remedy.GroupFull
-	case groupstats.KindStalled, groupstats.KindDeadLettersFull, groupstats.KindDeadLetters:
+	case groupstats.KindStalled:
 		return remedy.HungWorker
+	case groupstats.KindDeadLettersFull, groupstats.KindDeadLetters:
+		return remedy.DeadLetters
 	case groupstats.KindQoS0, groupstats.KindUnconfirmed:
 		return remedy.JobDone
 	case groupstats.KindSinkUnavailable, groupstats.KindFailing:

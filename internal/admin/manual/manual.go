@@ -17,10 +17,10 @@ import (
 	"github.com/mqadmin/mqadmin/docs"
 )
 
-// Reference names a page, such as recovery, and optionally one of its sections, such as a-node-is-down.
+// Reference names a page, such as troubleshooting, and optionally one of its sections, such as a-node-is-down.
 type Reference struct{ Page, Section string }
 
-// ParseReference reads a path in the repository, such as docs/guides/recovery.md#a-node-is-down. The folders, the
+// ParseReference reads a path in the repository, such as docs/guides/troubleshooting.md#a-node-is-down. The folders, the
 // extension and the section may be missing.
 func ParseReference(s string) Reference {
 	file, section, _ := strings.Cut(s, "#")

@@ -50,8 +50,8 @@ func TestEveryLinkOpens(t *testing.T) {
 }
 
 func TestASectionEndsAtTheNextOne(t *testing.T) {
-	page, _ := Open(Reference{Page: "recovery"})
-	section, err := Open(ParseReference("docs/guides/recovery.md#a-node-is-down"))
+	page, _ := Open(Reference{Page: "troubleshooting"})
+	section, err := Open(ParseReference("docs/guides/troubleshooting.md#a-node-is-down"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,7 +59,7 @@ func TestASectionEndsAtTheNextOne(t *testing.T) {
 	if section.Text(section.Blocks[0]) != "A node is down" || len(section.Blocks) >= len(page.Blocks) || strings.Count(html, "<h2") != 1 {
 		t.Error(html)
 	}
-	for _, missing := range []Reference{{}, {Page: "guides"}, {Page: "../go.mod"}, {Page: "recovery", Section: "nothing"}} {
+	for _, missing := range []Reference{{}, {Page: "guides"}, {Page: "../go.mod"}, {Page: "troubleshooting", Section: "nothing"}} {
 		if _, err := Open(missing); err == nil {
 			t.Errorf("%v was opened", missing)
 		}
@@ -69,7 +69,7 @@ func TestASectionEndsAtTheNextOne(t *testing.T) {
 func TestOnlyTablesOfSentencesHaveLabels(t *testing.T) {
 	for reference, want := range map[string]string{
 		"configuration#sessions-and-messages": `(?s)<table class="prose wide">.*<td data-label="default">.*<td data-label="description" class="sentence">`,
-		"performance#memory":                  `<table>`,
+		"sizing#memory-of-large-tables":       `<table>`,
 	} {
 		d, err := Open(ParseReference(reference))
 		if err != nil {

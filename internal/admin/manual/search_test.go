@@ -8,11 +8,11 @@ import (
 
 func TestSearchPutsTheAnswerFirst(t *testing.T) {
 	for query, page := range map[string]string{
-		"witness":               "witness",
-		"Lost Messages?":        "losses",
-		"restore":               "backup",
-		"websocket":             "browsers",
-		"client certificates":   "tls",
+		"witness":               "clustering",
+		"Lost Messages?":        "troubleshooting",
+		"restore":               "upgrade",
+		"websocket":             "clients",
+		"client certificates":   "security",
 		"console.max_links":     "configuration",
 		"mqtt_publish_received": "metrics",
 		"session disconnect":    "commands",

@@ -106,7 +106,7 @@ func (p *Plugin) loadScripts(paths []string) {
 		switch err := p.Engine.Require(path); {
 		case err == nil:
 			p.env.Logger.Info("loaded a script; unlike in VerneMQ, an error or a timeout in a script causes the client's request to "+
-				"be refused (see docs/reference/compat.md)",
+				"be refused (see docs/reference/compat.md#lua-scripts)",
 				"plugin", lua.Name, "script", path)
 		case !errors.Is(err, lua.ErrLoaded):
 			p.env.Logger.Error("a script failed to load, so clients that need it are refused: fix the script and run mqadmin script reload path="+path,

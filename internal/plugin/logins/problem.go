@@ -90,7 +90,7 @@ func (p *problemLog) remedy(e *dbpool.Error) string {
 	case dbpool.NoDatabase:
 		return fmt.Sprintf("check %s.database", prefix)
 	case dbpool.Missing:
-		return "create the table vmq_auth_acl as described in docs/guides/access.md; the hash method crypt also needs the extension pgcrypto"
+		return "create the table vmq_auth_acl as described in docs/guides/users.md#databases; the hash method crypt also needs the extension pgcrypto"
 	case dbpool.Forbidden:
 		return "grant the database user read access to the table vmq_auth_acl, the collection vmq_acl_auth or the Redis keys"
 	case dbpool.Slow:

@@ -18,6 +18,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
 	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
+	"github.com/mqadmin/mqadmin/internal/test/kit/manualtest"
 )
 
 // TestSystemBrowserGuide runs the page of the guide in Chromium, with the guide's listeners on one node of a pair.
@@ -31,15 +32,15 @@ func TestSystemBrowserGuide(t *testing.T) {
 
 	plain, errPlain := machine.FreeAddress()
 	secure, errSecure := machine.FreeAddress()
-	guide, err := os.ReadFile("../../../docs/guides/browsers.md")
-	if err := errors.Join(errPlain, errSecure, err); err != nil {
+	guide := manualtest.Read(t, "../../../docs/guides/clients.md#browsers-and-websocket")
+	if err := errors.Join(errPlain, errSecure); err != nil {
 		t.Fatal(err)
 	}
 	ca := certtest.NewCA()
 	cert, key := ca.Issue("broker", certtest.Hosts("127.0.0.1")).Files(t)
 	local := strings.NewReplacer("127.0.0.1:8080", plain, "0.0.0.0:8084", secure, "/etc/mqadmin/broker.crt", cert, "/etc/mqadmin/broker.key", key)
 	blocks := map[string][]string{}
-	for _, m := range regexp.MustCompile("(?s)```(\\w+)\n(.*?)\n```").FindAllStringSubmatch(local.Replace(string(guide)), -1) {
+	for _, m := range regexp.MustCompile("(?s)```(\\w+)\n(.*?)\n```").FindAllStringSubmatch(local.Replace(guide), -1) {
 		blocks[m[1]] = append(blocks[m[1]], m[2])
 	}
 	if err := os.WriteFile(filepath.Join(site, "index.html"), []byte(blocks["html"][0]), 0o644); err != nil {

@@ -126,10 +126,10 @@ func quoteForShell(s string) string { return "'" + strings.ReplaceAll(s, "'", `'
 func TestSystemGuides(t *testing.T) {
 	t.Parallel()
 	skipShort(t)
-	certificates := examples(t, "docs/guides/tls.md")[0]
+	certificates := examples(t, "docs/guides/security.md")
+	certificates = slices.DeleteFunc(certificates, func(e example) bool { return e.title != "TLS" })
 	for page, programs := range map[string][]string{
-		"access": {"python3", "psql"}, "bridges": {"mosquitto"}, "integrate": {"curl"}, "scripting": {"python3", "curl"}, "settings": nil, "tls": nil,
-		"sinks": {"psql"},
+		"users": {"python3", "psql"}, "bridges": {"mosquitto"}, "scripting": {"python3", "curl"}, "operate": nil, "security": nil, "sinks": {"psql"},
 	} {
 		t.Run(page, func(t *testing.T) {
 			t.Parallel()
@@ -140,7 +140,7 @@ func TestSystemGuides(t *testing.T) {
 			}
 			for _, e := range examples(t, "docs/guides/"+page+".md") {
 				if e.needsCertificates {
-					e.lines = append(slices.Clone(certificates.lines), e.lines...)
+					e.lines = append(slices.Clone(certificates[0].lines), e.lines...)
 				}
 				if len(e.lines) > 0 {
 					t.Run(e.title, func(t *testing.T) { e.follow(t) })

@@ -148,7 +148,7 @@ var (
 	pageRow   = regexp.MustCompile(`(?m)^[|+].*\n`)
 )
 
-// TestOperatePages follows the guides about lost messages, routine tasks, recovery and upgrades, on one cluster.
+// TestOperatePages follows the guides about routine tasks, troubleshooting and upgrades, on one cluster.
 func TestOperatePages(t *testing.T) {
 	t.Parallel()
 	skipShort(t)
@@ -156,12 +156,10 @@ func TestOperatePages(t *testing.T) {
 	o.install("123")
 	o.install("124")
 	o.do("124", "mqadmin cluster join discovery-node=broker@192.168.100.123")
-	o.follow(repository + "/docs/guides/losses.md")
 	o.follow(repository + "/docs/guides/operate.md")
-	o.follow(repository + "/docs/guides/recovery.md")
+	o.follow(repository + "/docs/guides/troubleshooting.md")
 	o.prepare("with 125")
 	o.follow(repository + "/docs/guides/upgrade.md")
-	o.follow(repository + "/docs/reference/upgrades.md")
 }
 
 func (o *operator) follow(page string) {

@@ -8,17 +8,16 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/mqadmin/mqadmin/internal/test/kit/manualtest"
 )
 
 // TestTwoNodesGuide runs the restart script of the guide under load, on two nodes with the guide's settings.
 func TestTwoNodesGuide(t *testing.T) {
 	t.Parallel()
 	skipShort(t)
-	guide, err := os.ReadFile(repository + "/docs/guides/two-nodes.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	parts := regexp.MustCompile("(?s)```ini\n(.*?)```.*```bash\n(.*?)```.*node logs `(.*?)`").FindStringSubmatch(string(guide))
+	guide := manualtest.Read(t, repository+"/docs/guides/clustering.md#set-up-a-pair") + manualtest.Read(t, repository+"/docs/guides/operate.md#restart-a-node")
+	parts := regexp.MustCompile("(?s)```ini\n(.*?)```.*```bash\n(.*?)```.*node logs `(.*?)`").FindStringSubmatch(guide)
 	if parts == nil {
 		t.Fatal("the guide lacks its settings, its script or the log line of an exact stop")
 	}

@@ -3,13 +3,14 @@ package clustertest_test
 import (
 	"context"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/mqadmin/mqadmin/internal/test/kit/manualtest"
 )
 
 // repository is the top of the tree.
@@ -46,15 +47,12 @@ func readTutorial(t *testing.T, page string) []block {
 
 func readBlocks(t *testing.T, page string) []block {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(repository, page))
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := manualtest.Read(t, filepath.Join(repository, page))
 	comment := regexp.MustCompile(`^<!-- (run|job): ([^;]*?)(?:; (password|prints): (.*?))? -->$`)
 	var out []block
 	var next block
 	inside := false
-	for i, line := range strings.Split(string(text), "\n") {
+	for i, line := range strings.Split(text, "\n") {
 		m := comment.FindStringSubmatch(line)
 		switch {
 		case m != nil:
@@ -98,7 +96,7 @@ func TestSystemReadme(t *testing.T) {
 			t.Fatal(err)
 		}
 		r.workstation.ok(t, r.workstation.atHome("ln -s "+docs+" docs"))
-		r.follow(t, "docs/getting-started/admin-tour.md") // the README leads there
+		r.follow(t, "docs/getting-started/install.md#a-tour-on-one-machine") // the README leads there
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 )
 
-// update makes the tests write docs/reference/conformance.md.
+// update makes the tests write README.md.
 var update = os.Getenv("UPDATE_GOLDEN") != ""
 
 func TestMain(m *testing.M) {

@@ -76,7 +76,7 @@ func TestEveryStatementHasATestOrAReason(t *testing.T) {
 	}
 }
 
-const docFile = "../../../docs/reference/conformance.md"
+const docFile = "README.md"
 
 // The page is current; UPDATE_GOLDEN=1 writes it.
 func TestPageIsCurrent(t *testing.T) {
@@ -92,7 +92,7 @@ func TestPageIsCurrent(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(bytes.ReplaceAll(got, []byte("\r\n"), []byte("\n")), want) {
-		t.Error("docs/reference/conformance.md is stale: UPDATE_GOLDEN=1 go test ./internal/test/conformance -run TestPageIsCurrent")
+		t.Error("README.md is stale: UPDATE_GOLDEN=1 go test ./internal/test/conformance -run TestPageIsCurrent")
 	}
 }
 
@@ -141,7 +141,7 @@ func (s *suite) link(id string, rows []*row) string {
 	if len(files) == 0 {
 		return "none"
 	}
-	return fmt.Sprintf("[%s/%s](../../internal/test/conformance/%s)", s.test, id, files[0])
+	return fmt.Sprintf("[%s/%s](%s)", s.test, id, files[0])
 }
 
 func escape(s string) string { return strings.ReplaceAll(s, "|", "\\|") }

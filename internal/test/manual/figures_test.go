@@ -63,11 +63,11 @@ func (r row) compareWithFlashMQ() float64 {
 
 const flashMQ = "FlashMQ 1.26"
 
-// The README quotes the page on performance, including the workload in which this broker is furthest behind.
+// The README quotes the measured performance, including the workload in which this broker is furthest behind.
 func TestReadmeFiguresEqualTheirTable(t *testing.T) {
 	_, section, _ := strings.Cut(readFile(t, top+"README.md"), "\n## Speed")
 	section, _, _ = strings.Cut(section, "\n## ")
-	quoted, measured := readRows(strings.ReplaceAll(section, "**", "")), readRows(readFile(t, top+"docs/reference/performance.md"))
+	quoted, measured := readRows(strings.ReplaceAll(section, "**", "")), readRows(readFile(t, top+"docs/guides/sizing.md"))
 	findRate := func(name, synced string) string {
 		return findRow(t, measured, "Full load", name, "Synced", synced)["Messages/s"]
 	}
@@ -91,7 +91,7 @@ func TestReadmeFiguresEqualTheirTable(t *testing.T) {
 		got = append(got, [2]string{own, other})
 	}
 	if d := cmp.Diff(want, got); d != "" {
-		t.Errorf("-performance.md +README.md:\n%s", d)
+		t.Errorf("-sizing.md +README.md:\n%s", d)
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 
 // measuringPages may say at which commit a figure was measured.
 var measuringPages = []string{
-	"README.md", "docs/guides/sizing.md", "docs/internals/benchmarks.md", "docs/internals/fault-tests.md", "docs/reference/performance.md",
+	"README.md", "docs/guides/sizing.md", "docs/internals/benchmarks.md", "docs/internals/fault-tests.md",
 }
 
 var (
@@ -118,12 +118,12 @@ func findHashes(file, text string, commits []string) (found []string) {
 	return found
 }
 
-func TestOnlyThePagesOnUpgradesNameAPastRelease(t *testing.T) {
+func TestOnlyThePageOnUpgradesNamesAPastRelease(t *testing.T) {
 	release := regexp.MustCompile(`(?i)\b(?:releases?|before|since|until|runs?|node of)\s+(?:before\s+)?0\.\d+(?:\.\d+\b|\s+or later)|\breleases?\s+0\.\d`)
-	allowed := []string{"docs/guides/upgrade.md", "docs/reference/upgrades.md"}
+	const allowed = "docs/guides/upgrade.md"
 	for _, name := range findFiles(t, "docs/reliability.md", "docs/getting-started/*.md", "docs/guides/*.md", "docs/reference/*.md") {
-		if found := release.FindAllString(readFile(t, name), -1); found != nil && !slices.Contains(allowed, strings.TrimPrefix(name, top)) {
-			t.Errorf("%s: move %q to docs/reference/upgrades.md", name, found)
+		if found := release.FindAllString(readFile(t, name), -1); found != nil && name != top+allowed {
+			t.Errorf("%s: move %q to %s", name, found, allowed)
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/manualtest"
 )
 
 type temporaryNode struct {
@@ -72,9 +73,8 @@ func TestSystemPytestFixtureOfTheGuide(t *testing.T) {
 	if exec.CommandContext(t.Context(), python, "-c", "import pytest").Run() != nil {
 		t.Skip("needs pytest; install python3-pytest")
 	}
-	page, err := os.ReadFile("../../../docs/guides/testing.md")
-	must(t, err)
-	program := regexp.MustCompile("(?s)```python\n(.*?)```").FindSubmatch(page)
+	page := manualtest.Read(t, "../../../docs/guides/workers.md#testing-your-program")
+	program := regexp.MustCompile("(?s)```python\n(.*?)```").FindSubmatch([]byte(page))
 	if program == nil {
 		t.Fatal("the guide has no program in Python")
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/test/kit/manualtest"
 )
 
 // guide has the programs and commands of the two pages on work queues.
@@ -36,12 +37,10 @@ var (
 )
 
 func readGuide(t *testing.T) *guide {
-	var text string
-	for _, name := range []string{"work-queues.md", "workers.md"} {
-		page, err := os.ReadFile("../../../docs/guides/" + name)
-		must(t, err)
-		text += string(page)
-	}
+	// The later sections need a history or a broker of their own.
+	queues, _, _ := strings.Cut(manualtest.Read(t, "../../../docs/guides/work-queues.md"), "\n## History\n")
+	programs, _, _ := strings.Cut(manualtest.Read(t, "../../../docs/guides/workers.md"), "\n## Testing your program\n")
+	text := queues + programs
 	findAll := func(re *regexp.Regexp) (found []string) {
 		for _, match := range re.FindAllStringSubmatch(text, -1) {
 			found = append(found, match[1])
