@@ -15,12 +15,12 @@ import (
 )
 
 // TestLinesOfAClientThatCannotConnect lets one client fail in the usual ways. One search
-// for its id must find why; docs/guides/client-problems.md shows these lines.
+// for its id must find why; docs/guides/troubleshooting.md shows these lines.
 func TestLinesOfAClientThatCannotConnect(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow; not with -short")
 	}
-	const id, page = "thermo-17", "../../docs/guides/client-problems.md"
+	const id, page = "thermo-17", "../../docs/guides/troubleshooting.md"
 	dir := t.TempDir()
 	console := filepath.Join(dir, "console.log")
 	users := authfile.NewPasswordFile(filepath.Join(dir, "users"))

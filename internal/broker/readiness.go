@@ -12,7 +12,7 @@ import (
 )
 
 // readinessChecks returns every reason why this node may not be ready. /health, cluster show, doctor and the metrics
-// all read this table. A new entry also needs a row in docs/guides/load-balancers.md.
+// all read this table. A new entry also needs a row in docs/guides/troubleshooting.md#why-a-node-is-not-ready.
 func (b *Broker) readinessChecks() readiness.Checks {
 	return slices.Concat(b.clientChecks(), b.metadataChecks(), b.storeChecks())
 }

@@ -21,7 +21,7 @@ import (
 
 var manySessions = flag.Int("sessions", 0, "list that many sessions and say how long it takes")
 
-// TestManySessions measures the lists over many sessions: docs/reference/performance.md
+// TestManySessions measures the lists over many sessions: docs/guides/sizing.md
 // has the figures.
 func TestManySessions(t *testing.T) {
 	n := *manySessions

@@ -25,7 +25,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 )
 
-// The tests in this file check the contract for scripts, which docs/reference/cli-output.md describes.
+// The tests in this file check the contract for scripts, which docs/guides/scripting.md describes.
 
 // commandKind is what a command does.
 type commandKind int

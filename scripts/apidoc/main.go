@@ -47,7 +47,7 @@ reason, the reason has the same name as the code. General errors apply to every 
 an exceeded limit or a timeout.
 
 A broker refuses a request with a field that it does not know. Older brokers ignore such a field, and
-[need a precaution](upgrades.md#programs-that-use-older-brokers).
+[need a precaution](../guides/upgrade.md#programs-that-use-older-brokers).
 
 The REST API returns errors as JSON, with one exception. If the request line and the headers together
 exceed about 28 KB, the HTTP server responds with status 431 in plain text.

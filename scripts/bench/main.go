@@ -1,5 +1,5 @@
 // The command bench measures the CPU time, throughput, latency and memory of the broker, beside other brokers or another
-// build. It prints the tables of docs/reference/performance.md.
+// build. It prints the tables of docs/guides/sizing.md#performance.
 package main
 
 import (

@@ -19,7 +19,7 @@ const referenceIntro = `# Command reference
 
 This page has the help text of every command of the two programs: [mqadmin](#mqadmin) manages a running cluster, and
 [broker](#broker) runs one node. Add ` + "`--help`" + ` to a command to see the same text in a terminal.
-[Output formats](cli-output.md) describes what the commands print.
+[Output formats](../guides/scripting.md#output-formats) describes what the commands print.
 
 The page is generated. To update it, run ` + "`UPDATE_GOLDEN=1 go test ./scripts/man`" + `.
 `

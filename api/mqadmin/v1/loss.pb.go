@@ -374,7 +374,7 @@ func (x *LostDisk) GetTime() *timestamppb.Timestamp {
 // reason, a client, a topic or a node. The other identifying fields are empty.
 type Loss struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Reason for the loss, such as queue_full. docs/guides/losses.md explains each reason.
+	// Reason for the loss, such as queue_full. docs/guides/troubleshooting.md#reasons-for-lost-messages explains each reason.
 	Reason string `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
 	// Client id.
 	ClientId string `protobuf:"bytes,2,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`

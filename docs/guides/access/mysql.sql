@@ -1,4 +1,4 @@
--- Users and their permissions for vmq_diversity.auth_mysql2, see docs/guides/access.md.
+-- Users and their permissions for vmq_diversity.auth_mysql2, see docs/guides/users.md.
 --   sudo mariadb -e 'CREATE DATABASE vernemq_db'
 --   sudo mariadb vernemq_db < mysql.sql
 

@@ -333,7 +333,7 @@ func TestProblems(t *testing.T) {
 	_, text := enter(t, newConsole(&api{id: "c1"}, keyRing(), 1), "boss").page("")
 	last := -1
 	for _, want := range []string{
-		"n2 has been down for 1 h 0 min", "manual/recovery#when-a-majority-is-lost-for-good",
+		"n2 has been down for 1 h 0 min", "manual/troubleshooting#when-a-majority-is-lost-for-good",
 		"The disk of n1 is nearly full: 20 B free of 1000 B", "bad.pem cannot be read: c1, on n1",
 		"n1 dropped 5 messages in the last ten minutes", "The queue of c1 is full: 5 messages wait", "A certificate expires in 7 days: c1 in cert.pem, on n1",
 	} {

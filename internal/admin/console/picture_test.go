@@ -9,10 +9,10 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/browser"
 )
 
-// update makes the tests write the pictures of docs/guides/console.md.
+// update makes the tests write the pictures of docs/guides/operate.md.
 var update = os.Getenv("UPDATE_GOLDEN") != ""
 
-// TestSystemPicturesOfDocs takes the pictures of docs/guides/console.md, of a cluster with names as on that page.
+// TestSystemPicturesOfDocs takes the pictures of docs/guides/operate.md, of a cluster with names as on that page.
 func TestSystemPicturesOfDocs(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts a browser")
@@ -57,7 +57,7 @@ func TestSystemEveryPageWorksOnAPhoneAndWithTheKeyboard(t *testing.T) {
 	}`
 	for _, screen := range []browser.Screen{{Name: "phone", Width: 360, Scheme: "light"}, {Name: "dark", Width: 1280, Scheme: "dark"}} {
 		b.Use(screen)
-		for _, path := range append(everyPage(), "manual", "manual/console") {
+		for _, path := range append(everyPage(), "manual", "manual/operate#the-web-console") {
 			b.Open(path, "main")
 			if controls := browser.Value[[]string](b, listUnreachable); len(controls) > 0 {
 				t.Errorf("%s has controls without a name, or which the keyboard does not reach: %.200q", path, controls)

@@ -155,7 +155,7 @@ func (l *Launcher) measureHooked(ctx context.Context, name string, t Times) (cos
 	return cost, nil
 }
 
-// MarkdownEmbedding writes the table for docs/reference/performance.md.
+// MarkdownEmbedding writes the table for docs/guides/sizing.md#performance.
 func MarkdownEmbedding(b *strings.Builder, r EmbeddingRow) {
 	verdict := "met"
 	if r.Ratio > maxEmbeddedCPU || r.Ours.Allocations > maxEmbeddedAllocations {

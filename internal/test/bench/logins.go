@@ -247,7 +247,7 @@ func (m *loginMeter) cpu() (c loginCost, err error) {
 	return c, nil
 }
 
-// MarkdownLogins writes the table for docs/reference/performance.md.
+// MarkdownLogins writes the table for docs/guides/sizing.md#performance.
 func MarkdownLogins(b *strings.Builder, rows []LoginRow) {
 	if len(rows) == 0 {
 		return

@@ -116,7 +116,7 @@ func (l *Launcher) added(ctx context.Context, settings []string, rounds int, t T
 	return time.Duration(middle * float64(time.Second)).Round(10 * time.Nanosecond), nil
 }
 
-// MarkdownPlugins writes the table for docs/reference/performance.md.
+// MarkdownPlugins writes the table for docs/guides/sizing.md#performance.
 func MarkdownPlugins(b *strings.Builder, rows []PluginRow, bridge BridgeRow) {
 	if len(rows) == 0 {
 		return

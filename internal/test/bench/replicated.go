@@ -157,7 +157,7 @@ func (r *Replicated) measure(ctx context.Context, c contestant) (ReplicatedResul
 	return result, nil
 }
 
-// MarkdownReplicated writes the tables for docs/reference/performance.md.
+// MarkdownReplicated writes the tables for docs/guides/sizing.md#performance.
 func MarkdownReplicated(w io.Writer, all []ReplicatedResult) {
 	if len(all) == 0 {
 		return

@@ -146,7 +146,7 @@ func TextVerdicts(w io.Writer, all []Verdict) {
 	}
 }
 
-// Markdown writes both tables for docs/reference/performance.md.
+// Markdown writes both tables for docs/guides/sizing.md#performance.
 func Markdown(w io.Writer, all []Measurement, brokers []string) {
 	table(w, []string{"scenario", "to reach", "measured", ""}, func(row func(...string)) {
 		for _, v := range Verdicts(all) {

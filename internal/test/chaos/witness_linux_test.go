@@ -15,7 +15,7 @@ import (
 
 var witnessCases = flag.String("witness", "", "run the tests of a pair with a witness, with the faults whose names match this regular expression")
 
-// The waits that docs/guides/witness.md promises.
+// The waits that docs/guides/clustering.md promises.
 const (
 	maxBacklogWait    = 5 * time.Second
 	maxDisconnectWait = 10 * time.Second

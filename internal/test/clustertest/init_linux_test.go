@@ -45,7 +45,7 @@ func TestSystemFirstClusterAndItsJobs(t *testing.T) {
 	load.awaitAcknowledged(t, 1)
 	r.hosts[1].kill9(t)
 	r.hosts[1].ok(t, "rm -r /var/lib/mqadmin/*")
-	r.runJob(t, "docs/guides/recovery.md", "replace a disk")
+	r.runJob(t, "docs/guides/troubleshooting.md", "replace a disk")
 	r.hosts[0].ok(t, "mqadmin group resume name=billing")
 	load.awaitProgress(t, 2)
 	r.doJob(t, load, "docs/guides/operate.md", "add a node", 3)

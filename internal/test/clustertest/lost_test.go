@@ -15,14 +15,14 @@ import (
 // documented returns the block behind the comment that says that a test runs it.
 func documented(t *testing.T, name string) string {
 	t.Helper()
-	doc, err := os.ReadFile("../../../docs/guides/recovery.md")
+	doc, err := os.ReadFile("../../../docs/guides/troubleshooting.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, rest, ok := strings.Cut(string(doc), "<!-- run by internal/test/clustertest: "+name+" -->\n```text\n")
 	block, _, ok2 := strings.Cut(rest, "```")
 	if !ok || !ok2 {
-		t.Fatalf("docs/guides/recovery.md has no example %q", name)
+		t.Fatalf("docs/guides/troubleshooting.md has no example %q", name)
 	}
 	return block
 }
@@ -67,7 +67,7 @@ func asDocumented(t *testing.T, n *clustertest.Node, name string, nodes ...*clus
 // discovery returns the address of a node in this test, whatever its name is.
 func discovery(n *clustertest.Node) string { return "broker@" + n.Cluster }
 
-// TestLostMajorityAsDocumented follows docs/guides/recovery.md with two nodes.
+// TestLostMajorityAsDocumented follows docs/guides/troubleshooting.md with two nodes.
 func TestLostMajorityAsDocumented(t *testing.T) {
 	t.Parallel()
 	skipShort(t)

@@ -16,7 +16,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/simulation/record"
 )
 
-// runAction follows a procedure of docs/guides/recovery.md. The operator repeats commands that fail, and keeps
+// runAction follows a procedure of docs/guides/troubleshooting.md. The operator repeats commands that fail, and keeps
 // clients away from a node that is not a member. Each action ends with all nodes in one cluster.
 func (w *workload) runAction(s step, rng *rand.Rand) {
 	nodes := w.chooseNodes(&s, rng)

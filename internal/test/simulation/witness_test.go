@@ -210,7 +210,7 @@ func TestNoClientWaitsForTheWitness(t *testing.T) {
 }
 
 // After a crash of the leader, the survivor needs the witness for its election and for each CONNECT. The log has the figures of
-// docs/guides/witness.md.
+// docs/guides/clustering.md.
 func TestSurvivorServesBesideADistantWitness(t *testing.T) {
 	t.Parallel()
 	for _, roundTrip := range []time.Duration{100 * time.Millisecond, 600 * time.Millisecond, 950 * time.Millisecond} {

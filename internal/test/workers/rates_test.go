@@ -11,7 +11,7 @@ import (
 
 var measuresRates = flag.Bool("rates", false, "measure the rate of a worker with slow links and disks; needs an idle machine")
 
-// TestSystemRates compares the adaptive window with fixed ones. Its results are in docs/reference/resources.md.
+// TestSystemRates compares the adaptive window with fixed ones. Its results are in docs/guides/sizing.md.
 func TestSystemRates(t *testing.T) {
 	if !*measuresRates {
 		t.Skip("needs -rates")
