@@ -78,7 +78,7 @@ func TestSystemManualInABrowser(t *testing.T) {
 	b := browser.Start(t, srv.URL+Path)
 	b.Open("manual", ".chapters")
 	b.Do("searching", browser.Press("/"), browser.Type("input[name=q]", "node is down"+browser.Enter), browser.Click(".hit a"), browser.WaitVisible(":target"))
-	for _, path := range []string{"manual", "manual?q=listener.ssl", "manual/clients#browsers-and-websocket"} {
+	for _, path := range []string{"manual", "manual?q=listener.ssl", "manual/clients"} {
 		b.PNG(path, browser.Screen{Name: "phone", Width: 390, Scheme: "dark"}) // fails if the page is wider
 	}
 }

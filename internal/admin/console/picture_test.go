@@ -57,7 +57,7 @@ func TestSystemEveryPageWorksOnAPhoneAndWithTheKeyboard(t *testing.T) {
 	}`
 	for _, screen := range []browser.Screen{{Name: "phone", Width: 360, Scheme: "light"}, {Name: "dark", Width: 1280, Scheme: "dark"}} {
 		b.Use(screen)
-		for _, path := range append(everyPage(), "manual", "manual/operate#the-web-console") {
+		for _, path := range append(everyPage(), "manual", "manual/operate") {
 			b.Open(path, "main")
 			if controls := browser.Value[[]string](b, listUnreachable); len(controls) > 0 {
 				t.Errorf("%s has controls without a name, or which the keyboard does not reach: %.200q", path, controls)

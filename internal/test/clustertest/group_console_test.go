@@ -105,7 +105,7 @@ func drainInConsole(t *testing.T, b *browser.Browser, n *clustertest.Node) {
 	browser.Value[string](b, `sessionStorage['other-problems'] = 'open'`)
 	b.Open("", "#problems")
 	b.Do("reading about the cordon", browser.Click(`//li[contains(.,'is cordoned')]//a[.='Read more']`), browser.WaitVisible("article :target"))
-	b.Picture("manual", "manual/troubleshooting#a-node-is-down")
+	b.Picture("manual", "manual/troubleshooting")
 	submitForm(t, b, "nodes", browser.Click(`//button[.='Uncordon `+n.Name+`']`))
 	connect(t, who{Addr: n.MQTT, ID: "drained", Version: 5})
 }
