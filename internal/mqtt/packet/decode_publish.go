@@ -13,6 +13,46 @@ import (
 // PUBLISH; longer ones would add to the memory of an idle connection.
 const rememberedTopic = 128
 
+// plainPublish decodes a valid PUBLISH that repeats the last topic and has no properties into the reused Publish, and returns nil
+// for all other input. b begins with the type of a PUBLISH.
+func (d *Decoder) plainPublish(b []byte) (p *Publish, size int) {
+	m, flags := d.memory, b[0]&0x0F
+	if m == nil || m.topic == "" || !d.Reuse || d.Version == 0 || checkPublishFlags(flags) != "" {
+		return nil, 0
+	}
+	remaining, n, isShortest := decodeVarint(b[1:])
+	size = 1 + n + int(remaining)
+	if !isShortest || size > len(b) || d.MaxSize != 0 && size > int(d.MaxSize) {
+		return nil, 0
+	}
+	body, topicEnd := b[1+n:size:size], 2+len(m.topic)
+	if len(body) < topicEnd || int(binary.BigEndian.Uint16(body)) != len(m.topic) || string(body[2:topicEnd]) != m.topic {
+		return nil, 0
+	}
+	body = body[topicEnd:]
+	qos, id := flags>>1&0x03, uint16(0)
+	if qos > 0 {
+		if len(body) < 2 || body[0]|body[1] == 0 {
+			return nil, 0
+		}
+		id, body = binary.BigEndian.Uint16(body), body[2:]
+	}
+	if d.Version == V5 {
+		if len(body) == 0 || body[0] != 0 {
+			return nil, 0
+		}
+		body = body[1:]
+	}
+	p = &m.pub
+	*p = Publish{}
+	p.Dup, p.QoS, p.Retain = flags&publishDup != 0, qos, flags&publishRetain != 0
+	p.Topic, p.PacketID = m.topic, id
+	if len(body) > 0 {
+		p.Payload = body
+	}
+	return p, size
+}
+
 // publish decodes the body of a PUBLISH (MQTT 5.0 §3.3).
 func (d *Decoder) publish(r *reader, flags byte) *Publish {
 	var p *Publish

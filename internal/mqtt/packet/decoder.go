@@ -77,9 +77,17 @@ func (d *Decoder) Size(b []byte) (int, error) {
 // Errors are *Error; after one the connection is to be closed. Only
 // Publish.Payload aliases b.
 func (d *Decoder) Decode(b []byte) (p Packet, n int, err error) {
-	if a := d.plainAck(b); a != nil {
+	if len(b) > 0 && Type(b[0]>>4) == TypePublish {
+		if pub, size := d.plainPublish(b); pub != nil {
+			return pub, size, nil
+		}
+	} else if a := d.plainAck(b); a != nil {
 		return a, plainAckSize, nil
 	}
+	return d.decodeAny(b)
+}
+
+func (d *Decoder) decodeAny(b []byte) (p Packet, n int, err error) {
 	h, err := d.header(b)
 	if err != nil {
 		return nil, 0, err
@@ -200,13 +208,7 @@ func (d *Decoder) expected(t Type, flags byte) (Reason, string) {
 func (d *Decoder) checkFlags(t Type, flags byte) string {
 	switch t {
 	case TypePublish:
-		switch {
-		case flags&0x06 == 0x06:
-			return "QoS is 3" // [MQTT-3.3.1-4]
-		case flags&0x0E == 0x08:
-			return "DUP is set with QoS 0" // [MQTT-3.3.1-2]
-		}
-		return ""
+		return checkPublishFlags(flags)
 	case TypePubrel, TypeSubscribe, TypeUnsubscribe:
 		// [MQTT-3.6.1-1] [MQTT-3.8.1-1] [MQTT-3.10.1-1]; MQTT 3.1 §3.6, 3.8
 		// and 3.10 send these again with DUP.
@@ -219,6 +221,16 @@ func (d *Decoder) checkFlags(t Type, flags byte) string {
 		}
 	}
 	return "reserved flags of the fixed header are set"
+}
+
+func checkPublishFlags(flags byte) string {
+	switch {
+	case flags&0x06 == 0x06:
+		return "QoS is 3" // [MQTT-3.3.1-4]
+	case flags&0x0E == 0x08:
+		return "DUP is set with QoS 0" // [MQTT-3.3.1-2]
+	}
+	return ""
 }
 
 // bodyBounds returns the least and the greatest remaining length of a packet.
