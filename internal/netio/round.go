@@ -18,6 +18,7 @@ type Round struct {
 	own *Writer // of the reader's connection, if Begin has reserved it
 	// shortening is the largest one of the Writers that the round has woken.
 	shortening uint8
+	number     uint32
 }
 
 // Begin begins a round. All data for own, which may be nil, then waits for the end of the round.
@@ -63,6 +64,9 @@ func (r *Round) Restart(own *Writer, s *Share) {
 	r.Begin(own)
 }
 
+// Number changes with each end of a round. While it is the same, the reader has not waited, so its last decisions are still recent.
+func (r *Round) Number() uint32 { return r.number }
+
 // Waker returns the view of r for the code that handles the messages.
 func (r *Round) Waker() wake.Waker { return wake.Through(r) }
 
@@ -107,6 +111,7 @@ func (r *Round) Flush() {
 
 func (r *Round) end(now bool) {
 	r.shortening = 0
+	r.number++
 	for i, w := range r.due {
 		r.due[i] = nil
 		w.writeReserved(now)

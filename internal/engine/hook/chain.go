@@ -36,6 +36,8 @@ type table struct {
 	used [numPoints]bool
 	// waits: a plugin at the hook may wait, for example for another host.
 	waits [numPoints]bool
+	// decidesByTopic: all of authOnPublish implement DecidesByTopic.
+	decidesByTopic bool
 
 	// interceptor is the zero value unless a program embeds the broker.
 	interceptor subscriber[Interceptor]

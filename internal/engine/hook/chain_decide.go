@@ -124,7 +124,9 @@ func (c *Chain) AuthOnPublishBatched(ctx context.Context, p *Publish, beforeWait
 	if t.interests != (Interests{}) {
 		return c.interceptPublish(ctx, t, p, beforeWait, refusal)
 	}
-	return c.askPublishPlugins(ctx, t, p, beforeWait, refusal)
+	isAllowed = c.askPublishPlugins(ctx, t, p, beforeWait, refusal)
+	p.IsTopicAllowed = isAllowed && t.decidesByTopic
+	return isAllowed
 }
 
 // askPublishPlugins calls the plugins in their order.

@@ -301,6 +301,8 @@ type Publish struct {
 	Properties *message.Properties
 	// Throttle is the time for which the client is not read. Only modifiers set it.
 	Throttle time.Duration
+	// IsTopicAllowed is set by a chain that has allowed the message for its client and topic alone; see DecidesByTopic.
+	IsTopicAllowed bool
 }
 
 // PublishModifiers are the changes that auth_on_publish may return. Nil fields

@@ -113,6 +113,10 @@ type Renewer interface {
 	Renew(ctx context.Context, c *Client) error
 }
 
+// DecidesByTopic is implemented by plugins whose AuthOnPublish looks only at the client and the topic, has no effect, and returns no
+// modifiers. If all plugins of a chain do, a burst of messages with one topic needs one call.
+type DecidesByTopic interface{ DecidesByTopic() }
+
 // Selective is implemented by plugins whose hooks depend on endpoints or scripts that are
 // registered while the broker runs. An unused hook costs nothing.
 type Selective interface {

@@ -223,7 +223,11 @@ func (r *Registry) build(c *Chain) *table {
 	t.loginStore, t.ruleStore = findUserStore(auth), findUserStore(authz)
 	t.authOnRegister = subscribers[AuthOnRegister](auth, PointAuthOnRegister)
 	t.onAuth = subscribers[OnAuth](auth, PointOnAuth)
+	t.decidesByTopic = true
 	for _, s := range subscribers[AuthOnPublish](authz, PointAuthOnPublish) {
+		if _, ok := s.call.(DecidesByTopic); !ok {
+			t.decidesByTopic = false
+		}
 		try, _ := s.call.(TryAuthOnPublish)
 		t.authOnPublish = append(t.authOnPublish, publishAuthorizer{s, try, mayWait(s.call, PointAuthOnPublish)})
 	}

@@ -15,6 +15,11 @@ type publishBatch struct {
 	// nextID is the next of idsLeft reserved ids, for messages of QoS 0 and 1.
 	nextID  message.ID
 	idsLeft int
+
+	sender message.Sender
+	// allowedTopic needs no further authorization while the round has the number allowedIn. It is empty if there is no such topic.
+	allowedTopic string
+	allowedIn    uint32
 }
 
 // reservedIDs is the number of ids that are reserved at a time: all connections share their
@@ -24,10 +29,14 @@ const reservedIDs = 64
 // currentBatch returns the batch of the current round.
 func (c *conn) currentBatch() *publishBatch {
 	if c.batch == nil {
-		c.batch = c.m.batches.Get().(*publishBatch)
-		c.batch.hook = hook.Publish{Client: c.client}
+		c.beginBatch()
 	}
 	return c.batch
+}
+
+func (c *conn) beginBatch() {
+	c.batch = c.m.batches.Get().(*publishBatch)
+	c.batch.hook.Client, c.batch.sender = c.client, describeSender(&c.client)
 }
 
 // hookOf describes a PUBLISH for the plugins. The client is the same for the whole batch.
@@ -38,7 +47,7 @@ func (b *publishBatch) hookOf(p *packet.Publish) *hook.Publish {
 	h.QoS, h.Retain = p.QoS, p.Retain
 	h.Expiry, h.HasExpiry = p.Expiry, p.HasExpiry
 	h.PacketID, h.Dup = p.PacketID, p.Dup
-	h.Throttle = 0
+	h.Throttle, h.IsTopicAllowed = 0, false
 	return h
 }
 
@@ -47,6 +56,7 @@ func (c *conn) releaseBatch() {
 	if b := c.batch; b != nil {
 		b.memory.Release()
 		b.hook, b.memory = hook.Publish{}, message.Memory{}
+		b.sender, b.allowedTopic = message.Sender{}, ""
 		c.batch = nil
 		c.m.batches.Put(b)
 	}

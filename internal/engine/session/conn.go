@@ -217,9 +217,7 @@ func (c *conn) handlePackets(b []byte) (size int, open bool) {
 				return size, false
 			}
 		}
-		c.applyJobRequestEarly(p)
-		isDeferred := c.hasToWait(p) && c.deferPacket(p, encoded)
-		ok := isDeferred || c.handlePacket(p)
+		ok := c.handleOrDefer(p, encoded)
 		size += n
 		if !ok {
 			return size, false
@@ -230,6 +228,23 @@ func (c *conn) handlePackets(b []byte) (size int, open bool) {
 			handled = 0
 		}
 	}
+}
+
+// handleOrDefer reports whether the connection stays open.
+func (c *conn) handleOrDefer(p packet.Packet, encoded []byte) bool {
+	if c.deferred == nil && c.expectsInbound == nil && c.isAttached() { // the usual packets then need fewer questions
+		switch p := p.(type) {
+		case *packet.Ack:
+			return c.onAck(p)
+		case *packet.Publish:
+			if !isJobRequest(p.Topic) && !c.isPaused() && c.renewTrust() {
+				return c.onPublish(p)
+			}
+		}
+	}
+	c.applyJobRequestEarly(p)
+	isDeferred := c.hasToWait(p) && c.deferPacket(p, encoded)
+	return isDeferred || c.handlePacket(p)
 }
 
 // refuseInvalidPacket ends the connection after a packet that cannot be decoded. b begins with that packet.

@@ -70,12 +70,12 @@ func (c *conn) unlockPackets() {
 	}
 }
 
-// hasToWait reports whether the reader must defer a packet.
+// hasToWait reports whether the reader must defer a packet. handleOrDefer has a short form of it.
 func (c *conn) hasToWait(p packet.Packet) bool {
 	d := c.deferred
 	switch p := p.(type) {
 	case *packet.Publish:
-		return d != nil || c.m.isPausedBy(c.m.publishPause.Load(), c.settings) || !c.hasIdentifiersFor(p) || !c.renewTrust()
+		return d != nil || c.isPaused() || !c.hasIdentifiersFor(p) || !c.renewTrust()
 	case *packet.Subscribe, *packet.Unsubscribe:
 		return c.isAttached()
 	case *packet.Ack:
@@ -269,6 +269,8 @@ func (m *Manager) PausePublishes(on, all bool) {
 		close(old.ended)
 	}
 }
+
+func (c *conn) isPaused() bool { return c.m.isPausedBy(c.m.publishPause.Load(), c.settings) }
 
 // isPausedBy reports whether the PUBLISHes of a client with these settings are paused. pause may be nil.
 func (m *Manager) isPausedBy(pause *publishPause, s *Settings) bool {

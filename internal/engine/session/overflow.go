@@ -66,10 +66,10 @@ type delayedPublish struct {
 }
 
 // publishOrDelay routes a QoS 1 or 2 message, at once if there is room.
-func (c *conn) publishOrDelay(m *message.Message, o PublishOptions, slot *ackSlot) {
+func (c *conn) publishOrDelay(m *message.Message, o *PublishOptions, slot *ackSlot) {
 	slot.full, o.Full = nil, &slot.full
 	o.MayOverdraw = c.mayOverdraw
-	c.m.cfg.Router.Publish(m, o, slot.routedFn)
+	c.m.cfg.Router.Publish(m, *o, slot.routedFn)
 	if slot.full == nil {
 		return
 	}
@@ -78,7 +78,7 @@ func (c *conn) publishOrDelay(m *message.Message, o PublishOptions, slot *ackSlo
 	o.Waker = wake.Waker{}
 	d := c.startDeferring()
 	d.hasOthers, d.hasDelayed = true, true
-	d.delayed.Store(&delayedPublish{m, o, slot, slot.full})
+	d.delayed.Store(&delayedPublish{m, *o, slot, slot.full})
 	c.attachment.SetPublishing(!c.isMemberOf(slot.full))
 }
 

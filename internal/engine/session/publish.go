@@ -79,6 +79,11 @@ func (c *conn) onPublish(p *packet.Publish) bool {
 // authorizeMessage routes the message of p if the client may publish it. throttle is the delay that a
 // plugin requests. ok: the connection stays open.
 func (c *conn) authorizeMessage(p *packet.Publish, slot *ackSlot) (throttle time.Duration, ok bool) {
+	b := c.currentBatch()
+	if p.Topic == b.allowedTopic && b.allowedIn == c.round.Number() && p.Topic != "" {
+		c.routeMessage(b.hookOf(p), slot, 0)
+		return 0, true
+	}
 	topic, due, err := c.m.readDelay(p.Topic)
 	if err != nil {
 		c.m.tracePublish(&c.client, p, tap.Denied, err.Error())
@@ -93,7 +98,7 @@ func (c *conn) authorizeMessage(p *packet.Publish, slot *ackSlot) (throttle time
 	if p.QoS == 2 && c.isIntercepted() && c.answerRepeated(p, slot) {
 		return 0, true
 	}
-	h := c.currentBatch().hookOf(p)
+	h := b.hookOf(p)
 	h.Topic = topic
 	var refusal hook.Result
 	if !c.listener.Chain.AuthOnPublishBatched(c.ctx, h, c.round.Yield, &refusal) {
@@ -105,6 +110,9 @@ func (c *conn) authorizeMessage(p *packet.Publish, slot *ackSlot) (throttle time
 		c.reportDeniedPublish(h.Topic, refusal.Cause)
 		c.m.tracePublish(&c.client, p, tap.Denied, refusal.Cause)
 		return h.Throttle, c.refusePublish(slot, refusal)
+	}
+	if h.IsTopicAllowed && topic == p.Topic && !c.isIntercepted() { // a delayed message has another topic
+		b.allowedTopic, b.allowedIn = topic, c.round.Number()
 	}
 	c.routeMessage(h, slot, due)
 	return h.Throttle, true
@@ -185,8 +193,11 @@ func (c *conn) mustCloseToRefuse(how hook.V3Refusal) bool {
 // routeMessage routes an authorized message, the current one of the batch.
 func (c *conn) routeMessage(h *hook.Publish, slot *ackSlot, due ticket.Time) {
 	mustRetain := h.QoS > 0 && !c.client.ID.IsBridge() // a bridge cannot pass a refusal on to the publisher
-	o := PublishOptions{AllowNetsplit: c.mayPublishAlone(), SharePolicy: c.settings.SharePolicy, MustRetain: mustRetain, Due: due, Waker: c.round.Waker()}
-	o.Sender, o.Stamp = describeSender(&c.client), c.stamp
+	var o PublishOptions
+	o.AllowNetsplit, o.SharePolicy = c.mayPublishAlone(), c.settings.SharePolicy
+	o.MustRetain, o.Due = mustRetain, due
+	o.Stamp, o.Waker = c.stamp, c.round.Waker()
+	o.Sender = c.batch.sender
 	m := c.batch.newMessage(c.client.ID.ClientID)
 	c.m.addOrigin(m, c.client.Username)
 	if h.HasExpiry {
@@ -207,7 +218,7 @@ func (c *conn) routeMessage(h *hook.Publish, slot *ackSlot, due ticket.Time) {
 			id := i.FindJobID(slot.pid)
 			m.Origin = &message.Origin{Sender: o.Sender, Due: id.UnixMicro, Digest: id.Digest}
 		}
-		c.routeQoS2(m, o, slot)
+		c.routeQoS2(m, &o, slot)
 	} else {
 		m.ID = c.batch.reserveID(c.m)
 		done := c.m.onRoutedQoS0[c.versionIndex()]
@@ -219,7 +230,7 @@ func (c *conn) routeMessage(h *hook.Publish, slot *ackSlot, due ticket.Time) {
 		if err := c.m.checkMemory(m, o.Sender); err != nil {
 			done(PublishResult{Err: err})
 		} else if slot != nil {
-			c.publishOrDelay(m, o, slot)
+			c.publishOrDelay(m, &o, slot)
 		} else {
 			c.m.cfg.Router.Publish(m, o, done)
 		}
@@ -253,7 +264,7 @@ func (m *Manager) countNotReady(version int) func(PublishResult) {
 
 // routeQoS2 routes a message once, even if its PUBLISH is repeated (MQTT 5.0 §4.3.3). For a durable session the packet
 // identifier is stored in one batch with the message, so that a repetition after a crash finds both or neither.
-func (c *conn) routeQoS2(m *message.Message, o PublishOptions, slot *ackSlot) {
+func (c *conn) routeQoS2(m *message.Message, o *PublishOptions, slot *ackSlot) {
 	att := c.attachment
 	c.expectsInbound = nil // the identifiers of this connection now replace all others
 
@@ -278,7 +289,7 @@ func (c *conn) routeQoS2(m *message.Message, o PublishOptions, slot *ackSlot) {
 	if state == queue.InboundResumed {
 		c.m.count.inboundInterrupted.Inc()
 		o.IsRepeat = true
-		c.m.cfg.Router.Publish(m, o, slot.routedFn)
+		c.m.cfg.Router.Publish(m, *o, slot.routedFn)
 		return
 	}
 	if err := c.m.checkMemory(m, o.Sender); err != nil { // only now, because a repetition of an accepted message must succeed

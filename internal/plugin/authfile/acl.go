@@ -80,6 +80,9 @@ func (a *ACL) Users() int {
 // Prompt says that the hooks look at memory only; see hook.Prompt.
 func (a *ACL) Prompt() {}
 
+// DecidesByTopic implements hook.DecidesByTopic.
+func (a *ACL) DecidesByTopic() {}
+
 // AuthOnPublish allows a topic that a write line matches. The topic is the one
 // within the client's mountpoint.
 func (a *ACL) AuthOnPublish(_ context.Context, p *hook.Publish) (*hook.PublishModifiers, hook.Result) {
