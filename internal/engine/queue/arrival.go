@@ -9,6 +9,7 @@ import (
 )
 
 // arrival is one message at the entrance of a queue. It applies the limits, and finds the place of the entry. Its caller has locked Queue.mu.
+// A new rule also needs a condition in Queue.isPlain, unless it applies only to stored or offline queues.
 type arrival struct {
 	q   *Queue
 	d   Delivery // a pointer would move the caller's value to the heap
@@ -34,13 +35,7 @@ func (in *arrival) enqueue(tx *txn.Tx) (*entry, error) {
 		return nil, err
 	}
 	q.eviction.noteArrival(d.Message.Topic)
-	if q.m.cfg.Tracer != nil {
-		q.m.cfg.Tracer.OnAccepted(q.sessionID(), d.Message)
-	}
-	e := q.newEntry()
-	e.msg, e.size = d.Message, int32(d.Message.Size())
-	e.qos, e.retain = qos, d.Retain
-	e.ready = true
+	e := q.acceptEntry(d, qos)
 	if tx == nil || !q.stored || qos == 0 {
 		e.entryOrigin, e.owned = q.originFor(d), d.Owned && q.att != nil && !q.stored
 		q.noteExpiry(e)
@@ -62,6 +57,18 @@ func (in *arrival) enqueue(tx *txn.Tx) (*entry, error) {
 		q.m.full.add(q)
 	}
 	return e, nil
+}
+
+// acceptEntry returns the entry for a message that the queue keeps. The caller has locked q.mu, and sets the origin.
+func (q *Queue) acceptEntry(d *Delivery, qos byte) *entry {
+	if q.m.cfg.Tracer != nil {
+		q.m.cfg.Tracer.OnAccepted(q.sessionID(), d.Message)
+	}
+	e := q.newEntry()
+	e.msg, e.size = d.Message, int32(d.Message.Size())
+	e.qos, e.retain = qos, d.Retain
+	e.ready = true
+	return e
 }
 
 // acceptMessage checks the message against the state and the limits of the queue. false without an error means that the message is done

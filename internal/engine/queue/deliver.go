@@ -132,7 +132,17 @@ func (q *Queue) recordTicket(tx *txn.Tx, t ticket.Ticket) {
 func (q *Queue) deliver(tx *txn.Tx, d *Delivery) error {
 	q.lock()
 	qos := d.outgoingQoS(q.opts)
-	e, err := (&arrival{q: q, d: *d, qos: qos}).enqueue(tx)
+	if tx == nil && q.isPlain(d) {
+		q.enqueuePlain(d, qos)
+		consumer := q.att.consumer
+		q.mu.Unlock()
+		d.Waker.Wake(consumer)
+		return nil
+	}
+	var in arrival // a composite literal would copy d twice
+	in.q, in.qos = q, qos
+	in.d = *d
+	e, err := in.enqueue(tx)
 	a, isAccepted := q.att, e != nil
 	mustWait := isAccepted && !e.ready // the batch will wake the connection
 	if tx != nil {

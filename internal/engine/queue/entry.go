@@ -64,10 +64,10 @@ func (c *contents) originFor(d *Delivery) *entryOrigin {
 	switch {
 	case d.isJob() && d.Clean:
 		o := originPool.Get().(*entryOrigin)
-		*o = entryOrigin{d.SubscriptionIDs, d.Group, d.Filter, d.Ticket, d.Job, d.Stamp, attempt{}}
-		return o
+		o.attempt = attempt{}
+		return o.copyFrom(d)
 	case d.SubscriptionIDs != nil || !d.Ticket.IsZero() || d.isJob():
-		return &entryOrigin{d.SubscriptionIDs, d.Group, d.Filter, d.Ticket, d.Job, d.Stamp, attempt{}}
+		return new(entryOrigin).copyFrom(d)
 	case d.Group == "":
 		return &plainOrigin
 	}
@@ -77,21 +77,36 @@ func (c *contents) originFor(d *Delivery) *entryOrigin {
 	return c.groupOrigin
 }
 
+// copyFrom sets all fields except attempt, and returns o.
+func (o *entryOrigin) copyFrom(d *Delivery) *entryOrigin {
+	o.ids, o.ticket = d.SubscriptionIDs, d.Ticket
+	o.group, o.filter = d.Group, d.Filter
+	o.job = d.Job
+	o.stamp = d.Stamp
+	return o
+}
+
 func (e *entry) asStored() Stored { return Stored{Seq: e.seq, Entry: e.record(), Message: e.msg} }
 
 // record returns the store's form of the entry.
-func (e *entry) record() msgstore.Entry {
-	r := msgstore.Entry{
-		QoS: e.qos, Retain: e.retain, PacketID: e.pid, SubscriptionIDs: e.ids, Group: e.group, Filter: e.filter,
-		Ticket: e.ticket, Job: e.job, To: msgstore.Address{Selector: msgstore.SelectByStamp(e.stamp)},
-	}
+func (e *entry) record() (r msgstore.Entry) {
+	e.fillRecord(&r)
+	return r
+}
+
+// fillRecord is record in place, because the result is large. r is empty.
+func (e *entry) fillRecord(r *msgstore.Entry) {
+	r.QoS, r.Retain = e.qos, e.retain
+	r.PacketID, r.SubscriptionIDs = e.pid, e.ids
+	r.Group, r.Filter = e.group, e.filter
+	r.Ticket, r.To.Selector = e.ticket, msgstore.SelectByStamp(e.stamp)
+	r.Job = e.job
 	switch {
 	case e.state == entryReceived:
 		r.State, r.Order = msgstore.Released, e.order
 	case e.pid != 0:
 		r.State, r.Order = msgstore.Sent, e.order
 	}
-	return r
 }
 
 // entryOf returns the entry of a stored message. If it may have been sent before, it is sent
@@ -113,9 +128,16 @@ func entryOf(s Stored) *entry {
 }
 
 // DeliveryOf returns the delivery of an entry, without its ticket.
-func DeliveryOf(m *message.Message, e *msgstore.Entry) Delivery {
-	return Delivery{
-		Message: m, QoS: e.QoS, Retain: e.Retain, SubscriptionIDs: e.SubscriptionIDs, Group: e.Group, Filter: e.Filter, Job: e.Job, Stamp: e.To.Stamp(),
-		IsOfferInDoubt: e.InDoubt,
-	}
+func DeliveryOf(m *message.Message, e *msgstore.Entry) (d Delivery) {
+	d.SetEntry(m, e)
+	return d
+}
+
+// SetEntry is DeliveryOf in place, because the result is large.
+func (d *Delivery) SetEntry(m *message.Message, e *msgstore.Entry) {
+	d.Message, d.SubscriptionIDs = m, e.SubscriptionIDs
+	d.QoS, d.Retain = e.QoS, e.Retain
+	d.Group, d.Filter = e.Group, e.Filter
+	d.Stamp, d.IsOfferInDoubt = e.To.Stamp(), e.InDoubt
+	d.Job = e.Job
 }

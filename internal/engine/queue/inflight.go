@@ -192,13 +192,21 @@ func (w *inflight) assignID(e *entry) {
 		default:
 			id++
 		}
-		if _, reserved := w.reservedIDs[id]; !reserved && w.byID.find(id) == nil {
+		if !w.isReserved(id) && w.byID.find(id) == nil {
 			break
 		}
 	}
 	w.lastID = id
 	e.pid, e.order = id, 0
 	w.addEntry(e)
+}
+
+func (w *inflight) isReserved(pid uint16) bool {
+	if w.reservedIDs == nil { // saves a call for each message
+		return false
+	}
+	_, ok := w.reservedIDs[pid]
+	return ok
 }
 
 // reserveID excludes the identifier of a message on disk from assignment.
@@ -211,7 +219,9 @@ func (w *inflight) reserveID(pid uint16) {
 
 // addEntry appends e, which has its identifier, to the window.
 func (w *inflight) addEntry(e *entry) {
-	delete(w.reservedIDs, e.pid)
+	if w.reservedIDs != nil {
+		delete(w.reservedIDs, e.pid)
+	}
 	w.byID.set(e.pid, e)
 	w.countSpecial(e, 1)
 	wasHeavy := w.isHeavy()

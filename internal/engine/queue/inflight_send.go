@@ -7,6 +7,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/monotonic"
 	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // sendQueued adds the packets of toSend to p. They precede all QoS 1 and 2 messages of the backlog.
@@ -85,14 +86,10 @@ func (w *inflight) sendPacket(o packetOut, p *pull) {
 	out.Dup = e.state == entrySent
 	out.Message, out.owned = e.msg, e.owned
 	out.Retain, out.SubscriptionIDs = e.retain, e.ids
-	out.IsJob, out.ReceivedAt = e.isJob(), e.job.FirstReceived()
-	out.IsCopy, out.CopiedAt = e.job.IsCopy, e.job.CopiedAt
-	out.IsByTopic = e.job.Policy == string(dispatch.ByTopic)
-	if e.job.ShowsAttempt {
-		out.Attempt = uint32(e.job.Failures) + 1
-	}
 	p.bytes += len(e.msg.Payload)
-	if !out.IsJob { // see CountJobOut
+	if e.isJob() {
+		out.describeJob(&e.job)
+	} else { // see CountJobOut
 		p.publishes++
 	}
 	if e.qos == 0 {
@@ -108,6 +105,15 @@ func (w *inflight) sendPacket(o packetOut, p *pull) {
 	if !e.sentHere {
 		e.sentHere, w.activeAt = true, p.instant
 		w.sentHere.add(e)
+	}
+}
+
+func (o *Out) describeJob(j *msgstore.Job) {
+	o.IsJob, o.ReceivedAt = true, j.FirstReceived()
+	o.IsCopy, o.CopiedAt = j.IsCopy, j.CopiedAt
+	o.IsByTopic = j.Policy == string(dispatch.ByTopic)
+	if j.ShowsAttempt {
+		o.Attempt = uint32(j.Failures) + 1
 	}
 }
 

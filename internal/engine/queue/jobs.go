@@ -154,13 +154,12 @@ func (q *Queue) reportCapacity() {
 // acceptJob reports whether the queue keeps a job. Otherwise the job returns to its group at once.
 func (in *arrival) acceptJob() bool {
 	q, d := in.q, &in.d
-	e := &entry{msg: d.Message, qos: in.qos, retain: d.Retain}
 	event := q.findObstacle(d.Message, d.Group, d.Filter)
-	canWaitOnDisk := event == fate.Unavailable && q.stored && e.qos > 0
+	canWaitOnDisk := event == fate.Unavailable && q.stored && in.qos > 0
 	if d.MustReturn {
 		event, canWaitOnDisk = fate.Unavailable, false
 	}
-	isInDoubt := d.Stamp < q.move.missing && e.qos > 0 || q.move.mayBeDoneUnseen(e.qos, d.Stamp)
+	isInDoubt := d.Stamp < q.move.missing && in.qos > 0 || q.move.mayBeDoneUnseen(in.qos, d.Stamp)
 	if event == fate.None || canWaitOnDisk || isInDoubt {
 		q.listAsWorker()
 		if d.MustReturn {
@@ -174,8 +173,7 @@ func (in *arrival) acceptJob() bool {
 	if event == fate.Forbidden {
 		q.m.withheld.Inc()
 	}
-	e.entryOrigin = q.originFor(d)
-	q.finishJob(e, event)
+	q.finishJob(&entry{msg: d.Message, qos: in.qos, retain: d.Retain, entryOrigin: q.originFor(d)}, event)
 	return false
 }
 
@@ -192,9 +190,12 @@ func (q *Queue) findObstacle(m *message.Message, group, filter string) fate.Even
 
 // finishJob reports the end of e with the next transaction, if e is a job.
 func (q *Queue) finishJob(e *entry, event fate.Event) {
-	if !e.isJob() {
-		return
+	if e.isJob() {
+		q.addFinished(e, event)
 	}
+}
+
+func (q *Queue) addFinished(e *entry, event fate.Event) {
 	if e.owned { // the group needs the message for longer than the entry does
 		e.msg.Hold()
 	}
@@ -206,7 +207,7 @@ func (q *Queue) finishJob(e *entry, event fate.Event) {
 	f := &q.jobs.finished[n] // is zero, and is filled in place because it is large
 	f.Seq, f.Message = e.seq, e.msg
 	f.isOwned = e.owned
-	f.Entry = e.record()
+	e.fillRecord(&f.Entry)
 	f.end = e.describeEnd(event)
 }
 
