@@ -65,10 +65,11 @@ func (m *Manager) Accept(tx *txn.Tx, a *Arrival) bool {
 	p := m.findPartition(a.Key)
 	p.count(tx).Accepted++
 	p.hasFreshRoster = p.pool.All > 0 // an empty roster may have been replaced since the match
-	it := disklist.Item{Done: a.Done, IsStored: a.MustStore || p.declared != nil}
+	var it disklist.Item
+	it.Done, it.IsStored = a.Done, a.MustStore || p.declared != nil
 	it.Message = a.Message
 	it.Entry.Group, it.Entry.Filter = a.Key.Name, a.Key.Filter
-	it.Entry.Job = p.newJob(tx, string(a.Policy))
+	p.beginJob(tx, &it.Entry.Job, string(a.Policy))
 	if a.ReceivedAt != 0 {
 		setReceived(&it.Entry.Job, a.ReceivedAt)
 	}
@@ -104,13 +105,20 @@ func (m *Manager) Accept(tx *txn.Tx, a *Arrival) bool {
 	return true
 }
 
-func (p *partition) newJob(tx *txn.Tx, policy string) msgstore.Job {
-	j := msgstore.Job{Since: tx.Time(), Policy: policy}
-	if p.isByTopic(&j) {
+func (p *partition) newJob(tx *txn.Tx, policy string) (j msgstore.Job) {
+	p.beginJob(tx, &j, policy)
+	return j
+}
+
+// beginJob is newJob in place, because a job is large. j is empty.
+func (p *partition) beginJob(tx *txn.Tx, j *msgstore.Job, policy string) {
+	j.Since, j.Policy = tx.Time(), policy
+	if p.isByTopic(j) {
 		j.Since = p.issueSince(tx)
 	}
-	setReceived(&j, ticket.Time(p.m.toWall(j.Since).UnixMicro()))
-	return j
+	if p.m.cfg.Txns.Clock().WallAhead() != 0 {
+		setReceived(j, ticket.Time(p.m.toWall(j.Since).UnixMicro()))
+	}
 }
 
 // setReceived sets the result of j.FirstReceived. Most jobs need no field for it.

@@ -151,9 +151,10 @@ func (p *partition) dispatch(tx *txn.Tx, w *dispatch.Worker, it *disklist.Item, 
 		m.cfg.Tracer.OnDispatched(w.Member, it.Message)
 	}
 	if w.Node == m.cfg.Self && p.mayBypassOutbox(tx, target, it, isKept) {
-		d := queue.DeliveryOf(it.Message, e)
+		var d queue.Delivery
+		d.SetEntry(it.Message, e)
 		d.Clean, d.Owned = !w.IsDurable, isOwned
-		if err := m.EnqueueJob(tx, m.cfg.Self, p.sessionOf(w), &d); err == nil {
+		if err := p.enqueueLocally(tx, w, &d); err == nil {
 			tx.Answer(it.TakeDone())
 			return
 		}

@@ -25,6 +25,7 @@ type account struct {
 	// isRefusing: the queue has not taken a job, so it gets no more until the next review.
 	isRefusing bool
 	isDue      bool
+	isDeleted  bool // no longer in Manager.accounts
 	place      queue.Place
 	builtIn    builtIn
 	// lastWindow is the window at the last call of issueCredit.
@@ -62,6 +63,17 @@ func (m *Manager) findAccount(tx *txn.Tx, id message.SessionID, k Key) *account 
 	}
 	m.scheduleAccount(tx, a)
 	return a
+}
+
+// enqueueLocally is EnqueueJob for a member of the pool that is on this node.
+func (p *partition) enqueueLocally(tx *txn.Tx, w *dispatch.Worker, d *queue.Delivery) error {
+	a, ok := w.Local.(*account)
+	if !ok || a.isDeleted {
+		a = p.m.findAccount(tx, p.sessionOf(w), p.key)
+		w.Local = a
+	}
+	p.m.scheduleAccount(tx, a)
+	return p.m.enqueueFor(tx, p.m.cfg.Self, a, d)
 }
 
 // scheduleAccount has issueCredit called at the end of the transaction.
@@ -122,7 +134,10 @@ func isFresh(job *msgstore.Job) bool {
 
 // EnqueueJob puts a job that a node has dispatched into the queue of a member on this node. The errors are those of queue.Manager.Enqueue.
 func (m *Manager) EnqueueJob(tx *txn.Tx, dispatcher message.NodeID, id message.SessionID, d *queue.Delivery) error {
-	a := m.findAccount(tx, id, Key{Mountpoint: id.Mountpoint, Name: d.Group, Filter: d.Filter})
+	return m.enqueueFor(tx, dispatcher, m.findAccount(tx, id, Key{Mountpoint: id.Mountpoint, Name: d.Group, Filter: d.Filter}), d)
+}
+
+func (m *Manager) enqueueFor(tx *txn.Tx, dispatcher message.NodeID, a *account, d *queue.Delivery) error {
 	dispatched := dispatch.Job{Dispatcher: dispatcher, Since: tx.Time(), Bytes: d.Message.Size(), LeavesRoom: d.Job.LeavesRoom}
 	arrival := m.describeArrival(tx, a, d)
 	dispatched.Topic, d.MustReturn = arrival.topic, arrival.wouldOvertake()
@@ -132,7 +147,7 @@ func (m *Manager) EnqueueJob(tx *txn.Tx, dispatcher message.NodeID, id message.S
 	dispatched.IsFresh, dispatched.IsAlone = isFresh(&d.Job), a.Window(limits) == 1
 	dispatched.IsFromBacklog = d.Job.DispatchID.Time >= d.Job.Since+dispatch.BacklogAge
 	isNew := a.Open(d.Job.DispatchID, dispatched)
-	d.Job.ShowsAttempt = id.IsWorker() || a.declared != nil
+	d.Job.ShowsAttempt = a.id.IsWorker() || a.declared != nil
 	// The queue does not send a job in the standby place, or the surplus of partitions that have used the same free place at once.
 	isSurplus := a.Len() > a.Window(limits)
 	d.Job.Window = 0
@@ -219,6 +234,7 @@ func (m *Manager) reviewAccounts() {
 					absent = append(absent, a)
 				}
 				if m.reviewAccount(tx, a) {
+					a.isDeleted = true
 					delete(accounts, k)
 				} else if a.isStalled {
 					stalled = append(stalled, id)

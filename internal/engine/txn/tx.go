@@ -16,16 +16,21 @@ type Tx struct {
 	// Waker belongs to the goroutine that runs the transaction.
 	Waker wake.Waker
 
-	m         *Manager
-	now       time.Time
-	steadyNow ticket.Time
-	batch     *msgstore.Batch
-	isUrgent  bool
+	txState
+	// These lists keep their memory for the next transaction.
 	finishers []Finisher
 	consumers []wake.Consumer
 	replies   []reply // are called after the lock
 	answers   []Done  // are called after the batch
 	onDurable []func(*Tx)
+}
+
+type txState struct {
+	m         *Manager
+	now       time.Time
+	steadyNow ticket.Time
+	batch     *msgstore.Batch
+	isUrgent  bool
 }
 
 // reply is a callback with its argument.
@@ -59,10 +64,15 @@ func (tx *Tx) Now() time.Time {
 // Time is Now on the steady clock, for times that are stored or sent to another node.
 func (tx *Tx) Time() ticket.Time {
 	if tx.steadyNow == 0 {
-		tx.steadyNow = ticket.Time(tx.m.clock.At(tx.Now()).UnixMicro())
+		tx.readClock()
 	}
 	return tx.steadyNow
 }
+
+// readClock is a function of its own so that the compiler can inline Time.
+//
+//go:noinline
+func (tx *Tx) readClock() { tx.steadyNow = ticket.Time(tx.m.clock.At(tx.Now()).UnixMicro()) }
 
 // Millis is Time in the unit of Message.Expires.
 func (tx *Tx) Millis() int64 { return int64(tx.Time() / 1000) }
@@ -151,10 +161,10 @@ func (tx *Tx) Commit() {
 	for _, r := range tx.replies {
 		r.done(r.err, tx.Waker)
 	}
-	*tx = Tx{
-		finishers: emptied(tx.finishers), consumers: emptied(tx.consumers), replies: emptied(tx.replies), answers: emptied(tx.answers),
-		onDurable: emptied(tx.onDurable),
-	}
+	tx.Waker, tx.txState = wake.Waker{}, txState{}
+	tx.finishers, tx.consumers = emptied(tx.finishers), emptied(tx.consumers)
+	tx.replies, tx.answers = emptied(tx.replies), emptied(tx.answers)
+	tx.onDurable = emptied(tx.onDurable)
 	unusedTxs.Put(tx)
 }
 
@@ -186,7 +196,10 @@ func (tx *Tx) answerAtOnce(err error) {
 }
 
 func emptied[T any](list []T) []T {
-	clear(list)
+	var zero T
+	for i := len(list) - 1; i >= 0; i-- { // most lists have one element or none, for which clear costs more
+		list[i] = zero
+	}
 	return list[:0]
 }
 

@@ -3,7 +3,6 @@ package dispatch
 import (
 	"cmp"
 	"iter"
-	"maps"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
@@ -49,7 +48,7 @@ type Account struct {
 	window      window
 	batching    batching
 	drainer     drainer
-	jobs        map[ticket.ID]Job
+	jobs        jobTable
 	bytes       int64
 	dispatchers []dispatcher
 }
@@ -96,7 +95,7 @@ func (a *Account) Open(id ticket.ID, job Job) bool {
 	d.last, d.lastAt = id, job.Since
 	d.supply.recordArrival(job)
 	a.drainer.recordArrival(job)
-	a.window.recordArrival(job, len(a.jobs))
+	a.window.recordArrival(job, a.jobs.count)
 	a.add(id, job, d)
 	return true
 }
@@ -109,19 +108,15 @@ func (a *Account) Adopt(id ticket.ID, job Job) {
 }
 
 func (a *Account) add(id ticket.ID, job Job, d *dispatcher) {
-	if a.jobs == nil {
-		a.jobs = map[ticket.ID]Job{}
-	}
 	d.inFlight++
-	a.jobs[id] = job
+	a.jobs.add(id, job)
 	a.bytes += int64(job.Bytes)
 }
 
 // Close records that the member no longer holds a job. It returns false if the account does not have the job.
 func (a *Account) Close(id ticket.ID) (Job, bool) {
-	job, ok := a.jobs[id]
+	job, ok := a.jobs.remove(id)
 	if ok {
-		delete(a.jobs, id)
 		a.bytes -= int64(job.Bytes)
 		a.findDispatcher(job.Dispatcher).inFlight--
 	}
@@ -130,7 +125,7 @@ func (a *Account) Close(id ticket.ID) (Job, bool) {
 
 // RecordCompletion follows Close for a job that the member has completed.
 func (a *Account) RecordCompletion(job Job, c Completion) {
-	if a.batching.recordCompletion(job, c, len(a.jobs)+1, a.window.progressAt) {
+	if a.batching.recordCompletion(job, c, a.jobs.count+1, a.window.progressAt) {
 		a.window.progressAt = c.At
 		return
 	}
@@ -142,20 +137,17 @@ func (a *Account) RecordCompletion(job Job, c Completion) {
 // Review shrinks the window of a member that hangs or is idle. measureUnanswered returns the age of the oldest packet that the client
 // has not answered. It is called only if no job has been completed for long.
 func (a *Account) Review(now ticket.Time, measureUnanswered func() ticket.Time) {
-	a.window.review(len(a.jobs), now, measureUnanswered)
-	if a.batching.earned > 0 && len(a.jobs) > 0 && elapsed(a.window.progressAt, now) > a.window.patience() {
+	a.window.review(a.jobs.count, now, measureUnanswered)
+	if a.batching.earned > 0 && a.jobs.count > 0 && elapsed(a.window.progressAt, now) > a.window.patience() {
 		a.batching.isOverdue = true
 	}
 }
 
 // Has reports whether the member holds a job.
-func (a *Account) Has(id ticket.ID) bool {
-	_, ok := a.jobs[id]
-	return ok
-}
+func (a *Account) Has(id ticket.ID) bool { return a.jobs.has(id) }
 
 // Len returns the number of jobs that the member holds.
-func (a *Account) Len() int { return len(a.jobs) }
+func (a *Account) Len() int { return a.jobs.count }
 
 // Bytes returns their size.
 func (a *Account) Bytes() int64 { return a.bytes }
@@ -167,7 +159,7 @@ func (a *Account) JobTime() ticket.Time { return a.window.jobTime }
 func (a *Account) IsSlow() bool { return a.window.isSlow() }
 
 // Jobs lists the jobs that the member holds. The caller may close them meanwhile.
-func (a *Account) Jobs() iter.Seq2[ticket.ID, Job] { return maps.All(a.jobs) }
+func (a *Account) Jobs() iter.Seq2[ticket.ID, Job] { return a.jobs.visit }
 
 // Limits are those of the client.
 type Limits struct {
@@ -208,7 +200,7 @@ func (a *Account) Divide(limits Limits, now ticket.Time, send func(message.NodeI
 	if limits.Drain > 0 && limits.Fixed == 0 {
 		size = min(size, limits.Drain)
 	}
-	free := size - len(a.jobs)
+	free := size - a.jobs.count
 	if limits.IsStalled || limits.Bytes > 0 && a.bytes >= limits.Bytes {
 		free = 0
 	}
@@ -238,13 +230,13 @@ func (a *Account) ratePlaces(room int, limits Limits) places {
 		return p
 	}
 	p.slow = room
-	if len(a.jobs) == 0 {
+	if a.jobs.count == 0 {
 		p.slow--
 	}
 	trial := max(a.window.trial, a.batching.countTrial())
 	if limits.Fixed == 0 && (trial > 0 || a.needsStandby()) {
 		proven := a.countAdapted() - trial
-		p.trial = min(max(len(a.jobs)+room-proven, 0), p.slow)
+		p.trial = min(max(a.jobs.count+room-proven, 0), p.slow)
 	}
 	return p
 }

@@ -65,6 +65,8 @@ type Worker struct {
 	Credit
 	// Run identifies the process that has sent the credit. It is 0 before the first credit.
 	Run ticket.Run
+	// Local is for the user of the Pool, which remembers the account of a member on its node there.
+	Local any
 
 	hash     uint64
 	underway fifo.Queue[ticket.ID] // the jobs that were dispatched after Credit.Last

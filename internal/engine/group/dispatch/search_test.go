@@ -5,6 +5,7 @@ package dispatch
 import (
 	"flag"
 	"fmt"
+	"maps"
 	"math/bits"
 	"slices"
 	"strconv"
@@ -183,7 +184,7 @@ func (m *realMember) describe() string {
 	}
 	slices.SortFunc(m.dispatchers, func(a, b dispatcher) int { return int(a.node) - int(b.node) })
 	slices.SortFunc(m.seen, func(a, b ticket.RunSpans) int { return int(a.Run) - int(b.Run) })
-	return fmt.Sprint(m.jobs, m.dispatchers, m.seen)
+	return fmt.Sprint(maps.Collect(m.Jobs()), m.dispatchers, m.seen)
 }
 
 // budget has the remaining events of each kind: crashes of node 0, restarts of another node, lost or reordered frames, and
