@@ -21,7 +21,7 @@ import (
 )
 
 // routeMessage matches m once and sends it to all destinations. After an error no destination has it. traced is usually nil.
-func (r *Router) routeMessage(m *message.Message, o *session.PublishOptions, p *pending, traced *tap.Record) error {
+func (r *Router) routeMessage(recent *recentMatches, m *message.Message, o *session.PublishOptions, p *pending, traced *tap.Record) error {
 	p.isAccepted = o.IsRepeat
 	if o.IsRepeat {
 		p.addMatched(1)
@@ -34,14 +34,45 @@ func (r *Router) routeMessage(m *message.Message, o *session.PublishOptions, p *
 	if o.Due != 0 {
 		return r.storeDelayed(m, o, p)
 	}
-	recent := r.matches.Get().(*recentMatches)
-	defer r.matches.Put(recent)
-	to := r.findDestinations(recent, m, forAll)
+	return r.sendToDestinations(r.findDestinations(recent, m, forAll), &recent.delivery, m, o, p, traced)
+}
+
+// findOnlyQueue returns the queue of a clean session on this node, if that is the only destination and cannot refuse the publisher.
+// Such a message needs neither an acceptance nor a pending. to may be nil.
+func (r *Router) findOnlyQueue(to *scratch, o *session.PublishOptions) *queue.Queue {
+	if to == nil || len(to.hits) != 1 || o.Inbound != nil {
+		return nil
+	}
+	others := len(to.durable) + len(to.nodes) + len(to.groups) + len(to.histories) + to.withheld
+	if others > 0 || r.cfg.Queues.MayHaveFull() {
+		return nil
+	}
+	return r.cfg.Queues.FindUnstored(&to.hits[0].place, to.hits[0].id)
+}
+
+// deliverToOnlyQueue is sendToDestinations for a result of findOnlyQueue.
+func (r *Router) deliverToOnlyQueue(q *queue.Queue, to *scratch, d *queue.Delivery, m *message.Message, w wake.Waker) error {
+	r.former.recordMessage(m, to.index)
+	r.counters.matchesLocal.Inc()
+	to.hits[0].describe(d, m)
+	d.Waker, d.Owned = w, to.isOwned(m, w)
+	err := q.DeliverUnstored(d)
+	*d = queue.Delivery{}
+	return ignoreDrop(err)
+}
+
+// sendToDestinations is routeMessage after the match. d is empty memory for the deliveries.
+func (r *Router) sendToDestinations(
+	to *scratch, d *queue.Delivery, m *message.Message, o *session.PublishOptions, p *pending, traced *tap.Record,
+) error {
 	if to.isEmpty() && len(to.histories) == 0 && o.Inbound == nil { // there is nothing to check or to store
 		r.recordAccepted(m, to, p, traced)
 		return nil
 	}
-	a := acceptance{scratch: to, r: r, m: m, o: *o, p: p, traced: traced}
+	var a acceptance // a composite literal would copy the options twice
+	a.scratch, a.r = to, r
+	a.p, a.traced = p, traced
+	a.o = *o
 	a.m = r.recordSender(m, o.Sender, to)
 	a.isQueued = m.QoS > 0 || o.Inbound != nil
 	if err := a.checkQueues(); err != nil {
@@ -67,7 +98,7 @@ func (r *Router) routeMessage(m *message.Message, o *session.PublishOptions, p *
 	}
 	r.recordAccepted(m, to, p, traced)
 	if o.Inbound == nil {
-		a.sendUnstored(&recent.delivery)
+		a.sendUnstored(d)
 	}
 	return nil
 }
@@ -114,6 +145,7 @@ type acceptance struct {
 	// These are used only if the message goes to a history, or is traced. receivedAt is group.Arrival.ReceivedAt.
 	receivedAt    ticket.Time
 	isInHistories bool
+	arrival       group.Arrival // see arrivalAt
 }
 
 // commit checks all limits, and then adds the message to all queues in one transaction.
@@ -153,7 +185,7 @@ func (a *acceptance) commit() error {
 			continue
 		}
 		a.p.addDestination()
-		if a.r.groups.Accept(tx, new(a.arrivalAt(a.groups[i]))) {
+		if a.r.groups.Accept(tx, a.arrivalAt(a.groups[i])) {
 			a.p.matched++
 		}
 	}
@@ -190,14 +222,30 @@ func (a *acceptance) checkOthers(tx *txn.Tx) error {
 }
 
 func (a *acceptance) policy() dispatch.Policy {
-	return cmp.Or(dispatch.Policy(a.o.SharePolicy), a.r.cfg.Settings().Policy)
+	if a.o.SharePolicy != "" {
+		return dispatch.Policy(a.o.SharePolicy)
+	}
+	return a.r.cfg.Settings().Policy
 }
 
-func (a *acceptance) arrivalAt(g *roster) group.Arrival {
-	return group.Arrival{
-		Key: g.key, Roster: g, Message: a.m, Policy: a.policy(), MustStore: a.o.Inbound != nil, Done: a.p.finishFunc, ReceivedAt: a.receivedAt,
-		MayRefuse: a.mayRefuse(), WillRetry: a.o.Full != nil, MayOverdraw: a.o.MayOverdraw, IsOwned: a.isOwned(a.m, a.o.Waker), Resent: a.o.Resent,
+// prepareArrival sets the fields of a.arrival that are the same for all groups.
+func (a *acceptance) prepareArrival() {
+	in := &a.arrival
+	in.Message, in.Policy = a.m, a.policy()
+	in.MustStore, in.Done = a.o.Inbound != nil, a.p.finishFunc
+	in.MayRefuse, in.WillRetry = a.mayRefuse(), a.o.Full != nil
+	in.MayOverdraw, in.Resent = a.o.MayOverdraw, a.o.Resent
+	in.IsOwned = a.isOwned(a.m, a.o.Waker)
+}
+
+// arrivalAt describes the message for a group. The result is valid until the next call.
+func (a *acceptance) arrivalAt(g *roster) *group.Arrival {
+	if a.arrival.Message == nil {
+		a.prepareArrival()
 	}
+	a.arrival.Key, a.arrival.Roster = g.key, g
+	a.arrival.ReceivedAt = a.receivedAt
+	return &a.arrival
 }
 
 // addToSession adds the message to the queue of a durable session, or to its outbox if the queue is not open here.
@@ -277,10 +325,15 @@ func (r *Router) deliverToSessions(hits []hit, d *queue.Delivery, m *message.Mes
 	p.addMatched(len(hits))
 	for i := range hits {
 		h := &hits[i]
-		setDelivery(d, m, &h.sub, h.ids)
-		d.Clean = h.sub.registration == nil
+		h.describe(d, m)
 		r.cfg.Queues.DeliverAt(&h.place, h.id, d, p.onDeliveredFunc)
 	}
+}
+
+// describe sets the fields of d that depend on the session.
+func (h *hit) describe(d *queue.Delivery, m *message.Message) {
+	setDelivery(d, m, &h.sub, h.ids)
+	d.Clean = h.sub.registration == nil
 }
 
 // forwardToNodes sends one frame to each node with clean sessions for the message. QoS 0 also goes to durable sessions this way.

@@ -11,7 +11,7 @@ import (
 // addToHistories has to follow all other destinations of the transaction.
 func (a *acceptance) addToHistories(tx *txn.Tx) {
 	for _, g := range a.histories {
-		a.r.groups.AddToHistory(tx, new(a.arrivalAt(g)))
+		a.r.groups.AddToHistory(tx, a.arrivalAt(g))
 	}
 	a.isInHistories = true
 }

@@ -24,12 +24,10 @@ import (
 func (a *acceptance) mayRefuse() bool { return a.m.QoS > 0 && !a.o.IsFinal }
 
 // checkRoom returns the error that routing a message would now give for a full destination.
-func (r *Router) checkRoom(m *message.Message, o *session.PublishOptions) error {
+func (r *Router) checkRoom(recent *recentMatches, m *message.Message, o *session.PublishOptions) error {
 	if m.QoS == 0 || o.IsRepeat {
 		return nil
 	}
-	recent := r.matches.Get().(*recentMatches)
-	defer r.matches.Put(recent)
 	a := acceptance{r: r, m: m, o: *o, p: &pending{}}
 	a.scratch = r.findDestinations(recent, m, forAll)
 	if err := a.checkQueues(); err != nil || len(a.groups) == 0 {
@@ -43,7 +41,7 @@ func (r *Router) checkRoom(m *message.Message, o *session.PublishOptions) error 
 
 func (a *acceptance) checkGroups(tx *txn.Tx) error {
 	for _, g := range a.jobs {
-		if err := a.r.groups.Check(tx, new(a.arrivalAt(g))); errors.Is(err, groupinfo.ErrFull) {
+		if err := a.r.groups.Check(tx, a.arrivalAt(g)); errors.Is(err, groupinfo.ErrFull) {
 			return &session.FullError{Destination: "the group " + g.key.String(), Subscription: g.key.Subscription()}
 		} else if err != nil {
 			return err

@@ -85,13 +85,16 @@ func (p *pending) complete(by wake.Waker) {
 	done(session.PublishResult{Matched: matched, IsAccepted: isAccepted, Err: err, Waker: by})
 }
 
-// onDelivered handles the answer of a queue. Messages dropped because of a limit or an ended
-// session do not fail the PUBLISH; the queue counts them.
-func (p *pending) onDelivered(err error) {
-	if err != nil && (errors.Is(err, queue.ErrFull) || errors.Is(err, queue.ErrNoSession)) {
-		err = nil
+// onDelivered handles the answer of a queue.
+func (p *pending) onDelivered(err error) { p.finishDestination(ignoreDrop(err)) }
+
+// ignoreDrop returns nil for a message that a queue has dropped because of a limit or an ended session. That does not fail the
+// PUBLISH, and the queue counts it.
+func ignoreDrop(err error) error {
+	if err == nil || errors.Is(err, queue.ErrFull) || errors.Is(err, queue.ErrNoSession) {
+		return nil
 	}
-	p.finishDestination(err)
+	return err
 }
 
 // atMostOnce handles the answers to QoS 0 messages. Nothing waits for them, so a refusal is only
