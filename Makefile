@@ -20,6 +20,7 @@ MINUTES ?= 20
 
 .DEFAULT_GOAL := help
 .PHONY: help build demo test faults core simulations clusters commands console plugins sinks interop deploy tools test-slow
+.PHONY: bench-count
 .PHONY: race lint fmt proto generated released pictures man cross cross-tests fuzz nightly bench latency microbench chaos soak replay shrink sabotage check clean packages image release install
 
 help: ## List the targets
@@ -144,6 +145,9 @@ bench: ## Measure the broker beside other brokers, then run make latency; BENCH=
 	$(GO) run ./scripts/bench $(BENCH)
 	$(if $(BENCH),,$(MAKE) latency)
 	$(if $(BENCH),,$(GO) test -count=1 -v -timeout 30m ./internal/test/scale -size 3000 -cpu-time)
+
+bench-count: ## Count the instructions of messages and connects under valgrind, and fail above internal/test/bench/ceilings.txt
+	$(GO) run ./scripts/bench -count $(BENCH)
 
 latency: ## Print the latency of commands, and of clients during bulk jobs, floods, new copies and backups
 	$(GO) test -count=1 -v -parallel 1 ./internal/test/clustertest -run 'Speed|TestJoin$$|KillOneOfThree|StartTwice|DeleteManySessions' -jobs-at-scale

@@ -21,7 +21,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stage: [test, faults, race, checks, core, simulations, clusters, commands, console, plugins, sinks, interop, deploy, tools]
+        stage: [test, faults, race, checks, bench-count, core, simulations, clusters, commands, console, plugins, sinks, interop, deploy, tools]
     steps:
       - uses: actions/checkout@v5
         with:

@@ -29,6 +29,7 @@ type options struct {
 	brokers  string
 	rounds   int
 	quick    bool
+	count    bool
 	markdown string
 	environ  string
 	against  string
@@ -65,6 +66,7 @@ func role(ctx context.Context, args []string) error {
 	f.StringVar(&o.brokers, "brokers", "", "comma separated `names` out of broker, mochi, mosquitto, nats; empty for all")
 	f.IntVar(&o.rounds, "rounds", 0, "`rounds` of each scenario; default 5, quick 3")
 	f.BoolVar(&o.quick, "quick", false, "shorter runs")
+	f.BoolVar(&o.count, "count", false, "only count instructions under valgrind, and fail above a ceiling")
 	f.StringVar(&o.markdown, "markdown", "", "`file` to write the tables to")
 	f.StringVar(&o.environ, "env", "", "comma separated `NAME=value` for our broker")
 	f.StringVar(&o.against, "against", "", "`directory` with another build of our broker, with which alone -bin is compared")
@@ -93,6 +95,9 @@ func run(ctx context.Context, o options, out io.Writer) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	if o.count {
+		return checkCeilings(ctx, o, dir, want, out)
+	}
 	times := bench.OrdinaryTimes
 	if o.quick {
 		times = bench.QuickTimes
@@ -154,6 +159,20 @@ func run(ctx context.Context, o options, out io.Writer) (err error) {
 	b.WriteString(others)
 	bench.MarkdownCluster(&b, clusters)
 	return errors.Join(writeTables(o.markdown, b.String()), bench.CheckRatios(ratios))
+}
+
+// checkCeilings counts instructions, or says why this machine cannot.
+func checkCeilings(ctx context.Context, o options, dir string, want *regexp.Regexp, out io.Writer) error {
+	valgrind, reason := bench.FindValgrind()
+	if reason != nil {
+		fmt.Fprintf(out, "skipped the count of instructions: %v\n", reason)
+		return nil
+	}
+	l, err := newLauncher(ctx, o, dir)
+	if err != nil {
+		return err
+	}
+	return bench.Ceilings{Launcher: l, Valgrind: valgrind, Profiles: o.profiles, Log: out}.Check(ctx, want.MatchString)
 }
 
 // writeTables writes the file of -markdown, if there is one.
@@ -297,8 +316,8 @@ func findRabbitMQ(named string) (string, error) {
 	return filepath.Abs(path)
 }
 
-// prepare finds or builds the brokers for the chosen scenarios.
-func prepare(ctx context.Context, o options, needsNATS bool, dir string, out io.Writer) (*bench.Suite, error) {
+// newLauncher builds our programs, unless -bin has them.
+func newLauncher(ctx context.Context, o options, dir string) (*bench.Launcher, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, err
@@ -315,6 +334,15 @@ func prepare(ctx context.Context, o options, needsNATS bool, dir string, out io.
 		if err := clustertest.Build(ctx, dir); err != nil {
 			return nil, err
 		}
+	}
+	return l, nil
+}
+
+// prepare finds or builds the brokers for the chosen scenarios.
+func prepare(ctx context.Context, o options, needsNATS bool, dir string, out io.Writer) (*bench.Suite, error) {
+	l, err := newLauncher(ctx, o, dir)
+	if err != nil {
+		return nil, err
 	}
 	if l.Mosquitto, err = bench.FindMosquitto(); err != nil {
 		fmt.Fprintln(out, "mosquitto is not installed: nothing is compared with it")

@@ -77,6 +77,7 @@ func Goals(t Times) []Goal {
 		{"fan-in", "Fan-in at QoS 1", oneNode, find("fan-in 100→1 QoS 1"), maxNoise, nil},
 		{"jobs-lone", "Jobs at 5 a second", pairWithTwoCopies, paceJobs(5), maxNoise, nil},
 		{"jobs-light", "Jobs at 40 a second", pairWithTwoCopies, paceJobs(40), maxNoise, nil},
+		{"jobs-500", "Jobs of 1 KB at 500 a second", pairWithTwoCopies, paced, maxNoise, nil},
 		{"jobs-64", "Jobs of 64 bytes, full load", pairWithTwoCopies, sizeJobs(Payload), maxNoise, both},
 		{"durable-pairs", "Durable pairs across nodes", pairWithOneCopy, find("persistent 10→10 QoS 1"), maxNoise, both},
 		{"clean-6000", "Clean group, 6,000 outstanding", oneNode, crowded, maxNoise, lock},

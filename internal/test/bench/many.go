@@ -21,13 +21,7 @@ func runMany(ctx context.Context, s Spec) (r Result, err error) {
 	}
 	began := time.Now()
 	conns, err := openMany(ctx, s)
-	defer func() {
-		for _, c := range conns {
-			if c != nil {
-				c.Abort()
-			}
-		}
-	}()
+	defer abortAll(conns)
 	if err != nil {
 		return r, err
 	}
@@ -58,6 +52,15 @@ func openMany(ctx context.Context, s Spec) ([]*connection, error) {
 		}
 		return err
 	})
+}
+
+// abortAll closes the connections that openMany has opened.
+func abortAll(conns []*connection) {
+	for _, c := range conns {
+		if c != nil {
+			c.Abort()
+		}
+	}
 }
 
 // parallel calls fn with 0 to n-1 on so many goroutines. It returns the first
