@@ -207,7 +207,10 @@ func (c *conn) hasToWaitForOutput() bool {
 	o := &c.out
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.closeReason != nil || c.showsOutput() || o.attachment != nil && c.listener.Chain.MayWait(hook.PointOnDeliver)
+	if o.closeReason != nil || c.showsOutput() {
+		return true
+	}
+	return o.attachment != nil && c.listener.Chain.MayWait(hook.PointOnDeliver)
 }
 
 // gatherAnswers moves the waiting answers and the completed acknowledgements to s.buf.
