@@ -67,6 +67,17 @@ func readShare(c *config.Config, key string, share int64) int64 {
 	return share
 }
 
+// ownHeap is the heap of a broker that has the process to itself.
+type ownHeap struct{ budget.ProcessHeap }
+
+// ProgramBytes implements budget.Program. It returns 0 on other systems than Linux.
+func (ownHeap) ProgramBytes() int64 {
+	text, _ := os.ReadFile("/proc/self/statm")
+	var total, resident, ofFiles int64
+	_, _ = fmt.Sscan(string(text), &total, &resident, &ofFiles)
+	return ofFiles * int64(os.Getpagesize())
+}
+
 // watchMemory applies the budget until ctx ends.
 func (b *Broker) watchMemory(ctx context.Context) {
 	if b.sys.Heap != nil {

@@ -100,7 +100,7 @@ type Tracer interface {
 // operatingSystem returns the System of a real process.
 func operatingSystem() *System {
 	s := GuestSystem()
-	s.Tend, s.Heap = gctune.Start(), budget.ProcessHeap{}
+	s.Tend, s.Heap = gctune.Start(), ownHeap{}
 	return s
 }
 

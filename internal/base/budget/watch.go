@@ -18,11 +18,26 @@ const (
 	exhaustedPercent = 90
 	// queuesPercent is left to the queues whatever else uses the memory. Emptying them would not help.
 	queuesPercent = 5
+	// residentPercent is for the heap and the program together. The collector may briefly exceed its limit by the rest.
+	residentPercent = 95
+	// garbagePercent, or minGarbage if that is more, is left for garbage even if the program then does not fit. With less, the
+	// collector would run too often.
+	garbagePercent = 12
+	minGarbage     = 24 << 20
 )
 
 // lingerTime is how long a level lasts after the memory was last that high. Shedding itself lowers the use, which
 // therefore does not show that the overload has ended.
 const lingerTime = 5 * time.Second
+
+// programInterval is the time between two measurements of a Program.
+const programInterval = 10 * time.Second
+
+// Program is an optional part of a Heap.
+type Program interface {
+	// ProgramBytes returns the resident size of the program's code and constants, which the collector does not count.
+	ProgramBytes() int64
+}
 
 // Heap is the memory of the process.
 type Heap interface {
@@ -56,6 +71,9 @@ type watcher struct {
 	maxLimit  int64     // GOMEMLIMIT
 	reachedAt time.Time // when the use was last as high as the pressure says
 	collectAt time.Time // when the next collection may be forced only to renew the measurement
+	// program is the last result of ProgramBytes, and programAt its time.
+	program   int64
+	programAt time.Time
 }
 
 // LimitStart makes the collector keep to the budget until Watch begins or end is called. Loading the stored data leaves
@@ -108,11 +126,21 @@ func (w *watcher) applyBudget() {
 	}
 	w.used.Store(used)
 	w.setPressure(pressure)
-	// Without room for garbage, the collector would run all the time.
-	if limit := min(max(w.shareOf(exhaustedPercent), used+used/12), w.maxLimit); limit != w.limit {
+	if limit := w.chooseLimit(used); limit != w.limit {
 		w.limit = limit
 		w.heap.SetLimit(limit)
 	}
+}
+
+// chooseLimit returns a limit for the heap with which the whole process fits into the budget, as far as the memory in use allows that.
+func (w *watcher) chooseLimit(used int64) int64 {
+	if p, ok := w.heap.(Program); ok && time.Since(w.programAt) >= programInterval {
+		w.program, w.programAt = p.ProgramBytes(), time.Now()
+	}
+	garbage := max(w.shareOf(garbagePercent), minGarbage)
+	limit := min(max(w.shareOf(residentPercent)-w.program, used+garbage), w.shareOf(exhaustedPercent))
+	// Without room for garbage, the collector would run all the time.
+	return min(max(limit, used+used/12), w.maxLimit)
 }
 
 // shedMemory frees memory of the queues, and returns the use and the pressure afterwards.

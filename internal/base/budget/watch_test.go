@@ -53,3 +53,32 @@ func TestPressure(t *testing.T) {
 		}
 	})
 }
+
+type nodeWithProgram struct {
+	fakeNode
+	program int64
+}
+
+func (n *nodeWithProgram) ProgramBytes() int64 { return n.program }
+
+func TestLimitLeavesRoomForTheProgram(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const mb = 1 << 20
+		n := &nodeWithProgram{}
+		w := watcher{Budget: New(1000 * mb), heap: n, queues: n, log: slog.New(slog.DiscardHandler), maxLimit: math.MaxInt64}
+		for _, step := range []struct {
+			what                string
+			program, used, want int64
+		}{
+			{"a large budget", 10, 300, 900},
+			{"a small budget", 250, 300, 700},
+			{"garbage needs its room", 250, 600, 720},
+		} {
+			time.Sleep(programInterval)
+			n.program, n.fixed = step.program*mb, step.used*mb
+			if w.applyBudget(); n.limit != step.want*mb {
+				t.Errorf("%s: the limit is %d MB, want %d", step.what, n.limit/mb, step.want)
+			}
+		}
+	})
+}
