@@ -57,7 +57,7 @@ func TestLongHistory(t *testing.T) {
 		}
 	}
 	copyAll("since="+since.Format(time.RFC3339Nano), last)
-	checkPeakMemory(t, p.nodes[1])
+	checkPeakBelow(t, p.nodes[1], 1)
 	p.nodes[1].Kill()
 	await(t, func() error {
 		if r := p.nodes[0].Admin(t.Context(), "group", "read", "name=history", "--limit", "1"); r.Code != 0 {
@@ -66,7 +66,7 @@ func TestLongHistory(t *testing.T) {
 		return nil
 	})
 	copyAll("", *historyLength)
-	checkPeakMemory(t, p.nodes[0])
+	checkPeakBelow(t, p.nodes[0], 1)
 }
 
 // query runs a command that prints a number.

@@ -141,13 +141,16 @@ func checkSpooled(t *testing.T, n *clustertest.Node, want int64) {
 	}
 }
 
-func checkPeakMemory(t *testing.T, n *clustertest.Node) {
+// checkPeakMemory is for a node under overload, whose garbage may exceed the budget.
+func checkPeakMemory(t *testing.T, n *clustertest.Node) { checkPeakBelow(t, n, 1.3) }
+
+func checkPeakBelow(t *testing.T, n *clustertest.Node, budgets float64) {
 	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.PID()))
 	var kib float64
 	fmt.Sscanf(oneLine(t, string(status), "VmHWM:"), "VmHWM: %f", &kib)
 	ratio := kib / 1024 / float64(*memoryBudget)
-	if t.Logf("%s took %.2f times its budget", n.Name, ratio); ratio == 0 || ratio >= 1.3 {
-		t.Errorf("want less than 1.3 times:\n%s", n.Admin(t.Context(), "node", "status").Stdout)
+	if t.Logf("%s took %.2f times its budget", n.Name, ratio); ratio == 0 || ratio >= budgets {
+		t.Errorf("want less than %.1f times:\n%s", budgets, n.Admin(t.Context(), "node", "status").Stdout)
 	}
 }
 
