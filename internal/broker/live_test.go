@@ -166,7 +166,7 @@ func liveCases(dir string) map[string]liveCase {
 		"shared_subscription_overflow":          {"refuse", func(b *Broker) any { return b.routing.Load().Groups.Refuses }},
 		"queue_overflow":                        {"refuse", func(b *Broker) any { return b.routing.Load().QueuesRefuse }},
 		"delayed_publish":                       {"on", func(b *Broker) any { return b.settings.load().DelayedPublish }},
-		"origin_properties":                     {"a, plant/+", func(b *Broker) any { return b.settings.load().OriginTopics }},
+		"origin_properties":                     {"a, plant/+", func(b *Broker) any { return b.settings.load().OriginTopics.Matches("plant/7") }},
 		"max_publish_delay":                     {"9s", func(b *Broker) any { return b.settings.load().MaxPublishDelay }},
 		"max_delayed_messages":                  {"9", func(b *Broker) any { return b.routing.Load().Groups.MaxDelayed }},
 		"max_delayed_bytes":                     {"9MB", func(b *Broker) any { return b.routing.Load().Groups.MaxDelayedBytes }},

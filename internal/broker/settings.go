@@ -99,7 +99,7 @@ func sessionSettings(c *config.Config) *session.Settings {
 		AllowUnsubscribe:         c.Flag("allow_unsubscribe_during_netsplit"),
 		OverflowWait:             c.Duration("overflow_wait"),
 		DelayedPublish:           c.Flag("delayed_publish"),
-		OriginTopics:             textfile.SplitList(c.String("origin_properties")),
+		OriginTopics:             session.NewFilterSet(textfile.SplitList(c.String("origin_properties"))),
 		MaxPublishDelay:          c.Duration("max_publish_delay"),
 		MaxPendingAcks:           c.Int("max_incoming_inflight"),
 		ServerKeepAlive:          uint16(c.Int("max_keepalive")),

@@ -42,7 +42,7 @@ type Settings struct {
 	MaxSubscriptions         int           // max_subscriptions_per_client; 0: no limit
 	MaxJobErrorSize          int           // max_job_error_size; 0: the errors are discarded
 	DisconnectUnauthorizedV3 bool          // disconnect_on_unauthorized_publish_v3
-	OriginTopics             []string      // origin_properties; changes apply at once
+	OriginTopics             FilterSet     // origin_properties; changes apply at once
 
 	// Messages to the client.
 	queue.Options                         // for MQTT 3; conn.openQueue changes some of them for MQTT 5. Their Mode is not used
