@@ -2,6 +2,8 @@ package doctor
 
 import (
 	"context"
+	"fmt"
+	"slices"
 	"strings"
 
 	"google.golang.org/grpc"
@@ -13,6 +15,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
 	"github.com/mqadmin/mqadmin/internal/admin/remedy"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
 
 // findGroupProblems covers all groups.
@@ -33,6 +36,52 @@ func findGroupProblems(ctx context.Context, conn grpc.ClientConnInterface) (prob
 		req.PageToken = resp.GetNextPageToken()
 	}
 	return problems
+}
+
+// namedGroups is the number of groups that are named for one kind of problem.
+const namedGroups = 5
+
+// sumEqualProblems keeps the first groups with each kind and severity of problem, and replaces the others by one problem that counts them.
+func sumEqualProblems(sorted []Problem) (summed []Problem) {
+	type class struct {
+		kind     finding.Kind
+		severity severity
+	}
+	others := map[class]map[groupinfo.Key]bool{} // a group has a finding for each stalled member
+	named, places := map[class][]groupinfo.Key{}, map[class]int{}
+	for _, p := range sorted {
+		if p.Group == nil {
+			summed = append(summed, p)
+			continue
+		}
+		c, k := class{p.kind, p.severity}, groupspec.KeyOf(p.Group)
+		switch {
+		case slices.Contains(named[c], k):
+		case len(named[c]) < namedGroups:
+			named[c] = append(named[c], k)
+		case others[c] == nil:
+			others[c], places[c] = map[groupinfo.Key]bool{k: true}, len(summed)
+		default:
+			others[c][k] = true
+			continue
+		}
+		summed = append(summed, p)
+	}
+	for c, i := range places {
+		if count := len(others[c]); count > 1 {
+			summed[i] = describeOtherGroups(summed[i], count)
+		}
+	}
+	return summed
+}
+
+// describeOtherGroups returns the problem that stands for a number of groups, of which first has the worst case.
+func describeOtherGroups(first Problem, count int) Problem {
+	return Problem{
+		kind: first.kind, severity: first.severity, amount: first.amount, Manual: first.Manual,
+		Text: fmt.Sprintf("%s are in a similar state. %s", display.CountOf(int64(count), "more group"), strings.Replace(first.Text, "Group", "One of them is", 1)),
+		Help: "To see all groups and their states, run:", Steps: steps(remedy.ShowGroups.With("--no-limit", "")),
+	}
 }
 
 func describeGroupFinding(g *pb.Group, f *pb.GroupFinding) Problem {

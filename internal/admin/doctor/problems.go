@@ -93,5 +93,5 @@ func problemsOf(view *pb.ShowClusterResponse, nodes []fanout.Answer[state], queu
 	slices.SortStableFunc(out, func(a, b Problem) int {
 		return cmp.Or(cmp.Compare(b.severity, a.severity), cmp.Compare(b.amount, a.amount))
 	})
-	return out
+	return sumEqualProblems(out)
 }

@@ -1,0 +1,38 @@
+package doctor
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
+)
+
+func TestEqualProblemsOfGroupsAreSummedUp(t *testing.T) {
+	for count, last := range map[int]string{
+		namedGroups + 1: "Group $share/g6/#: No member is connected",
+		10_000:          "9,995 more groups are in a similar state. One of them is $share/g6/#: No member is connected",
+	} {
+		var problems []Problem
+		for i := count; i > 0; i-- {
+			g := &pb.Group{Name: fmt.Sprint("g", i), Topic: "#", Waiting: int64(count - i)}
+			problems = append(problems, describeGroupFinding(g, &pb.GroupFinding{Kind: "no_members", IsProblem: true, Text: "No member is connected."}))
+		}
+		problems = append(problems, // the others must not hide these, although their groups have no backlog
+			describeGroupFinding(&pb.Group{Name: "stuck", Topic: "#"}, &pb.GroupFinding{Kind: groupstats.KindStalled, IsProblem: true, Text: "Stalled."}),
+			describeGroupFinding(&pb.Group{Name: "full", Topic: "#"}, &pb.GroupFinding{Kind: groupstats.KindFull, IsProblem: true, Text: "Full."}))
+		want := []string{"Group $share/full/#: Full"}
+		for i := 1; i <= namedGroups; i++ {
+			want = append(want, fmt.Sprintf("Group $share/g%d/#: No member is connected", i))
+		}
+		var got []string
+		for _, p := range problemsOf(&pb.ShowClusterResponse{HasQuorum: true}, nil, nil, problems...) {
+			got = append(got, p.toProto().GetText())
+		}
+		if diff := cmp.Diff(append(want, last, "Group $share/stuck/#: Stalled"), got); diff != "" {
+			t.Errorf("%d groups (-want +got):\n%s", count, diff)
+		}
+	}
+}
