@@ -4,29 +4,20 @@ import (
 	"context"
 	"strconv"
 
-	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/garbage"
+	"github.com/mqadmin/mqadmin/internal/admin/payloadlimit"
 	"github.com/mqadmin/mqadmin/internal/admin/query"
 )
-
-// previewKey is the metadata key of WithPreview.
-const previewKey = "mqadmin-preview"
-
-// WithPreview returns a context for calls that need only the first n bytes of each payload in a list, and
-// of each text in an event.
-func WithPreview(ctx context.Context, n int) context.Context {
-	return metadata.AppendToOutgoingContext(ctx, previewKey, strconv.Itoa(n))
-}
 
 type limitsKey struct{}
 
 // withLimits adds the limits for a class of callers to the context of a call.
 func (s *Server) withLimits(ctx context.Context, of class) context.Context {
 	l := query.Limits{MaxRegexpSize: s.cfg.MaxRegexpSize, Exceeded: s.overLimit}
-	l.Preview, _ = strconv.Atoi(incoming(ctx, previewKey)) // 0 unless it is a number
+	l.Preview, _ = strconv.Atoi(incoming(ctx, payloadlimit.Key)) // 0 unless it is a number
 	if of == viewers {
 		l.MaxBytes, l.MaxMessage, l.Garbage = s.cfg.MaxViewerBytes, s.cfg.MaxViewerMessage, &garbage.Limiter{}
 	}

@@ -89,7 +89,7 @@ func fetchLetters(ctx context.Context, f *command.Factory, l letters, s groupspe
 func listLetterCells(j *pb.GroupJob, isShort bool) []any {
 	payload, p := j.GetPayload(), j.GetProperties()
 	if isShort {
-		payload = shortenPayload(payload)
+		payload = output.ShortenPayload(payload)
 	}
 	var code, correlation any
 	if j.GetCode() != 0 {

@@ -74,7 +74,7 @@ func showDelayed(cmd *cobra.Command, f *command.Factory, s delayedSelector, p pa
 		cellsOf: func(m *pb.DelayedMessage) []any {
 			payload := m.GetPayload()
 			if f.OutputFormat() == output.Human && s.id == "" {
-				payload = shortenPayload(payload)
+				payload = output.ShortenPayload(payload)
 			}
 			return []any{
 				m.GetId(), output.Time(m.GetDueAt()), m.GetState(), m.GetTopic(), m.GetMountpoint(), m.GetQos(), m.GetRetain(), m.GetPublisher(), m.GetNode(),

@@ -171,7 +171,7 @@ func readHistory(cmd *cobra.Command, f *command.Factory, h historySelection, p p
 func listMessageCells(m *pb.HistoryMessage, isShort bool) []any {
 	payload, p := m.GetPayload(), m.GetProperties()
 	if isShort {
-		payload = shortenPayload(payload)
+		payload = output.ShortenPayload(payload)
 	}
 	var correlation any
 	if p.GetCorrelationData() != nil {

@@ -17,9 +17,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
 
-// shownPayload is the number of bytes of a payload in the tables for people.
-const shownPayload = 40
-
 func newInspect(f *command.Factory) *cobra.Command {
 	var t target
 	cmd := &cobra.Command{
@@ -128,7 +125,7 @@ func listSections(resp *pb.InspectGroupResponse) []output.Section {
 		Title: "Oldest waiting jobs", Columns: []string{"accepted_at", "node", "attempts", "topic", "payload"}, Minor: []string{"node", "attempts"},
 	}
 	for _, j := range resp.GetOldestJobs() {
-		jobs.Rows = append(jobs.Rows, []any{output.Time(j.GetAcceptedAt()), j.GetNode(), j.GetAttempts(), j.GetTopic(), shortenPayload(j.GetPayload())})
+		jobs.Rows = append(jobs.Rows, []any{output.Time(j.GetAcceptedAt()), j.GetNode(), j.GetAttempts(), j.GetTopic(), output.ShortenPayload(j.GetPayload())})
 	}
 	if groupstats.IsHistory(resp.GetGroup()) {
 		partitions.Title, partitions.Hidden = "Messages by node", []string{"retrying", "in_flight", "dead_letters"}
@@ -143,11 +140,4 @@ func formatLimit(n int64) any {
 		return "none"
 	}
 	return n
-}
-
-func shortenPayload(payload []byte) []byte {
-	if len(payload) <= shownPayload {
-		return payload
-	}
-	return fmt.Appendf(nil, "%.*s…", shownPayload, payload)
 }

@@ -67,6 +67,9 @@ type Options struct {
 	Complete map[string]func(ctx context.Context, typed string) []string
 	// NameField is the field that a bare word selects by. The default is client_id, topic or the first column. It is set before Bind.
 	NameField string
+	// ShownPayload is the number of characters to which the human format shortens the payloads of a default column. A payload that the
+	// user has selected is printed whole.
+	ShownPayload int
 
 	warnings []string
 	chosen   []string // the columns that were asked for
@@ -320,7 +323,8 @@ func Show[R proto.Message](ctx context.Context, f *command.Factory, o *Options, 
 	if f.Getenv(SortColumnsEnv) == "1" {
 		fields = slices.Sorted(slices.Values(fields))
 	}
-	cells := newCells[R](fields, f.OutputFormat())
+	cells, short := newCells[R](fields, f.OutputFormat()), o.newShortener(f, fields)
+	ctx = short.limitPayloads(ctx)
 	all := listSummary{next: o.token}
 	for more := true; more; more = all.next != "" && left > 0 {
 		next, err := fetch(ctx, conn, Page{uint32(min(left, math.MaxUint32)), all.next})
@@ -331,7 +335,7 @@ func Show[R proto.Message](ctx context.Context, f *command.Factory, o *Options, 
 			if t == nil {
 				t = f.Table(fields...)
 			}
-			return t.Row(cells(row)...)
+			return t.Row(short.shorten(cells(row))...)
 		})
 		if err != nil {
 			return err
@@ -348,6 +352,7 @@ func Show[R proto.Message](ctx context.Context, f *command.Factory, o *Options, 
 	if err := t.Close(); err != nil {
 		return err
 	}
+	short.report(f, fields)
 	return all.report(f)
 }
 

@@ -7,6 +7,31 @@ import (
 	"unicode/utf8"
 )
 
+// ShownPayload is the number of characters of a payload in the tables for people.
+const ShownPayload = 40
+
+// ShortenPayload returns the first ShownPayload characters of a payload.
+func ShortenPayload(payload []byte) []byte {
+	short, _ := CutPayload(payload, ShownPayload)
+	return short
+}
+
+// CutPayload returns the first characters of a payload. If there are more, it adds an ellipsis and reports true.
+func CutPayload(payload []byte, characters int) (_ []byte, isCut bool) {
+	end := 0
+	for ; characters > 0 && end < len(payload); characters-- {
+		_, size := utf8.DecodeRune(payload[end:])
+		end += size
+	}
+	if end == len(payload) {
+		return payload, false
+	}
+	return append(payload[:end:end], "…"...), true
+}
+
+// MeasurePreview returns the number of bytes of a payload with which CutPayload has the same result as with all of them.
+func MeasurePreview(characters int) int { return characters*utf8.UTFMax + 1 }
+
 // payloadPart is how many bytes of a payload are escaped at once.
 const payloadPart = 16 << 10
 

@@ -55,7 +55,8 @@ func request(o *list.Options) (*pb.ShowQueueRequest, error) {
 }
 
 func newShow(f *command.Factory) *cobra.Command {
-	o := &list.Options{Complete: map[string]func(context.Context, string) []string{"client_id": sessioncmd.ClientIDs(f)}}
+	o := &list.Options{ShownPayload: output.ShownPayload}
+	o.Complete = map[string]func(context.Context, string) []string{"client_id": sessioncmd.ClientIDs(f)}
 	defaults := []string{"state", "qos", "topic", "payload"}
 	cmd := &cobra.Command{
 		Use:   "show",

@@ -53,6 +53,9 @@ func (o *showOptions) request() (*pb.ShowRetainedRequest, error) {
 	return req, nil
 }
 
+// shownPayload is longer than in other tables, because scripts for vmq-admin read small payloads from this one.
+const shownPayload = 1024
+
 func newShow(f *command.Factory) *cobra.Command {
 	o := &showOptions{}
 	cmd := &cobra.Command{
@@ -83,6 +86,7 @@ func newShow(f *command.Factory) *cobra.Command {
 		},
 	}
 	o.Complete = map[string]func(context.Context, string) []string{"topic": Topics(f)}
+	o.ShownPayload = shownPayload
 	o.Bind(cmd, list.Columns[*pb.RetainedRow](), []string{"payload", "topic"})
 	cmd.Flags().IntVar(&o.rowTimeout, "rowtimeout", 100, "ignored; accepted for compatibility with vmq-admin")
 	command.MarkReading(cmd)
