@@ -37,6 +37,8 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(machine.Isolate(m)) }
 
 // fake is a broker with one func per question; a nil one has a plain answer.
 type fake struct {
+	// onRead is called for each session that a search has to read.
+	onRead     func()
 	name       string // "" is n1
 	cluster    func() *pb.ShowClusterResponse
 	join       func(context.Context, string, func(pb.JoinPhase, string)) ([]string, error)
@@ -106,6 +108,9 @@ func (f *fake) Each(_ context.Context, s search.Scope, fn func(*session.Info) bo
 		of := sess.ID.Key() >= s.From.Key() && (s.Accept == nil || s.Accept(sess.ID))
 		if of && s.Count != nil && s.Count(max(1, len(sess.Connections))) {
 			continue
+		}
+		if of && f.onRead != nil {
+			f.onRead()
 		}
 		if !fn(sess) {
 			break

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"testing"
 
 	diff "github.com/google/go-cmp/cmp"
@@ -201,5 +202,38 @@ func TestThePlaceIsHandedDown(t *testing.T) {
 	req.PageToken = sum.GetNextPageToken()
 	if _, _, err := list(t, conn, req); err != nil || got.From != (message.SessionID{ClientID: "a2"}) {
 		t.Errorf("%+v, %v", got.From, err)
+	}
+}
+
+func TestPagesDoNotRepeatTheSearchOfAnotherNode(t *testing.T) {
+	const perNode = 200
+	for _, matching := range []string{"n1", "n2"} {
+		var read atomic.Int64
+		nodes := map[string]*fake{"n1": threeSessions(), "n2": threeSessions()}
+		for name, n := range nodes {
+			n.name, n.sessions = name, nil
+			for i := range perNode {
+				user := "other"
+				if name == matching || i == perNode/2 {
+					user = "ann"
+				}
+				n.sessions = append(n.sessions, online(fmt.Sprintf("c%03d-%s", i, name), user, 1))
+			}
+			n.onRead = func() { read.Add(1) }
+		}
+		nodes["n1"].locate = func(s search.Scope) ([]string, bool) { return []string{(*s.ClientID)[len("c000-"):]}, true }
+		peers := fakePeers{"n2": start(t, nodes["n2"], nil, as(adminID))}
+		conn := start(t, nodes["n1"], func(c *Config) { c.Peers = peers }, as(adminID))
+		req := &pb.ShowSessionsRequest{Fields: []string{"client_id"}, Filters: []*pb.Filter{eq("user", "ann")}, Limit: 1000}
+		want, _ := pages(t, conn, req)
+		read.Store(0)
+		req.Limit = 5
+		got, _ := pages(t, conn, req)
+		if d := diff.Diff(want, got); d != "" || len(got) != perNode+1 {
+			t.Errorf("matches on %s: %d rows: %s", matching, len(got), d)
+		}
+		if n := read.Load(); n > 3*2*perNode { // the first page counts all
+			t.Errorf("matches on %s: the pages have read %d of %d sessions", matching, n, 2*perNode)
+		}
 	}
 }

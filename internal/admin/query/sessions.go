@@ -73,7 +73,7 @@ func newSessionQuery(ctx context.Context, limits Limits, req *pb.ShowSessionsReq
 	}
 	q.scope = search.Scope{
 		ClientID: requiredValue(req, "client_id"), Mountpoint: requiredValue(req, "mountpoint"), Prefix: requiredPrefix(req, "client_id"),
-		Receives: req.GetReceives(), IsQuick: req.GetPageOnly(),
+		LastClientID: findLastClientID(req), Receives: req.GetReceives(), IsQuick: req.GetPageOnly(),
 	}
 	if client, mountpoint := q.textFilter("client_id"), q.textFilter("mountpoint"); client != nil || mountpoint != nil {
 		q.scope.Accept = func(id message.SessionID) bool {
@@ -176,6 +176,9 @@ func (e *Engine) expandSession(ctx context.Context, q *sessionQuery, sess *sessi
 			det = d
 		}
 		if err := det.each(&src, func() error {
+			if len(q.detail) == 0 && (q.skipShown(e.Node, sess.ID, sel) || sel.count(1)) {
+				return ctx.Err()
+			}
 			if err := cmp.Or(ctx.Err(), q.Garbage.Add(ctx, rowCost)); err != nil { // one session may have millions of combinations
 				return err
 			}
@@ -189,6 +192,16 @@ func (e *Engine) expandSession(ctx context.Context, q *sessionQuery, sess *sessi
 		}
 	}
 	return nil
+}
+
+// skipShown reports whether the next row of a session was on an earlier page, and counts it without making it.
+func (q *sessionQuery) skipShown(node string, id message.SessionID, sel *selection) bool {
+	last, ok := q.afterRow().(*pb.SessionRow)
+	if !ok || q.sorted || id != q.scope.From || node != last.GetNode() || sel.skipped >= q.after.repeats {
+		return false
+	}
+	sel.skipped++
+	return true
 }
 
 // draftRow fills only the fields that filters and the sort order need. Most sessions of a large node do

@@ -77,13 +77,10 @@ func (e *Engine) mergeFeeds(ctx context.Context, q *sessionQuery, out *outlet) (
 	defer wg.Wait()
 	defer cancel() // runs first: it ends the feeds
 
-	feeds := []*feed{e.startFeed(ctx, &wg, q, "", func(emit func(*pb.SessionRow) error) (*pb.ShowSessionsSummary, error) {
-		return e.walkSessions(ctx, q, emit)
-	})}
-	for _, name := range names {
-		feeds = append(feeds, e.startFeed(ctx, &wg, q, name, func(emit func(*pb.SessionRow) error) (*pb.ShowSessionsSummary, error) {
-			return e.askPeer(ctx, name, q, emit)
-		}))
+	names = slices.Insert(names, 0, thisNode)
+	var feeds []*feed
+	for i, produce := range e.listProducers(ctx, q, names) {
+		feeds = append(feeds, e.startFeed(ctx, &wg, q, names[i], produce))
 	}
 	for row := takeSmallest(feeds, q.rowOrder()); row != nil; row = takeSmallest(feeds, q.rowOrder()) {
 		if err := out.add(row); err != nil { // once it is full the feeds still count
@@ -110,9 +107,7 @@ func (e *Engine) peersToAsk(q *sessionQuery) []string {
 	return slices.DeleteFunc(names, func(n string) bool { return !slices.Contains(found, n) })
 }
 
-func (e *Engine) startFeed(ctx context.Context, wg *sync.WaitGroup, q *sessionQuery, name string,
-	run func(func(*pb.SessionRow) error) (*pb.ShowSessionsSummary, error),
-) *feed {
+func (e *Engine) startFeed(ctx context.Context, wg *sync.WaitGroup, q *sessionQuery, name string, run producer) *feed {
 	buffered := batchRows
 	if q.needs&ofPayload != 0 || q.MaxBytes > 0 { // rows may be large, and each node has a feed
 		buffered = 0

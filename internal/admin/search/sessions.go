@@ -26,6 +26,8 @@ type Scope struct {
 	Prefix string
 	// From is where to begin, inclusive.
 	From message.SessionID
+	// LastClientID is where a search may end in each mountpoint, inclusive.
+	LastClientID *string
 	// Receives is a topic: only sessions with a subscription that matches it.
 	Receives string
 	// Accept reports which sessions are of interest, before anything of them is read.
@@ -130,7 +132,7 @@ func (f *Finder) scanRegistry(view *state.View, scope Scope, look func(message.S
 		}
 		more := true
 		view.SessionsByID(from, func(id message.SessionID, s *state.Session) bool {
-			if id.Mountpoint != mp || !strings.HasPrefix(id.ClientID, scope.Prefix) {
+			if id.Mountpoint != mp || !strings.HasPrefix(id.ClientID, scope.Prefix) || scope.LastClientID != nil && id.ClientID > *scope.LastClientID {
 				return false
 			}
 			more = look(id, s)
