@@ -22,7 +22,7 @@ func (v groupService) readSelection(selector groupspec.Selector) (groupinfo.Sele
 
 // visitSelected calls visit with the selected dead letters of this node whose id is at least from, until it returns false.
 func (v groupService) visitSelected(ctx context.Context, k groupinfo.Key, s groupinfo.Selection, from string, visit func(*groupinfo.DeadLetter) bool) error {
-	err := v.s.cfg.Groups.DeadLetters(k, cmp.Or(s.ID, from), func(d groupinfo.DeadLetter) bool {
+	err := v.s.cfg.Groups.DeadLetters(k, s, cmp.Or(s.ID, from), func(d groupinfo.DeadLetter) bool {
 		if s.Matches(&d) && !visit(&d) {
 			return false
 		}

@@ -24,6 +24,8 @@ import (
 type groupService struct {
 	pb.UnsafeGroupServiceServer // a new method must not compile until written
 	s                           *Server
+	// batch is nil except in the result of BeginBatch.
+	batch *figureBatch
 }
 
 // Sizes of the lists of groups and dead letters.
@@ -78,6 +80,9 @@ func (v groupService) listGroups(ctx context.Context, req *pb.ShowGroupsRequest)
 	}
 	size := groupPageSize(req.GetLimit())
 	if req.GetLocalOnly() {
+		if k := groupspec.KeyOf(req); k.Name != "" && k.Filter != "" && k.Compare(from) >= 0 {
+			return &pb.ShowGroupsResponse{Groups: v.s.cfg.GroupMonitor.ListOne(k)}, nil
+		}
 		if size++; req.GetRanked() { // only the sums can be ranked
 			size = math.MaxInt
 		}

@@ -57,12 +57,6 @@ func (v groupService) CountJobs(ctx context.Context, k groupinfo.Key) impact.Job
 	return impact.JobLoss{Jobs: int(g.GetUnfinished()), DeadLetters: int(g.GetDeadLetters()), Warnings: describeUncounted(k, failures, err)}
 }
 
-// readFigures returns the sum of all nodes, or nil if none of them has the group.
-func (v groupService) readFigures(ctx context.Context, k groupinfo.Key) (*pb.Group, []*pb.NodeFailure, error) {
-	resp, err := v.listGroups(ctx, &pb.ShowGroupsRequest{Name: k.Name, Topic: k.Filter, Mountpoint: k.Mountpoint})
-	return cmp.Or(resp.GetGroups()...), resp.GetFailures(), err
-}
-
 // PreviewChange implements impact.Groups. Of the settings, only a shorter message expiry deletes jobs.
 func (v groupService) PreviewChange(ctx context.Context, former, d *groupinfo.Declaration) (loss impact.JobLoss) {
 	ctx, cancel := impact.LimitSearch(ctx)

@@ -151,7 +151,7 @@ func (v groupService) readOwnHistory(ctx context.Context, req *pb.ReadHistoryReq
 	}
 	resp, listTakenOver := &pb.ReadHistoryResponse{}, v.s.watchTakenOver()
 	var searched, searchedBytes, bytes int
-	err = v.s.cfg.Groups.ReadHistory(ctx, groupspec.KeyOf(req), period, req.GetPageToken(), func(m groupinfo.HistoryMessage) bool {
+	err = v.s.cfg.Groups.ReadHistory(ctx, groupspec.KeyOf(req), period, filter, req.GetPageToken(), func(m groupinfo.HistoryMessage) bool {
 		isSelected := filter == "" || topic.Match(filter, m.Message.Topic)
 		isFull := len(resp.GetMessages()) == groupPageSize(req.GetLimit()) || bytes >= maxHistoryPageBytes
 		if isSelected && isFull || searched == maxSearchedMessages || searchedBytes >= maxSearchedBytes {

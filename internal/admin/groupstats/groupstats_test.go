@@ -2,6 +2,7 @@ package groupstats
 
 import (
 	"maps"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -19,7 +20,12 @@ func startMonitor(t *testing.T, registry *metrics.Registry, report func(seconds 
 	m := NewMonitor(Config{
 		Node: "n", Metrics: registry, MaxMonitored: func() int { return 2 },
 		DescribeHold: func() (string, time.Time) { return "n2", start.Add(5 * time.Minute) },
-		Reports:      func() []groupinfo.Report { return report(int64(time.Since(start).Seconds())) },
+		Reports: func(scope groupinfo.Scope) []groupinfo.Report {
+			return slices.DeleteFunc(slices.Clone(report(int64(time.Since(start).Seconds()))), func(r groupinfo.Report) bool { return !scope.Has(r.Key) })
+		},
+		FindDeclaration: func(k groupinfo.Key) *groupinfo.Declaration {
+			return map[groupinfo.Key]*groupinfo.Declaration{declared.Key: &declared}[k]
+		},
 		Declarations: func() []*groupinfo.Declaration { return []*groupinfo.Declaration{&declared} },
 	})
 	go m.Run(t.Context())

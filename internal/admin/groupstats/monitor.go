@@ -5,6 +5,7 @@ package groupstats
 
 import (
 	"context"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -27,9 +28,12 @@ const (
 
 // Config has the collaborators of a Monitor.
 type Config struct {
-	Node         string
-	Reports      func() []groupinfo.Report
-	Declarations func() []*groupinfo.Declaration
+	Node string
+	// Reports may exceed the limit of the scope.
+	Reports func(groupinfo.Scope) []groupinfo.Report
+	// Declarations returns a new list, ordered by key.
+	Declarations    func() []*groupinfo.Declaration
+	FindDeclaration func(groupinfo.Key) *groupinfo.Declaration
 	// MaxMonitored returns the number of groups that may have their own metrics and history.
 	MaxMonitored func() int
 	Metrics      *metrics.Registry
@@ -96,19 +100,33 @@ func (m *Monitor) Run(ctx context.Context) {
 	}
 }
 
-// readGroups returns the selected groups in any order, including declared ones that have nothing on this node.
-func (m *Monitor) readGroups(isSelected func(groupinfo.Key) bool) (groups []*group) {
+// listDeclarations returns the first declarations in a scope.
+func (m *Monitor) listDeclarations(scope groupinfo.Scope) map[groupinfo.Key]*groupinfo.Declaration {
 	declared := map[groupinfo.Key]*groupinfo.Declaration{}
+	if scope.Only != nil {
+		if d := m.cfg.FindDeclaration(*scope.Only); d != nil {
+			declared[d.Key] = d
+		}
+		return declared
+	}
 	for _, d := range m.cfg.Declarations() {
-		if isSelected(d.Key) {
+		if scope.Limit > 0 && len(declared) == scope.Limit {
+			break
+		}
+		if scope.Has(d.Key) {
 			declared[d.Key] = d
 		}
 	}
-	for _, r := range m.cfg.Reports() {
-		if isSelected(r.Key) {
-			groups = append(groups, &group{Report: r, declaration: declared[r.Key]})
-			delete(declared, r.Key)
-		}
+	return declared
+}
+
+// readGroups returns the selected groups in any order, including declared ones that have nothing on this node. It may return groups
+// beyond the limit, and those may lack their figures or their declaration.
+func (m *Monitor) readGroups(scope groupinfo.Scope) (groups []*group) {
+	declared := m.listDeclarations(scope)
+	for _, r := range m.cfg.Reports(scope) {
+		groups = append(groups, &group{Report: r, declaration: declared[r.Key]})
+		delete(declared, r.Key)
 	}
 	for k, d := range declared {
 		groups = append(groups, &group{Report: groupinfo.Report{Key: k, MaxMessages: d.MaxMessages, MaxBytes: d.MaxBytes}, declaration: d})
@@ -117,7 +135,7 @@ func (m *Monitor) readGroups(isSelected func(groupinfo.Key) bool) (groups []*gro
 }
 
 func (m *Monitor) takeSample() {
-	groups, now := m.readGroups(func(groupinfo.Key) bool { return true }), time.Now()
+	groups, now := m.readGroups(groupinfo.Scope{}), time.Now()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.chooseMonitored(groups)
@@ -199,13 +217,27 @@ func (m *Monitor) listFailing(g *group) (failing []*pb.GroupMember) {
 }
 
 // List returns this node's figures of the first selected groups, ordered by key.
-func (m *Monitor) List(isSelected func(groupinfo.Key) bool, limit int) (out []*pb.Group) {
-	groups, now := m.readGroups(isSelected), time.Now()
+func (m *Monitor) List(isSelected func(groupinfo.Key) bool, limit int) []*pb.Group {
+	scope := groupinfo.Scope{IsSelected: isSelected}
+	if limit < math.MaxInt {
+		scope.Limit = limit
+	}
+	groups := m.readGroups(scope)
 	slices.SortFunc(groups, func(a, b *group) int { return a.Compare(b.Key) })
+	return m.describeGroups(groups[:min(limit, len(groups))])
+}
+
+// ListOne is List for a group whose key is known. It reads no other group.
+func (m *Monitor) ListOne(k groupinfo.Key) []*pb.Group {
+	return m.describeGroups(m.readGroups(groupinfo.Scope{Only: &k}))
+}
+
+func (m *Monitor) describeGroups(groups []*group) (out []*pb.Group) {
+	now := time.Now()
 	m.addWaits(groups)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, g := range groups[:min(limit, len(groups))] {
+	for _, g := range groups {
 		out = append(out, m.describeGroup(g, now))
 	}
 	return out
@@ -213,7 +245,7 @@ func (m *Monitor) List(isSelected func(groupinfo.Key) bool, limit int) (out []*p
 
 // Inspect returns this node's figures, members and history of a group. The response is empty for an unknown group.
 func (m *Monitor) Inspect(k groupinfo.Key, withHistory bool) *pb.InspectGroupResponse {
-	groups, now := m.readGroups(func(o groupinfo.Key) bool { return o == k }), time.Now()
+	groups, now := m.readGroups(groupinfo.Scope{Only: &k}), time.Now()
 	if len(groups) == 0 {
 		return &pb.InspectGroupResponse{}
 	}

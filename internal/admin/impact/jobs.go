@@ -11,6 +11,9 @@ import (
 
 // Groups predicts which jobs a change deletes. Its methods must be called before the change.
 type Groups interface {
+	// BeginBatch returns a Groups for one plan, which may ask about many groups. It reads their figures together, and only once. It
+	// is not safe for concurrent use.
+	BeginBatch() Groups
 	// PreviewDeletion is for a declaration that is deleted.
 	PreviewDeletion(ctx context.Context, d *groupinfo.Declaration) JobLoss
 	// CountJobs returns the unfinished jobs and the dead letters of a group. It has warnings only if they may be incomplete.

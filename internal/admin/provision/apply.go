@@ -10,6 +10,7 @@ import (
 	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/impact"
 	"github.com/mqadmin/mqadmin/internal/admin/manifest"
 	"github.com/mqadmin/mqadmin/internal/cluster/account"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
@@ -67,6 +68,10 @@ type applier struct {
 	discardsJobs bool
 	// predecessors has the declarations whose topic changes, by their new keys.
 	predecessors map[groupinfo.Key]*groupinfo.Declaration
+	// retiredFor has the retired declarations by their successors. It is nil until listLineage needs it.
+	retiredFor map[groupinfo.Key][]*groupinfo.Declaration
+	// groups is nil if the service has none.
+	groups impact.Groups
 	// listedGroups is nil until listsGroup needs it.
 	listedGroups map[groupinfo.Key]bool
 }

@@ -13,8 +13,8 @@ func (s *Service) SetGroups(groups impact.Groups) { s.groups = groups }
 
 // reportLostJobs adds the jobs that the plan deletes to its report.
 func (a *applier) reportLostJobs(ctx context.Context) {
-	s, p, r := a.service, a.plan, a.report
-	if s.groups == nil {
+	p, r := a.plan, a.report
+	if a.groups == nil {
 		return
 	}
 	add := func(loss impact.JobLoss) {
@@ -23,7 +23,7 @@ func (a *applier) reportLostJobs(ctx context.Context) {
 		r.Warnings = append(r.Warnings, loss.Warnings...)
 	}
 	for _, g := range p.command.GetDropGroups() {
-		add(s.groups.PreviewDeletion(ctx, state.DeclarationFromPB(g)))
+		add(a.groups.PreviewDeletion(ctx, state.DeclarationFromPB(g)))
 	}
 	if r.GetJobsDeleted() > 0 && r.GetDryRun() {
 		r.Warnings = append(r.Warnings, `to keep the jobs, apply the file without --yes, and move them to another group with "group move"`)
@@ -34,6 +34,6 @@ func (a *applier) reportLostJobs(ctx context.Context) {
 		if former != nil {
 			d.Key = former.Key // the jobs are still there
 		}
-		add(s.groups.PreviewChange(ctx, former, d))
+		add(a.groups.PreviewChange(ctx, former, d))
 	}
 }

@@ -233,7 +233,7 @@ func (c *testCluster) expect(want figures) {
 }
 
 func (n *node) listDead(from string) (all []groupinfo.DeadLetter) {
-	n.must(n.DeadLetters(workKey, from, func(d groupinfo.DeadLetter) bool {
+	n.must(n.DeadLetters(workKey, groupinfo.Selection{}, from, func(d groupinfo.DeadLetter) bool {
 		all = append(all, d)
 		return true
 	}))

@@ -51,7 +51,8 @@ func (m *Manager) toWall(t ticket.Time) time.Time { return m.cfg.Txns.Clock().To
 type cursor struct {
 	segment     *segment
 	after, last uint64
-	limit       int // of a page; 0 for the default
+	limit       int     // of a page; 0 for the default
+	search      *search // nil except in a filtered listing
 }
 
 // selectSegments selects the present jobs in some segments of a group, or only the one with an ID.
@@ -121,7 +122,7 @@ func visitSegments[T groupinfo.Job | groupinfo.DeadLetter](cursors []cursor, des
 		for c.after < c.last {
 			var page []T
 			c.withPage(func(*txn.Tx) {
-				err = c.visitPage(func(it *disklist.Item) error {
+				err = c.searchPage(func(it *disklist.Item) error {
 					page = append(page, describe(c.segment, it))
 					return nil
 				})

@@ -145,13 +145,21 @@ func (s *segment) describeDead(it *disklist.Item) groupinfo.DeadLetter {
 }
 
 // DeadLetters implements groupinfo.Reader.
-func (m *Manager) DeadLetters(k Key, from string, visit func(groupinfo.DeadLetter) bool) error {
+func (m *Manager) DeadLetters(k Key, selection groupinfo.Selection, from string, visit func(groupinfo.DeadLetter) bool) error {
 	var cursors []cursor
 	m.cfg.Txns.Do(func(*txn.Tx) { cursors = m.selectSegments(k, (*segment).isDead, "") })
 	segmentID, seq := parseID(from)
 	cursors = slices.DeleteFunc(cursors, func(c cursor) bool { return c.segment.id() < segmentID })
 	if len(cursors) > 0 && cursors[0].segment.id() == segmentID {
 		cursors[0].after = max(seq, 1) - 1
+	}
+	if selection.HasFilters() && selection.ID == "" {
+		isSelected := func(s *segment, it *disklist.Item) bool { return selection.Matches(new(s.describeDead(it))) }
+		m.cfg.Txns.Do(func(*txn.Tx) {
+			for i := range cursors {
+				cursors[i].beginSearch(selection, isSelected)
+			}
+		})
 	}
 	return visitSegments(cursors, (*segment).describeDead, visit)
 }

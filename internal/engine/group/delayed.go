@@ -38,12 +38,11 @@ type Wheel struct {
 	retryAt map[bucket]time.Time
 
 	// For listings; see delayed_index.go. Guarded by the transaction lock.
-	indexes     map[*segment]dueIndex
-	indexExpiry *time.Timer
+	indexes listings[groupinfo.DelayedSelection, dueIndex]
 }
 
 func newWheel(m *Manager) *Wheel {
-	w := &Wheel{m: m, changed: make(chan struct{}, 1), retryAt: map[bucket]time.Time{}, indexes: map[*segment]dueIndex{}}
+	w := &Wheel{m: m, changed: make(chan struct{}, 1), retryAt: map[bucket]time.Time{}, indexes: listings[groupinfo.DelayedSelection, dueIndex]{}}
 	w.registerMetrics(m.cfg.Metrics)
 	return w
 }
@@ -156,7 +155,7 @@ func (w *Wheel) visitMessages(ctx context.Context, s groupinfo.DelayedSelection,
 				}
 			}
 			if page.from != "" {
-				if err := w.visitIndexed(ctx, &c, page, visitSelected); err != nil {
+				if err := w.visitIndexed(ctx, &c, s, page, visitSelected); err != nil {
 					return err
 				}
 			}

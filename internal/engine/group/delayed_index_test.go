@@ -62,7 +62,7 @@ func TestListingReadsEachDelayedMessageAFewTimes(t *testing.T) {
 		r.cfg.Txns.Do(func(*txn.Tx) { r.cfg.Store = reads })
 		r.delayClosely(0, 2000, 24*time.Hour)
 		r.expectListing(2000, func(int) {})
-		time.Sleep(dueIndexLifetime + time.Second)
+		time.Sleep(listingLifetime + time.Second)
 		r.cfg.Txns.Do(func(*txn.Tx) {
 			if reads.messages < 2000 || reads.messages > 4*2000 || len(r.wheel.indexes) > 0 {
 				t.Errorf("listing 2,000 messages has read %d, and left %d indexes", reads.messages, len(r.wheel.indexes))

@@ -10,6 +10,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
@@ -126,7 +127,7 @@ func (r *historyRange) readPage() (missed int, err error) {
 			removed = r.last
 		}
 		missed, r.after = int(removed-r.after), removed
-		err = r.visitPage(func(it *disklist.Item) error {
+		err = r.searchPage(func(it *disklist.Item) error {
 			r.page = append(r.page, it.Stored)
 			return nil
 		})
@@ -170,9 +171,20 @@ func (r *historyReader) readNext() (entries []historyEntry, err error) {
 	return entries, nil
 }
 
+// beginSearch lets the reader skip the messages that earlier pages have found not to match a topic filter.
+func (r *historyReader) beginSearch(filter string) {
+	for _, part := range r.ranges {
+		part.beginSearch(filter, func(_ *segment, it *disklist.Item) bool { return topic.Match(filter, it.Message.Topic) })
+	}
+	r.ranges = slices.DeleteFunc(r.ranges, (*historyRange).isAtEnd)
+}
+
 // ReadHistory implements groupinfo.Histories.
-func (m *Manager) ReadHistory(ctx context.Context, k Key, period groupinfo.Period, from string, visit func(groupinfo.HistoryMessage) bool) error {
+func (m *Manager) ReadHistory(ctx context.Context, k Key, period groupinfo.Period, filter, from string, visit func(groupinfo.HistoryMessage) bool) error {
 	r, err := m.openHistory(k, period, from)
+	if err == nil && filter != "" {
+		m.cfg.Txns.Do(func(*txn.Tx) { r.beginSearch(filter) })
+	}
 	for err == nil && r.countLeft() > 0 {
 		var entries []historyEntry
 		entries, err = r.readNext()

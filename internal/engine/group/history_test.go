@@ -44,7 +44,7 @@ func (n *node) recordWith(adjust func(*Arrival), payloads ...string) {
 
 func (n *node) listHistory(period groupinfo.Period, from string) (all []groupinfo.HistoryMessage) {
 	n.t.Helper()
-	n.must(n.ReadHistory(n.t.Context(), historyKey, period, from, func(m groupinfo.HistoryMessage) bool {
+	n.must(n.ReadHistory(n.t.Context(), historyKey, period, "", from, func(m groupinfo.HistoryMessage) bool {
 		all = append(all, m)
 		return true
 	}))

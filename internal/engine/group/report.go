@@ -12,6 +12,7 @@ import (
 // survey collects the reports of a node. Its cost depends on the groups, the members and their windows, but not on the backlog.
 type survey struct {
 	m        *Manager
+	scope    reportScope
 	reports  map[Key]*groupinfo.Report
 	inFlight map[membership]int
 }
@@ -29,6 +30,9 @@ func (s *survey) findReport(k Key) *groupinfo.Report {
 }
 
 func (s *survey) addInFlight(k Key, isUncounted bool) {
+	if !s.scope.Has(k) {
+		return
+	}
 	r := s.findReport(k)
 	r.InFlight++
 	if isUncounted {
@@ -36,20 +40,41 @@ func (s *survey) addInFlight(k Key, isUncounted bool) {
 	}
 }
 
-// Reports implements groupinfo.Reader. The counters, the waiting jobs and the queues are read in one transaction, so that they add up.
-func (m *Manager) Reports() []groupinfo.Report {
-	s := survey{m, map[Key]*groupinfo.Report{}, map[membership]int{}}
+// addQueued counts a job in the queue of a member.
+func (s *survey) addQueued(id message.SessionID, name, filter string, isUncounted bool) {
+	if k := (Key{Mountpoint: id.Mountpoint, Name: name, Filter: filter}); s.scope.Has(k) {
+		s.addInFlight(k, isUncounted)
+		s.inFlight[membership{k, id.ClientID}]++
+	}
+}
+
+// Reports implements groupinfo.Reader.
+func (m *Manager) Reports() []groupinfo.Report { return m.SelectReports(groupinfo.Scope{}) }
+
+// SelectReports returns those Reports that are in a scope. It may return more than the limit.
+func (m *Manager) SelectReports(scope groupinfo.Scope) []groupinfo.Report {
+	if scope.Only != nil {
+		return m.collectReports(reportScope{scope, []Key{*scope.Only}})
+	}
+	if scope.Limit == 0 {
+		return m.collectReports(reportScope{Scope: scope})
+	}
+	for count := scope.Limit; ; count *= 2 { // a partition may have nothing to report
+		first, isCut := m.narrowScope(reportScope{Scope: scope}, count)
+		if reports := m.collectReports(first); !isCut || len(reports) >= scope.Limit {
+			return reports
+		}
+	}
+}
+
+// collectReports ignores the limit. The counters, the waiting jobs and the queues are read in one transaction, so that they add up.
+func (m *Manager) collectReports(scope reportScope) []groupinfo.Report {
+	s := survey{m, scope, map[Key]*groupinfo.Report{}, map[membership]int{}}
 	members := s.listMembers()
 	m.cfg.Txns.Do(func(tx *txn.Tx) {
 		m.cfg.Outboxes.CountJobs(tx, func(id message.SessionID) bool { return members[id] }, s.addInFlight)
-		m.cfg.Queues.CountJobs(func(id message.SessionID, name, filter string, isUncounted bool) {
-			k := Key{Mountpoint: id.Mountpoint, Name: name, Filter: filter}
-			s.addInFlight(k, isUncounted)
-			s.inFlight[membership{k, id.ClientID}]++
-		})
-		for _, p := range m.partitions {
-			s.addPartition(tx, p)
-		}
+		m.cfg.Queues.CountJobs(s.addQueued)
+		m.eachPartition(scope, func(p *partition) { s.addPartition(tx, p) })
 	})
 	list := make([]groupinfo.Report, 0, len(s.reports))
 	for k, r := range s.reports {
@@ -71,7 +96,7 @@ func (m *Manager) Reports() []groupinfo.Report {
 // listMembers adds the members on this node to the reports, and returns the durable members on all nodes.
 func (s *survey) listMembers() map[message.SessionID]bool {
 	durable := map[message.SessionID]bool{}
-	for k, roster := range s.m.cfg.Cluster.EachRoster {
+	s.m.eachRoster(s.scope, func(k Key, roster Roster) {
 		for _, member := range roster.Members() {
 			if member.IsDurable {
 				durable[message.SessionID{Mountpoint: k.Mountpoint, ClientID: member.ClientID}] = true
@@ -81,7 +106,7 @@ func (s *survey) listMembers() map[message.SessionID]bool {
 				r.Members = append(r.Members, groupinfo.MemberReport{ClientID: member.ClientID, Online: member.IsOnline, QoS: member.QoS})
 			}
 		}
-	}
+	})
 	return durable
 }
 

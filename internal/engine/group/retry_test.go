@@ -106,7 +106,7 @@ func TestJobThatIsTooLargeGoesToAnotherMember(t *testing.T) {
 			discardAll(w)
 		}
 		r.expectCounters(groupinfo.Counters{Accepted: 2, Completed: 1, Dead: 1}, 0)
-		r.must(r.DeadLetters(jobsKey, "", func(d groupinfo.DeadLetter) bool {
+		r.must(r.DeadLetters(jobsKey, groupinfo.Selection{}, "", func(d groupinfo.DeadLetter) bool {
 			if d.Reason != groupinfo.ReasonTooLarge || !slices.Contains([]string{"small", "large"}, d.Member) {
 				r.t.Errorf("the dead letter is %+v", d)
 			}

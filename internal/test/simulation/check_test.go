@@ -216,7 +216,7 @@ func (in inspection) addDeadLetters(n *simulation.Node) {
 		if declared, ok := in.w.declared[name]; ok && !declared.BuriesUnconfirmed {
 			continue
 		}
-		err := n.Parts().Groups.DeadLetters(report.Key, "", func(d groupinfo.DeadLetter) bool {
+		err := n.Parts().Groups.DeadLetters(report.Key, groupinfo.Selection{}, "", func(d groupinfo.DeadLetter) bool {
 			payload := string(simulation.Unpad(d.Message.Payload))
 			in.run.DeadLetters = append(in.run.DeadLetters, record.DeadLetter{Group: name, Client: d.Member, Payload: payload, Reason: d.Reason})
 			return true

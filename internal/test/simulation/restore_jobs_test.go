@@ -64,7 +64,7 @@ func TestRestoreOfAGroupWithoutSessions(t *testing.T) {
 		}
 		var dead []groupinfo.DeadLetter
 		for _, n := range target.Nodes {
-			if err := n.Parts().Groups.DeadLetters(d.Key, "", func(l groupinfo.DeadLetter) bool {
+			if err := n.Parts().Groups.DeadLetters(d.Key, groupinfo.Selection{}, "", func(l groupinfo.DeadLetter) bool {
 				dead = append(dead, l)
 				return true
 			}); err != nil {

@@ -146,7 +146,7 @@ func (q *workQueue) expectFigures(want groupFigures) {
 }
 
 func (q *workQueue) listDead(n *simulation.Node, from string) (list []groupinfo.DeadLetter) {
-	q.must(n.Parts().Groups.DeadLetters(q.key, from, func(d groupinfo.DeadLetter) bool {
+	q.must(n.Parts().Groups.DeadLetters(q.key, groupinfo.Selection{}, from, func(d groupinfo.DeadLetter) bool {
 		list = append(list, d)
 		return true
 	}))

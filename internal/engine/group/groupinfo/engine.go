@@ -52,6 +52,24 @@ type Transfer struct {
 	Left int
 }
 
+// Scope selects groups. The zero value selects all.
+type Scope struct {
+	// Only selects one group, which is found without a search. The other fields are then not set.
+	Only *Key
+	// IsSelected may be nil. It is called inside of transactions.
+	IsSelected func(Key) bool
+	// Limit says that only so many of the selected groups are needed, in the order of their keys. 0 means all.
+	Limit int
+}
+
+// Has reports whether a group is selected. It ignores the limit.
+func (s Scope) Has(k Key) bool {
+	if s.Only != nil {
+		return k == *s.Only
+	}
+	return s.IsSelected == nil || s.IsSelected(k)
+}
+
 // Reader reads the groups of one node. A group that the node does not have is empty, and causes no error.
 type Reader interface {
 	// Reports describes every group with a partition, counters or a member on this node, in any order. It is called every
@@ -64,7 +82,8 @@ type Reader interface {
 	// EachJob calls visit with the waiting and the retrying jobs, until it returns false. It reads them all from the disk.
 	EachJob(k Key, visit func(Job) bool) error
 	// DeadLetters calls visit with the dead letters whose ID is at least from, in the order of their IDs, until it returns false.
-	DeadLetters(k Key, from string, visit func(DeadLetter) bool) error
+	// It may leave out those that s does not match.
+	DeadLetters(k Key, s Selection, from string, visit func(DeadLetter) bool) error
 }
 
 // Engine reads and changes the groups of one node. Each change is on disk when its method returns. The counts are valid after an

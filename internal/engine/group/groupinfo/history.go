@@ -100,7 +100,8 @@ type CopyCounts struct {
 // not have is empty. The cost of finding a period does not depend on the number of older messages.
 type Histories interface {
 	// ReadHistory calls visit with the messages of a period whose position is at least from, in that order, until it returns false.
-	ReadHistory(ctx context.Context, k Key, period Period, from string, visit func(HistoryMessage) bool) error
+	// With a topic filter, it may leave out messages that do not match. The caller sees the others, so that it can limit the search.
+	ReadHistory(ctx context.Context, k Key, period Period, filter, from string, visit func(HistoryMessage) bool) error
 	// CopyHistory adds the selected messages to a group as new jobs, the oldest first. It waits for room while that group has workers,
 	// and otherwise stops with ErrHalfFull. The counts are valid after an error too.
 	CopyHistory(ctx context.Context, c Copy) (CopyCounts, error)
