@@ -78,6 +78,9 @@ func (p *plugin) InterceptConnect(r *hook.Register) hook.Result {
 	}
 	c := p.ensureConnection(t)
 	c.parseConnect(r)
+	if t.Conn != nil && p.s.isFull() { // before the hooks, as in mochi
+		return refuseForMaximum()
+	}
 	if err := p.hooks.OnConnect(c.client, *c.connect); err != nil {
 		return refuseWith("OnConnect", err)
 	}
@@ -92,6 +95,10 @@ func (p *plugin) InterceptConnect(r *hook.Register) hook.Result {
 		return refusal
 	}
 	return res
+}
+
+func refuseForMaximum() hook.Result {
+	return hook.Deny(packet.ServerBusy, "").Because("the node has reached Capabilities.MaximumClients")
 }
 
 // refuseLogin has mochi's codes.
@@ -142,7 +149,7 @@ func (p *plugin) ConfirmConnect(r *hook.Register) hook.Result {
 		return hook.Pass()
 	}
 	if !p.s.admitClient() {
-		return hook.Deny(packet.ServerBusy, "").Because("the node has reached Capabilities.MaximumClients")
+		return refuseForMaximum()
 	}
 	c.stage = admitted
 	p.hooks.OnSessionEstablish(c.client, *c.connect)

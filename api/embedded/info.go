@@ -17,6 +17,10 @@ func newInfo() *system.Info {
 	return &system.Info{Version: version.String(), Started: time.Now().Unix()}
 }
 
+func (s *Server) isFull() bool {
+	return atomic.LoadInt64(&s.Info.ClientsConnected) >= s.Options.Capabilities.MaximumClients
+}
+
 // admitClient counts a client, unless the node has reached Capabilities.MaximumClients.
 func (s *Server) admitClient() bool {
 	count := atomic.AddInt64(&s.Info.ClientsConnected, 1)

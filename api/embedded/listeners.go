@@ -88,35 +88,6 @@ func (s *Server) EstablishConnection(listener string, c net.Conn) error {
 	return accepted.awaitEnd(s.node.alive)
 }
 
-// acceptedConn connects a call of EstablishConnection with the state of its client. Hooks get the connection inside.
-type acceptedConn struct {
-	net.Conn
-	state *connection // nil if the node has called no hook
-}
-
-// NetConn lets the node find a TLS connection or a socket.
-func (c *acceptedConn) NetConn() net.Conn { return c.Conn }
-
-// CloseWrite lets the client read the last packets, if the connection supports it.
-func (c *acceptedConn) CloseWrite() error {
-	if w, ok := c.Conn.(interface{ CloseWrite() error }); ok {
-		return w.CloseWrite()
-	}
-	return errors.ErrUnsupported
-}
-
-// awaitEnd returns after OnDisconnect, which waits for the client's last messages to be stored.
-func (c *acceptedConn) awaitEnd(ctx context.Context) error {
-	if c.state == nil {
-		return errors.New("the connection ended without an acceptable CONNECT")
-	}
-	select {
-	case <-c.state.reported.Done():
-	case <-ctx.Done():
-	}
-	return c.state.endError
-}
-
 // checkPorts tries the addresses of those listeners of mochi that open their sockets only in Serve, which cannot return an error.
 func checkPorts(list []listeners.Listener) error {
 	var probes []net.Listener

@@ -4,7 +4,9 @@ import (
 	"errors"
 	"io"
 	"net"
+	"os"
 	"testing"
+	"time"
 
 	mqtt "github.com/mochi-mqtt/server/v2"
 	"github.com/mochi-mqtt/server/v2/hooks/debug"
@@ -14,6 +16,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/kit/mqtttest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // This file tests the parts of mochi that programs use to observe their server.
@@ -90,4 +93,17 @@ func TestEstablishConnectionReturnsTheCauseOfTheEnd(t *testing.T) {
 			near.Close()
 		}
 	})
+}
+
+func TestSilentClientEndsAtTheDeadlineOfItsListenerOrOfTheNode(t *testing.T) {
+	for timeout, deadline := range map[string]time.Time{"3600000": time.Unix(1, 0), "10": {}} {
+		s := newServer(t, quiet(), "mqtt_connect_timeout = "+timeout)
+		near, far := net.Pipe()
+		must(t, far.SetReadDeadline(deadline))
+		giveUp := time.AfterFunc(poll.Patience, func() { near.Close() })
+		if err := s.EstablishConnection("pipe", far); !errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Errorf("with a timeout of %s ms: %v", timeout, err)
+		}
+		giveUp.Stop()
+	}
 }

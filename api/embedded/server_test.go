@@ -93,7 +93,12 @@ func TestCapabilitiesApply(t *testing.T) {
 	c.MaximumPacketSize, c.ReceiveMaximum, c.TopicAliasMaximum = 100, 7, 3
 	c.MaximumSessionExpiryInterval, c.MaximumClientWritesPending, c.MaximumInflight, o.SysTopicResendInterval = 60, 16384, 100, 5
 	s := newServer(t, o)
-	address := serve(t, s, allow())
+	address := serve(t, s, allow(), &funcs{connect: func(cl *mqtt.Client, _ packets.Packet) error {
+		if cl.ID == "excess" {
+			t.Error("a client beyond MaximumClients has reached a hook")
+		}
+		return nil
+	}})
 	if got := tryJoin(t, address, hello(packet.V31, "old")); got != "CONNACK 0x84" {
 		t.Errorf("MQTT 3.1: %s", got)
 	}
@@ -105,7 +110,7 @@ func TestCapabilitiesApply(t *testing.T) {
 	if ack.ReceiveMaximum != 7 || ack.TopicAliasMaximum != 3 || ack.SessionExpiry != 60 || ack.MaximumPacketSize != 102 {
 		t.Errorf("%+v", ack)
 	}
-	if got := tryJoin(t, address, hello(packet.V5, "second")); got != "CONNACK 0x89" {
+	if got := tryJoin(t, address, hello(packet.V5, "excess")); got != "CONNACK 0x89" {
 		t.Errorf("beyond MaximumClients: %s", got)
 	}
 	must(t, first.Subscribe("a", 0))
