@@ -28,12 +28,17 @@ type rabbitCluster struct {
 
 // FindRabbitMQ returns the path of a rabbitmq-server that runs as the calling user.
 func FindRabbitMQ() (string, error) {
-	// Debian's rabbitmq-server on PATH is a script that starts this program as the user rabbitmq. That user cannot write to the
-	// temporary directory of the benchmark.
-	if path, err := exec.LookPath("/usr/lib/rabbitmq/bin/rabbitmq-server"); err == nil {
+	// Debian's rabbitmq-server on PATH is a script that starts the real program as the user rabbitmq. That user cannot write to the
+	// temporary directory of the benchmark. Any other one on PATH, such as that of conda-forge, was put there on purpose.
+	isDebian := func(path string) bool { return path == "/usr/sbin/rabbitmq-server" || path == "/sbin/rabbitmq-server" }
+	path, err := exec.LookPath("rabbitmq-server")
+	if err == nil && !isDebian(path) {
 		return path, nil
 	}
-	return exec.LookPath("rabbitmq-server")
+	if direct, err := exec.LookPath("/usr/lib/rabbitmq/bin/rabbitmq-server"); err == nil {
+		return direct, nil
+	}
+	return path, err
 }
 
 func (l *Launcher) startRabbitMQ(ctx context.Context, dir string, size int) (_ replicatedCluster, err error) {
