@@ -20,7 +20,7 @@ MINUTES ?= 20
 
 .DEFAULT_GOAL := help
 .PHONY: help build demo test faults core simulations clusters commands console plugins sinks interop deploy tools test-slow
-.PHONY: bench-count
+.PHONY: bench-count bench-growth
 .PHONY: race lint fmt proto generated released pictures man cross cross-tests fuzz nightly bench latency microbench chaos soak replay shrink sabotage check clean packages image release install
 
 help: ## List the targets
@@ -148,6 +148,9 @@ bench: ## Measure the broker beside other brokers, then run make latency; BENCH=
 
 bench-count: ## Count the instructions of messages and connects under valgrind, and fail above internal/test/bench/ceilings.txt
 	$(GO) run ./scripts/bench -count $(BENCH)
+
+bench-growth: build ## Run each listing and bulk command at two sizes; ROWS=groups selects rows, SCALE=4 enlarges both sizes
+	$(GO) run ./scripts/growth -bin bin -rows '$(value ROWS)' -scale $(or $(SCALE),1)
 
 latency: ## Print the latency of commands, and of clients during bulk jobs, floods, new copies and backups
 	$(GO) test -count=1 -v -parallel 1 ./internal/test/clustertest -run 'Speed|TestJoin$$|KillOneOfThree|StartTwice|DeleteManySessions' -jobs-at-scale

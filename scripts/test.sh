@@ -31,7 +31,7 @@ flags="-json -vet=off -ldflags=-s -timeout 60m ${TEST_FLAGS:-}"
 cores=$(getconf _NPROCESSORS_ONLN)
 
 # These functions take the import path of a package.
-is_short() { [[ ! $1 =~ /(internal/test|scripts)/ || $1 =~ /internal/test/(kit/.*|mainjob|manual|simulation/check)$ ]]; }
+is_short() { [[ ! $1 =~ /(internal/test|scripts)/ || $1 =~ /internal/test/(kit/.*|growth|mainjob|manual|simulation/check)$ ]]; }
 is_replayed() { [[ $1 =~ /internal/test/(bridgesim|replay|simulation)$ ]]; }
 is_virtual() { is_replayed "$1" || [[ $1 =~ /internal/(test/(advice|scale)|cluster/(failover/phase|reach|replica/protocol))$ ]]; }
 is_in_process() { is_short "$1" || [[ $1 =~ /internal/test/(advice|conformance|hostile)$ ]]; } # its brokers, except in system tests

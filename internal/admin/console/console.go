@@ -86,19 +86,7 @@ func New(c Config) *Console {
 		s.mux.HandleFunc("GET "+signOnPath, s.beginSignOn)
 		s.mux.HandleFunc("GET "+consoleurl.CallbackPath, s.finishSignOn)
 	}
-	for pattern, page := range map[string]func(*request) error{
-		"GET {$}": s.overview, "GET nodes": s.nodes, "GET bridges": s.bridges, "GET losses": s.losses, "GET events": s.events, "GET audit": s.audit,
-		"GET clients": s.clients, "GET client": s.client, "GET bans": s.bans,
-		"GET topics": s.topics, "GET unmatched": s.unmatched, "GET retained": s.retained,
-		"GET groups": s.groups, "GET group": s.group, "GET job": s.job, "GET dead-letter": s.deadLetter,
-		"GET find-job": s.findJob, "GET declaration": s.declaration, "GET sink": s.sink,
-		"GET users": s.users, "GET user": s.user, "GET permissions": s.permissions, "GET keys": s.keys,
-		"GET settings": s.settings, "GET setting": s.setting,
-		"GET manual": s.manualIndex, "GET manual/{$}": s.manualIndex, "GET manual/{page}": s.manual,
-		"GET messages": s.messages, "GET trace-client": s.showClientTrace, "GET trace-topic": s.showTopicTrace,
-		// These are no actions, because they change nothing in the broker.
-		"POST messages/subscribe": s.subscribe, "POST trace/client": s.traceClient, "POST trace/topic": s.traceTopic, "POST logout": s.logout,
-	} {
+	for pattern, page := range s.mapPages() {
 		method, path, _ := strings.Cut(pattern, " ")
 		s.mux.Handle(method+" "+Path+path, s.page(page))
 	}
@@ -110,6 +98,33 @@ func New(c Config) *Console {
 		return nil
 	}))
 	return s
+}
+
+// mapPages returns the handlers by their methods and their paths below Path.
+func (s *Console) mapPages() map[string]func(*request) error {
+	return map[string]func(*request) error{
+		"GET {$}": s.overview, "GET nodes": s.nodes, "GET bridges": s.bridges, "GET losses": s.losses, "GET events": s.events, "GET audit": s.audit,
+		"GET clients": s.clients, "GET client": s.client, "GET bans": s.bans,
+		"GET topics": s.topics, "GET unmatched": s.unmatched, "GET retained": s.retained,
+		"GET groups": s.groups, "GET group": s.group, "GET job": s.job, "GET dead-letter": s.deadLetter,
+		"GET find-job": s.findJob, "GET declaration": s.declaration, "GET sink": s.sink,
+		"GET users": s.users, "GET user": s.user, "GET permissions": s.permissions, "GET keys": s.keys,
+		"GET settings": s.settings, "GET setting": s.setting,
+		"GET manual": s.manualIndex, "GET manual/{$}": s.manualIndex, "GET manual/{page}": s.manual,
+		"GET messages": s.messages, "GET trace-client": s.showClientTrace, "GET trace-topic": s.showTopicTrace,
+		// These are no actions, because they change nothing in the broker.
+		"POST messages/subscribe": s.subscribe, "POST trace/client": s.traceClient, "POST trace/topic": s.traceTopic, "POST logout": s.logout,
+	}
+}
+
+// ListPages returns the paths below Path that a user who has logged in can open, as patterns of http.ServeMux.
+func ListPages() (paths []string) {
+	for pattern := range new(Console).mapPages() {
+		if path, ok := strings.CutPrefix(pattern, "GET "); ok {
+			paths = append(paths, path)
+		}
+	}
+	return paths
 }
 
 // policy allows only the style sheet, script and requests of this origin.
