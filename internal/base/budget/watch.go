@@ -18,8 +18,6 @@ const (
 	exhaustedPercent = 90
 	// queuesPercent is left to the queues whatever else uses the memory. Emptying them would not help.
 	queuesPercent = 5
-	// residentPercent is for the heap and the program together. The collector may briefly exceed its limit by the rest.
-	residentPercent = 95
 	// garbagePercent, or minGarbage if that is more, is left for garbage even if the program then does not fit. With less, the
 	// collector would run too often.
 	garbagePercent = 12
@@ -138,7 +136,8 @@ func (w *watcher) chooseLimit(used int64) int64 {
 		w.program, w.programAt = p.ProgramBytes(), time.Now()
 	}
 	garbage := max(w.shareOf(garbagePercent), minGarbage)
-	limit := min(max(w.shareOf(residentPercent)-w.program, used+garbage), w.shareOf(exhaustedPercent))
+	ceiling := w.shareOf(exhaustedPercent) // the collector may briefly exceed its limit
+	limit := min(max(ceiling-w.program, used+garbage), ceiling)
 	// Without room for garbage, the collector would run all the time.
 	return min(max(limit, used+used/12), w.maxLimit)
 }

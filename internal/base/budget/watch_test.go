@@ -70,8 +70,8 @@ func TestLimitLeavesRoomForTheProgram(t *testing.T) {
 			what                string
 			program, used, want int64
 		}{
-			{"a large budget", 10, 300, 900},
-			{"a small budget", 250, 300, 700},
+			{"a large budget", 10, 300, 890},
+			{"a small budget", 250, 300, 650},
 			{"garbage needs its room", 250, 600, 720},
 		} {
 			time.Sleep(programInterval)
