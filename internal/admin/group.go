@@ -86,8 +86,8 @@ func (v groupService) listGroups(ctx context.Context, req *pb.ShowGroupsRequest)
 		if size++; req.GetRanked() { // only the sums can be ranked
 			size = math.MaxInt
 		}
-		isSelected := func(k groupinfo.Key) bool { return groupspec.Selects(groupspec.KeyOf(req), k) && k.Compare(from) >= 0 }
-		return &pb.ShowGroupsResponse{Groups: v.s.cfg.GroupMonitor.List(isSelected, size)}, nil
+		isSelected := func(k groupinfo.Key) bool { return groupspec.Selects(groupspec.KeyOf(req), k) }
+		return &pb.ShowGroupsResponse{Groups: v.s.cfg.GroupMonitor.ListFrom(from, isSelected, size)}, nil
 	}
 	local := proto.CloneOf(req)
 	local.LocalOnly = true

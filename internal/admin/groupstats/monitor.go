@@ -109,7 +109,9 @@ func (m *Monitor) listDeclarations(scope groupinfo.Scope) map[groupinfo.Key]*gro
 		}
 		return declared
 	}
-	for _, d := range m.cfg.Declarations() {
+	all := m.cfg.Declarations()
+	first, _ := slices.BinarySearchFunc(all, scope.From, (*groupinfo.Declaration).Compare)
+	for _, d := range all[first:] {
 		if scope.Limit > 0 && len(declared) == scope.Limit {
 			break
 		}
@@ -218,7 +220,12 @@ func (m *Monitor) listFailing(g *group) (failing []*pb.GroupMember) {
 
 // List returns this node's figures of the first selected groups, ordered by key.
 func (m *Monitor) List(isSelected func(groupinfo.Key) bool, limit int) []*pb.Group {
-	scope := groupinfo.Scope{IsSelected: isSelected}
+	return m.ListFrom(groupinfo.Key{}, isSelected, limit)
+}
+
+// ListFrom is List for the groups from a key on.
+func (m *Monitor) ListFrom(from groupinfo.Key, isSelected func(groupinfo.Key) bool, limit int) []*pb.Group {
+	scope := groupinfo.Scope{From: from, IsSelected: isSelected}
 	if limit < math.MaxInt {
 		scope.Limit = limit
 	}

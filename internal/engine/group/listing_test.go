@@ -131,7 +131,12 @@ func TestOnlyRecentListingsAreRemembered(t *testing.T) {
 // rosterCounter counts the lookups of rosters. A report makes two for each group that it describes.
 type rosterCounter struct {
 	Cluster
-	lookups atomic.Int64
+	lookups, walks atomic.Int64
+}
+
+func (c *rosterCounter) EachRoster(yield func(Key, Roster) bool) {
+	c.walks.Add(1)
+	c.Cluster.EachRoster(yield)
 }
 
 func (c *rosterCounter) FindRoster(k Key) Roster {
@@ -173,5 +178,29 @@ func TestReportsDescribeOnlyTheGroupsOfTheirScope(t *testing.T) {
 				t.Errorf("%s: %d rosters were looked up", name, n)
 			}
 		}
+	})
+}
+
+func TestPagesOfReportsFollowTheMembersWithoutSearchingThem(t *testing.T) {
+	withNode(t, func(_ *testCluster, a *node) {
+		rosters := &rosterCounter{Cluster: a.cfg.Cluster}
+		a.cfg.Txns.Do(func(*txn.Tx) { a.cfg.Cluster = rosters })
+		expectMembers := func(want int) {
+			t.Helper()
+			rosters.walks.Store(0)
+			for range searchedPages {
+				got := 0
+				for _, r := range a.SelectReports(groupinfo.Scope{From: workKey, Limit: 10}) {
+					got += len(r.Members)
+				}
+				expectEqual(t, "members", got, want)
+			}
+			if n := rosters.walks.Load(); n > 2 {
+				t.Errorf("%d pages have read all rosters %d times", searchedPages, n)
+			}
+		}
+		expectMembers(0)
+		a.join("w", durable2)
+		expectMembers(1)
 	})
 }

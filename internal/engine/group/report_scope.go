@@ -21,16 +21,54 @@ type reportScope struct {
 // all groups, because there are too few.
 func (m *Manager) narrowScope(scope reportScope, count int) (_ reportScope, isCut bool) {
 	first := firstKeys{count: count, keys: []Key{}}
-	m.eachRoster(scope, func(k Key, roster Roster) {
-		if first.mayHave(k) && slices.ContainsFunc(roster.Members(), func(member dispatch.Member) bool { return member.Node == m.cfg.Self }) {
-			first.add(k)
-		}
-	})
+	m.addJoinedGroups(scope, &first)
 	m.cfg.Txns.Do(func(*txn.Tx) {
 		m.eachPartition(scope, func(p *partition) { first.add(p.key) })
 	})
 	isCut = first.trim()
 	return reportScope{groupinfo.Scope{IsSelected: func(k Key) bool { return first.mayHave(k) && scope.Has(k) }}, first.keys}, isCut
+}
+
+// joinedGroups has the keys of the groups with a member on this node, in order. keys is nil until a second page needs it.
+type joinedGroups struct {
+	edition uint64
+	keys    []Key
+}
+
+// addJoinedGroups adds the groups with a member on this node. It sorts them once for all pages, unless the members keep changing.
+func (m *Manager) addJoinedGroups(scope reportScope, first *firstKeys) {
+	isJoined := func(r Roster) bool {
+		return slices.ContainsFunc(r.Members(), func(member dispatch.Member) bool { return member.Node == m.cfg.Self })
+	}
+	joined, edition := m.joined.Load(), m.rosterEdition.Load()
+	if joined == nil || joined.edition != edition {
+		m.joined.Store(&joinedGroups{edition: edition})
+		m.eachRoster(scope, func(k Key, r Roster) {
+			if first.mayHave(k) && isJoined(r) {
+				first.add(k)
+			}
+		})
+		return
+	}
+	if joined.keys == nil {
+		joined = &joinedGroups{edition: edition, keys: []Key{}}
+		for k, r := range m.cfg.Cluster.EachRoster {
+			if isJoined(r) {
+				joined.keys = append(joined.keys, k)
+			}
+		}
+		slices.SortFunc(joined.keys, Key.Compare)
+		m.joined.Store(joined)
+	}
+	i, _ := slices.BinarySearchFunc(joined.keys, scope.From, Key.Compare)
+	for _, k := range joined.keys[i:] {
+		if !first.mayHave(k) {
+			return
+		}
+		if scope.Has(k) {
+			first.add(k)
+		}
+	}
 }
 
 // firstKeys collects the lowest of many keys, without sorting them all.

@@ -56,6 +56,8 @@ type Transfer struct {
 type Scope struct {
 	// Only selects one group, which is found without a search. The other fields are then not set.
 	Only *Key
+	// From is the lowest selected key.
+	From Key
 	// IsSelected may be nil. It is called inside of transactions.
 	IsSelected func(Key) bool
 	// Limit says that only so many of the selected groups are needed, in the order of their keys. 0 means all.
@@ -67,7 +69,7 @@ func (s Scope) Has(k Key) bool {
 	if s.Only != nil {
 		return k == *s.Only
 	}
-	return s.IsSelected == nil || s.IsSelected(k)
+	return k.Compare(s.From) >= 0 && (s.IsSelected == nil || s.IsSelected(k))
 }
 
 // Reader reads the groups of one node. A group that the node does not have is empty, and causes no error.
