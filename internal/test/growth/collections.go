@@ -82,7 +82,7 @@ func listCollections() []collection {
 		{"payloads", 100_000, "bytes in each", fillPayloads, listPayloadOperations()},
 		{"access", 500, "users", fillAccess, listAccessOperations()},
 		{"audit", 300, "entries", fillAudit, []operation{
-			{kind: listsAll, line: "audit show --all-nodes --limit 100000 --format jsonl", page: "audit"},
+			{kind: reads, line: "audit show --all-nodes --limit 10000 --format jsonl", page: "audit"},
 			{kind: summarizes, line: "audit show --all-nodes --arguments={first}"},
 		}},
 	}

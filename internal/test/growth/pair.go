@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"time"
 
@@ -131,7 +132,7 @@ func (s *site) findOther() *site {
 // expand replaces the placeholders in a command line or an address.
 func (s *site) expand(text string) string {
 	return strings.NewReplacer("{site}", s.name, "{node}", s.node.Name, "{dir}", s.dir, "{first}", s.nameItem(0), "{job}", s.jobID,
-		"{tenth}", fmt.Sprint(s.size/10)).Replace(text)
+		"{tenth}", strconv.Itoa(s.size/10)).Replace(text)
 }
 
 func (s *site) splitLine(line string) []string {

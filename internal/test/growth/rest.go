@@ -70,7 +70,7 @@ func (c *restConn) newRequest(ctx context.Context, route rest.Route, m protorefl
 		path = strings.Replace(path, "{"+name+"}", url.PathEscape(m.Get(fd).String()), 1)
 		m.Clear(fd)
 	}
-	if fd := fields.ByName("limit"); fd != nil && m.Get(fd).Uint() > restPageRows {
+	if fd := fields.ByName("limit"); fd != nil && fields.ByName("page_token") != nil && m.Get(fd).Uint() > restPageRows {
 		m.Set(fd, protoreflect.ValueOfUint32(restPageRows))
 	}
 	var body []byte

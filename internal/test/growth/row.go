@@ -90,8 +90,11 @@ func (s *site) runCommand(ctx context.Context, op operation) (c cost) {
 		return c
 	}
 	// The peak that the kernel reports for a child includes the size of its parent, so it is sampled instead.
-	ended := make(chan error)
-	go func() { ended <- cmd.Wait() }()
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		_ = cmd.Wait() // the exit code is checked below
+	}()
 	for isRunning := true; isRunning; {
 		select {
 		case <-ended:
