@@ -217,8 +217,15 @@ func (l *List) peek(read pageReader, after uint64, limit int) ([]*Item, error) {
 
 // FrontAfter returns the part of Front that follows a sequence number.
 func (l *List) FrontAfter(after uint64) []*Item {
-	i, _ := slices.BinarySearchFunc(l.Front(), after+1, func(it *Item, seq uint64) int { return cmp.Compare(it.Seq, seq) })
-	return l.Front()[i:]
+	front := l.Front()
+	if len(front) == 0 || after < front[0].Seq {
+		return front
+	}
+	if after >= front[len(front)-1].Seq {
+		return nil
+	}
+	i, _ := slices.BinarySearchFunc(front, after+1, func(it *Item, seq uint64) int { return cmp.Compare(it.Seq, seq) })
+	return front[i:]
 }
 
 // IsReadable reports whether Peek and Find see all items.
@@ -292,7 +299,7 @@ func (l *List) Take(it *Item) {
 		return
 	}
 	front := l.Front()
-	copy(front[1:], front[:slices.Index(front, it)])
+	copy(front[1:], front[:len(front)-len(l.FrontAfter(it.Seq-1))])
 	l.front.PopFront()
 	l.frontBytes -= it.size
 }

@@ -54,8 +54,11 @@ const (
 
 // mayDispatch reports whether the jobs on this node let one of its own go to a receiver.
 func (f *flow[S]) mayDispatch(g *Group, since ticket.Time, to Receiver) bool {
-	for i := range f.dispatched {
-		switch d := &f.dispatched[i]; {
+	if since >= f.dispatched.newest && f.dispatched.mayAllBeFollowed(g, to) {
+		return since <= f.findFirst().Since
+	}
+	for i := range f.dispatched.jobs {
+		switch d := &f.dispatched.jobs[i]; {
 		case d.isStranded(g):
 		case d.isUnderwayBehind(since):
 			return false
@@ -70,8 +73,8 @@ func (f *flow[S]) mayDispatch(g *Group, since ticket.Time, to Receiver) bool {
 // the other node's jobs. If the result is older than that, the request has to wait.
 func (f *flow[S]) findGrantLimit(g *Group, since ticket.Time, to Receiver) ticket.Time {
 	limit := f.findFirst().Since
-	for i := range f.dispatched {
-		switch d := &f.dispatched[i]; {
+	for i := range f.dispatched.jobs {
+		switch d := &f.dispatched.jobs[i]; {
 		case d.isStranded(g):
 		case d.isUnderwayBehind(since):
 			return 0
@@ -92,8 +95,11 @@ func (x *Index[S]) WouldOvertake(g *Group, topic uint64, since ticket.Time, to R
 	if f == nil {
 		return false
 	}
-	for i := range f.dispatched {
-		switch d := &f.dispatched[i]; {
+	if f.dispatched.mayAllBeFollowed(g, to) {
+		return since > f.findFirst().Since
+	}
+	for i := range f.dispatched.jobs {
+		switch d := &f.dispatched.jobs[i]; {
 		case d.isStranded(g):
 		case d.Stage == Left: // if it has returned to this node, it is among the waiting jobs too
 		case d.Since < since && !d.mayBeFollowed(g, to):
@@ -133,46 +139,39 @@ func (d *Dispatched) mayBeFollowed(g *Group, to Receiver) bool {
 	}
 }
 
-func (x *Index[S]) findDispatched(topic uint64, id ticket.ID) (f *flow[S], at int) {
-	f = x.flows[topic]
-	for i := 0; f != nil && i < len(f.dispatched); i++ {
-		if f.dispatched[i].ID == id {
-			return f, i
-		}
+// findDispatched returns a nil job if the index lacks it.
+func (x *Index[S]) findDispatched(topic uint64, id ticket.ID) (*flow[S], *Dispatched) {
+	f := x.flows[topic]
+	if f == nil {
+		return nil, nil
 	}
-	return nil, 0
+	return f, f.dispatched.find(id)
 }
 
 // Record adds a dispatched job, or changes its stage.
 func (x *Index[S]) Record(topic uint64, d Dispatched) {
-	f, at := x.findDispatched(topic, d.ID)
-	if f != nil {
-		f.dispatched[at] = d
-	} else {
-		f = x.openFlow(topic)
-		f.dispatched = append(f.dispatched, d)
-	}
+	f := x.openFlow(topic)
+	f.dispatched.put(d)
 	x.markChanged(f)
 }
 
 // RecordLeft sets the stage of a job to Left, and returns the job as it was. Forget has to follow. A job that has gone to another
 // node also needs RecordDeparture.
 func (x *Index[S]) RecordLeft(topic uint64, id ticket.ID) (Dispatched, bool) {
-	f, at := x.findDispatched(topic, id)
-	if f == nil {
+	f, d := x.findDispatched(topic, id)
+	if d == nil {
 		return Dispatched{}, false
 	}
-	before := f.dispatched[at]
-	f.dispatched[at].Stage = Left
+	before := *d
+	d.Stage = Left
 	x.markChanged(f)
 	return before, true
 }
 
 // Forget removes a job, unless it has come back since RecordLeft.
 func (x *Index[S]) Forget(topic uint64, id ticket.ID) {
-	if f, at := x.findDispatched(topic, id); f != nil && f.dispatched[at].Stage == Left {
-		copy(f.dispatched[1:], f.dispatched[:at]) // it is usually near the front
-		f.dispatched = f.dispatched[1:]
+	if f, d := x.findDispatched(topic, id); d != nil && d.Stage == Left {
+		f.dispatched.remove(id)
 		x.markChanged(f)
 	}
 }

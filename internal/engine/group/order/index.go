@@ -58,8 +58,10 @@ const NoLimit ticket.Time = math.MaxInt64
 // Group is the state of the partition that the decisions depend on.
 type Group struct {
 	Pool *dispatch.Pool
-	// HasRetries says that a member gets one job of a topic at a time, because that job may still fail.
+	// HasRetries says that a member gets one job of a topic at a time, because that job may fail and leave the later ones behind.
 	HasRetries bool
+	// IsLockstep says that no job gets its turn while an older one waits only for the room of its member.
+	IsLockstep bool
 
 	// Horizon is the time up to which the index is complete: it has every older job on this node. A job that the index lacks may be of
 	// any topic, so nothing younger than Horizon is dispatched or granted.
@@ -110,6 +112,8 @@ type Index[S Segment] struct {
 	//
 	// Invariant: each of them has a line, which may be empty. A member that has room and a flow in its line is among them.
 	woken fifo.Queue[*dispatch.Worker]
+	// isLockstep is Group.IsLockstep at the last Review. While it is set, that invariant does not hold; see wakeOldest.
+	isLockstep bool
 
 	// notes have not been taken by TakeNotes yet. They have to be sent in this order.
 	notes fifo.Queue[Note]
@@ -131,11 +135,9 @@ type flow[S Segment] struct {
 	// read it and called SetRefusers. They are reset when a job is removed, or an attempted one is added.
 	refusers []uint64
 
-	// dispatched has the jobs in the outboxes and queues of this node, in the order in which they were recorded. A job that has
-	// returned can be here as Left, and among the waiting ones too.
-	//
-	// Invariant: no two of them have the same ID.
-	dispatched []Dispatched
+	// dispatched has the jobs in the outboxes and queues of this node. A job that has returned can be here as Left, and among the
+	// waiting ones too.
+	dispatched dispatchedSet
 
 	// grant is the latest request of this node, with the answers so far.
 	grant grant
@@ -161,7 +163,7 @@ func (x *Index[S]) IsEmpty() bool { return len(x.flows) == 0 }
 
 // Bytes estimates the memory of the index.
 func (x *Index[S]) Bytes() int {
-	const jobBytes, topicBytes = 32, 360
+	const jobBytes, topicBytes = 32, 390
 	return x.size*jobBytes + len(x.flows)*topicBytes
 }
 
@@ -185,7 +187,7 @@ func (x *Index[S]) markChanged(f *flow[S]) {
 }
 
 func (x *Index[S]) deleteIfUnused(f *flow[S]) {
-	isEmpty := len(f.attempted.refs)+len(f.fresh)+len(f.dispatched)+len(f.requests) == 0
+	isEmpty := len(f.attempted.refs)+len(f.fresh)+len(f.dispatched.jobs)+len(f.requests) == 0
 	if isEmpty && x.flows[f.topic] == f { // a heap may have kept a flow that was deleted before
 		delete(x.flows, f.topic)
 	}
@@ -263,7 +265,33 @@ func (x *Index[S]) Review(g *Group, limit int) bool {
 		}
 		x.deleteIfUnused(f)
 	}
+	switch {
+	case g.IsLockstep:
+		x.wakeOldest()
+	case x.isLockstep:
+		for w := range x.lines {
+			x.Wake(w)
+		}
+	}
+	x.isLockstep = g.IsLockstep
 	return x.changed.Len() == 0
+}
+
+// wakeOldest leaves only the member with the oldest job in woken, and only if it has room.
+func (x *Index[S]) wakeOldest() {
+	for x.woken.Len() > 0 {
+		x.woken.PopFront()
+	}
+	var oldest *dispatch.Worker
+	since := NoLimit
+	for w, line := range x.lines {
+		if line.hasUntil(since - 1) {
+			oldest, since = w, (*line)[0].at
+		}
+	}
+	if oldest != nil {
+		x.Wake(oldest)
+	}
 }
 
 // markWithinHorizons marks the flows for which a horizon has advanced far enough.

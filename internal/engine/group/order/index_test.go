@@ -122,3 +122,24 @@ func TestNoJobFollowsOneForAFormerRegistration(t *testing.T) {
 	x.RecordLeft(testTopic, underway.ID)
 	expectTurns(t, x, g, 3)
 }
+
+func TestLockstepWaitsForTheOldestJob(t *testing.T) {
+	x, g := new(Index[testSegment]), newGroup()
+	other := g.Pool.Apply(dispatch.Change{Member: dispatch.Member{ClientID: "other", IsOnline: true}})
+	topics := map[bool]uint64{}
+	for topic := range uint64(20) {
+		topics[g.Pool.FindByTopic(topic, nil) == other] = topic
+	}
+	g.Pool.RecordCredit(other, 1, dispatch.Credit{})
+	x.Add(topics[false], refOf(1, freshSegment))
+	x.Add(topics[true], refOf(2, freshSegment))
+	x.Add(topics[false], refOf(3, freshSegment))
+	g.IsLockstep = true
+	expectTurns(t, x, g, 1)
+	g.IsLockstep = false
+	expectTurns(t, x, g, 3)
+	x.Add(topics[false], refOf(4, freshSegment))
+	g.IsLockstep = true
+	g.Pool.RecordCredit(other, 2, dispatch.Credit{Room: 1})
+	expectTurns(t, x, g, 2, 4)
+}

@@ -160,7 +160,7 @@ func (s *step) describe() {
 			s.group.Peers, s.group.Heard = append(s.group.Peers, message.NodeID(peer)), append(s.group.Heard, lastDeparture)
 		}
 	}
-	s.flow.dispatched = nil
+	s.flow.dispatched = dispatchedSet{}
 	for job, j := range n.jobs {
 		record := func(to byte, stage Stage) {
 			since := ticket.Time(job)
