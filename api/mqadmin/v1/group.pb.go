@@ -674,8 +674,11 @@ type SinkRunner struct {
 	FailingSeconds float64 `protobuf:"fixed64,6,opt,name=failing_seconds,json=failingSeconds,proto3" json:"failing_seconds,omitempty"`
 	// Time since an attempt last succeeded. The field is absent if none has since the node started.
 	SuccessSeconds *float64 `protobuf:"fixed64,7,opt,name=success_seconds,json=successSeconds,proto3,oneof" json:"success_seconds,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Why the target has taken fewer jobs than the sink has offered in the last minute, such as a quota
+	// or a slow line. It is usually empty.
+	Slowdown      string `protobuf:"bytes,8,opt,name=slowdown,proto3" json:"slowdown,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SinkRunner) Reset() {
@@ -757,12 +760,19 @@ func (x *SinkRunner) GetSuccessSeconds() float64 {
 	return 0
 }
 
+func (x *SinkRunner) GetSlowdown() string {
+	if x != nil {
+		return x.Slowdown
+	}
+	return ""
+}
+
 // GroupFinding is one statement about a group.
 type GroupFinding struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// One of retired, paused, sink_unavailable, failing, held, waits_for_node, dead_letters_full, no_members, full,
 	// stalled, qos0, publishing, look_ahead_full, growing, shrinking, steady, retrying, idle, unconfirmed, dead_letters,
-	// history and history_short.
+	// sink_slow, sink_unordered, history and history_short.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	// Whether an operator should act.
 	IsProblem bool `protobuf:"varint,2,opt,name=is_problem,json=isProblem,proto3" json:"is_problem,omitempty"`
@@ -3908,7 +3918,7 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\x10_full_in_secondsB\x15\n" +
 	"\x13_next_retry_secondsB\x1b\n" +
 	"\x19_last_unconfirmed_secondsB\x14\n" +
-	"\x12_last_dead_seconds\"\x81\x02\n" +
+	"\x12_last_dead_seconds\"\x9d\x02\n" +
 	"\n" +
 	"SinkRunner\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
@@ -3917,7 +3927,8 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\x05error\x18\x04 \x01(\tR\x05error\x12#\n" +
 	"\rerror_seconds\x18\x05 \x01(\x01R\ferrorSeconds\x12'\n" +
 	"\x0ffailing_seconds\x18\x06 \x01(\x01R\x0efailingSeconds\x12,\n" +
-	"\x0fsuccess_seconds\x18\a \x01(\x01H\x00R\x0esuccessSeconds\x88\x01\x01B\x12\n" +
+	"\x0fsuccess_seconds\x18\a \x01(\x01H\x00R\x0esuccessSeconds\x88\x01\x01\x12\x1a\n" +
+	"\bslowdown\x18\b \x01(\tR\bslowdownB\x12\n" +
 	"\x10_success_seconds\"\xab\x01\n" +
 	"\fGroupFinding\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x1d\n" +

@@ -33,7 +33,7 @@ type SinkSettings struct {
 	// Path, on each node, of a file with the certificate authorities of the target. If it is empty,
 	// those of the operating system apply.
 	CaFile *string `protobuf:"bytes,3,opt,name=ca_file,json=caFile,proto3,oneof" json:"ca_file,omitempty"`
-	// Time limit of one write. The default is 30 seconds.
+	// Time for which a write may make no progress. The default is 30 seconds.
 	Timeout *durationpb.Duration `protobuf:"bytes,4,opt,name=timeout,proto3" json:"timeout,omitempty"`
 	// Largest number of jobs in one write. The default is 500 for postgres and kafka. For http it is always 1.
 	Batch *int64 `protobuf:"varint,5,opt,name=batch,proto3,oneof" json:"batch,omitempty"`
@@ -62,6 +62,11 @@ type SinkSettings struct {
 	ClientCertFile *string `protobuf:"bytes,63,opt,name=client_cert_file,json=clientCertFile,proto3,oneof" json:"client_cert_file,omitempty"`
 	// For kafka: the path, on each node, of a file with the private key of the client certificate.
 	ClientKeyFile *string `protobuf:"bytes,64,opt,name=client_key_file,json=clientKeyFile,proto3,oneof" json:"client_key_file,omitempty"`
+	// For kafka: the compression of the records, which is snappy (the default), none, gzip, lz4 or zstd.
+	Compression *string `protobuf:"bytes,65,opt,name=compression,proto3,oneof" json:"compression,omitempty"`
+	// For kafka: the timestamp of a record. It is the time at which the sink has sent it (sent, the
+	// default), or at which the broker has received the message (received).
+	Timestamp     *string `protobuf:"bytes,66,opt,name=timestamp,proto3,oneof" json:"timestamp,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -211,6 +216,20 @@ func (x *SinkSettings) GetClientCertFile() string {
 func (x *SinkSettings) GetClientKeyFile() string {
 	if x != nil && x.ClientKeyFile != nil {
 		return *x.ClientKeyFile
+	}
+	return ""
+}
+
+func (x *SinkSettings) GetCompression() string {
+	if x != nil && x.Compression != nil {
+		return *x.Compression
+	}
+	return ""
+}
+
+func (x *SinkSettings) GetTimestamp() string {
+	if x != nil && x.Timestamp != nil {
+		return *x.Timestamp
 	}
 	return ""
 }
@@ -558,7 +577,7 @@ type AddSinkRequest struct {
 	// The target. The fields type and url are required.
 	Settings *SinkSettings `protobuf:"bytes,4,opt,name=settings,proto3" json:"settings,omitempty"`
 	// The settings of the group. Unlike in other groups, retry_delay is 1 second and policy is
-	// prefer_local by default, and ack_timeout must be 0.
+	// by_topic by default, and ack_timeout must be 0.
 	Group *GroupSettings `protobuf:"bytes,5,opt,name=group,proto3" json:"group,omitempty"`
 	// If true, the call reports the change but does not make it.
 	DryRun        bool `protobuf:"varint,6,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
@@ -1302,7 +1321,7 @@ var File_mqadmin_v1_sink_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_sink_proto_rawDesc = "" +
 	"\n" +
 	"\x15mqadmin/v1/sink.proto\x12\n" +
-	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x16mqadmin/v1/group.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\"\x89\x06\n" +
+	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x16mqadmin/v1/group.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\"\xfd\x06\n" +
 	"\fSinkSettings\x12\x17\n" +
 	"\x04type\x18\x01 \x01(\tH\x00R\x04type\x88\x01\x01\x12\x1a\n" +
 	"\x03url\x18\x02 \x01(\tB\x03\x80\x01\x01H\x01R\x03url\x88\x01\x01\x12\x1c\n" +
@@ -1323,7 +1342,9 @@ const file_mqadmin_v1_sink_proto_rawDesc = "" +
 	"\x03key\x18= \x01(\tH\fR\x03key\x88\x01\x01\x12-\n" +
 	"\x10max_record_bytes\x18> \x01(\x03H\rR\x0emaxRecordBytes\x88\x01\x01\x12-\n" +
 	"\x10client_cert_file\x18? \x01(\tH\x0eR\x0eclientCertFile\x88\x01\x01\x12+\n" +
-	"\x0fclient_key_file\x18@ \x01(\tH\x0fR\rclientKeyFile\x88\x01\x01B\a\n" +
+	"\x0fclient_key_file\x18@ \x01(\tH\x0fR\rclientKeyFile\x88\x01\x01\x12+\n" +
+	"\vcompression\x18A \x01(\tB\x04\xe8\xc1\x18\x06H\x10R\vcompression\x88\x01\x01\x12'\n" +
+	"\ttimestamp\x18B \x01(\tB\x04\xe8\xc1\x18\x06H\x11R\ttimestamp\x88\x01\x01B\a\n" +
 	"\x05_typeB\x06\n" +
 	"\x04_urlB\n" +
 	"\n" +
@@ -1341,7 +1362,10 @@ const file_mqadmin_v1_sink_proto_rawDesc = "" +
 	"\x04_keyB\x13\n" +
 	"\x11_max_record_bytesB\x13\n" +
 	"\x11_client_cert_fileB\x12\n" +
-	"\x10_client_key_file\"\xdb\x01\n" +
+	"\x10_client_key_fileB\x0e\n" +
+	"\f_compressionB\f\n" +
+	"\n" +
+	"_timestamp\"\xdb\x01\n" +
 	"\x04Sink\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +

@@ -3913,8 +3913,11 @@ type Sink struct {
 	MaxRecordBytes uint32 `protobuf:"varint,62,opt,name=max_record_bytes,json=maxRecordBytes,proto3" json:"max_record_bytes,omitempty"`
 	ClientCertFile string `protobuf:"bytes,63,opt,name=client_cert_file,json=clientCertFile,proto3" json:"client_cert_file,omitempty"`
 	ClientKeyFile  string `protobuf:"bytes,64,opt,name=client_key_file,json=clientKeyFile,proto3" json:"client_key_file,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Only in a cluster that was finalized with release 0.9.
+	Compression   string `protobuf:"bytes,65,opt,name=compression,proto3" json:"compression,omitempty"`
+	Timestamp     string `protobuf:"bytes,66,opt,name=timestamp,proto3" json:"timestamp,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Sink) Reset() {
@@ -4062,6 +4065,20 @@ func (x *Sink) GetClientCertFile() string {
 func (x *Sink) GetClientKeyFile() string {
 	if x != nil {
 		return x.ClientKeyFile
+	}
+	return ""
+}
+
+func (x *Sink) GetCompression() string {
+	if x != nil {
+		return x.Compression
+	}
+	return ""
+}
+
+func (x *Sink) GetTimestamp() string {
+	if x != nil {
+		return x.Timestamp
 	}
 	return ""
 }
@@ -5693,7 +5710,7 @@ const file_command_proto_rawDesc = "" +
 	"new_filter\x18\x1f \x01(\tR\tnewFilter\x12$\n" +
 	"\x0edrops_old_dead\x18  \x01(\bR\fdropsOldDead\x122\n" +
 	"\x15drops_old_unconfirmed\x18! \x01(\bR\x13dropsOldUnconfirmed\x12\x18\n" +
-	"\ahistory\x18F \x01(\x03R\ahistory\"\xd1\x03\n" +
+	"\ahistory\x18F \x01(\x03R\ahistory\"\x91\x04\n" +
 	"\x04Sink\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x15\n" +
 	"\x03url\x18\x02 \x01(\tB\x03\x80\x01\x01R\x03url\x12\x17\n" +
@@ -5713,7 +5730,9 @@ const file_command_proto_rawDesc = "" +
 	"\x03key\x18= \x01(\tR\x03key\x12(\n" +
 	"\x10max_record_bytes\x18> \x01(\rR\x0emaxRecordBytes\x12(\n" +
 	"\x10client_cert_file\x18? \x01(\tR\x0eclientCertFile\x12&\n" +
-	"\x0fclient_key_file\x18@ \x01(\tR\rclientKeyFile\"b\n" +
+	"\x0fclient_key_file\x18@ \x01(\tR\rclientKeyFile\x12 \n" +
+	"\vcompression\x18A \x01(\tR\vcompression\x12\x1c\n" +
+	"\ttimestamp\x18B \x01(\tR\ttimestamp\"b\n" +
 	"\bPutGroup\x12)\n" +
 	"\x05group\x18\x01 \x01(\v2\x13.mqadmin.meta.GroupR\x05group\x12+\n" +
 	"\x06former\x18\x02 \x01(\v2\x13.mqadmin.meta.GroupR\x06former\"\xa0\x02\n" +

@@ -85,7 +85,7 @@ func TestSinkSurvivesSnapshots(t *testing.T) {
 	d := groupinfo.NewDeclaration(groupinfo.Key{Name: "g", Filter: "t"})
 	d.Sink = groupinfo.Sink{
 		Type: "a", URL: "b", CAFile: "c", Timeout: groupinfo.FromMillis(1), Batch: 2, Parallel: 3, Table: "d", SQL: "e", Secret: "f", Headers: "g", Body: "h",
-		KafkaTopic: "i", Key: "j", MaxRecordBytes: 4, ClientCertFile: "k", ClientKeyFile: "l",
+		KafkaTopic: "i", Key: "j", MaxRecordBytes: 4, ClientCertFile: "k", ClientKeyFile: "l", Compression: "m", Timestamp: "n",
 	}
 	add := &metapb.PutGroup{Group: DeclarationToPB(&d)}
 	m := newMaker()

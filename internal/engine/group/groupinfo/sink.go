@@ -17,7 +17,7 @@ type Sink struct {
 	URL redact.Secret
 	// CAFile is the path, on each node, of the certificate authorities of the target. If it is empty, those of the system apply.
 	CAFile string
-	// Timeout limits one write.
+	// Timeout limits the time for which a write may make no progress.
 	Timeout time.Duration
 	// Batch is the largest number of jobs in one write, and Parallel the number of concurrent writes on each node.
 	Batch, Parallel int
@@ -40,10 +40,18 @@ type Sink struct {
 	MaxRecordBytes int
 	// ClientCertFile and ClientKeyFile are the paths, on each node, of the certificate and the private key of a kafka sink.
 	ClientCertFile, ClientKeyFile string
+	// Compression names the codec of a kafka sink, and Timestamp the time that its records get. An empty value stands for the default.
+	Compression, Timestamp string
 }
 
 // IsSink reports whether the broker delivers the jobs of the group itself. Such a group has no other members.
 func (d *Declaration) IsSink() bool { return d != nil && d.Sink.Type != "" }
+
+// BatchesInOrder reports whether a sink writes several jobs of a topic at once, and has to keep their order itself. It then returns
+// the later jobs of a topic together with one that fails, so the group need not wait for each result.
+func (d *Declaration) BatchesInOrder() bool {
+	return d.IsSink() && d.Sink.Batch > 1 && d.Policy == "by_topic"
+}
 
 // Skips reports whether the group leaves out a topic that matches its filter. d may be nil.
 func (d *Declaration) Skips(name string) bool {
@@ -82,4 +90,6 @@ type SinkReport struct {
 	ErrorAt time.Time
 	// SuccessAt is the time of the last attempt that stored a job, and FailingSince that of the first attempt after it. Each may be zero.
 	SuccessAt, FailingSince time.Time
+	// Slowdown says why the target has recently taken fewer jobs than the sink has offered. It is usually empty.
+	Slowdown string
 }
