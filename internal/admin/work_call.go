@@ -172,7 +172,7 @@ func (c *workCall) startJobs() {
 	if c.phase != workTaking {
 		c.pacer.ReturnJobs()
 	}
-	for a := c.pacer.Begin(1); a != nil; a = c.pacer.Begin(1) {
+	for a := c.pacer.Begin(worker.Limit{Jobs: 1}); a != nil; a = c.pacer.Begin(worker.Limit{Jobs: 1}) {
 		c.lastNumber++
 		c.jobs.add(c.lastNumber, a)
 		c.queueJob(c.lastNumber, a.Jobs[0])

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/admin/sinkspec"
@@ -14,7 +15,11 @@ import (
 func (b *Broker) newSinks() *sink.Set {
 	return sink.NewSet(sink.Config{
 		Declarations: b.meta.Declarations, Log: b.log.With("part", "sink"), Metrics: b.metrics,
-		Openers: map[string]sink.Opener{sinkspec.Postgres: openPostgres, sinkspec.HTTP: webhook.New, sinkspec.Kafka: openKafka},
+		AreAllNodesUp: func() bool {
+			return !slices.ContainsFunc(b.meta.DataNodes(), func(m *state.Member) bool { return m.ID != b.id.node && !b.port.IsUp(m.ID) })
+		},
+		IsFinalized: b.meta.IsFinalized,
+		Openers:     map[string]sink.Opener{sinkspec.Postgres: openPostgres, sinkspec.HTTP: webhook.New, sinkspec.Kafka: openKafka},
 		Join: func(ctx context.Context, o worker.Options) (sink.Member, error) {
 			return b.workers.Join(ctx, o)
 		},

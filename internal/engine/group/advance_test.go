@@ -256,7 +256,7 @@ func TestBuiltInMemberChoosesItsWindow(t *testing.T) {
 		a.publish(jobs...)
 		w.expect(jobs[:5]...)
 		expectEqual(c.t, "the attempt", w.publishes["job0"].Attempt, 1)
-		w.EndJobs([]uint16{w.publishes["job0"].PacketID}, fate.Acknowledged, fate.WantsDeadLetter, "no such table", queue.Deferral{})
+		w.EndJobs([]uint16{w.publishes["job0"].PacketID}, queue.JobResult{Event: fate.Acknowledged, Request: fate.WantsDeadLetter, Error: "no such table"})
 		w.expect("job5")
 		expectEqual(c.t, "the error", a.listDead("")[0].Error, "no such table")
 	})

@@ -32,8 +32,9 @@ func (p *partition) isStopped() bool {
 
 // describeRules is describeGroup for the calls that need no horizon.
 func (p *partition) describeRules() order.Group {
+	failsAlone := p.declared != nil && p.declared.HasRetries() && !p.declared.BatchesInOrder()
 	return order.Group{
-		Pool: &p.pool, HasRetries: p.declared != nil && p.declared.HasRetries(), Latest: p.lastSince,
+		Pool: &p.pool, HasRetries: failsAlone, IsLockstep: p.lockstep.isOn, Latest: p.lastSince,
 		IsStopped: p.isStopped(), Peers: p.m.peers.asked, GivenUp: p.m.peers.givenUp, Heard: p.m.peers.listHeard(),
 	}
 }
@@ -56,6 +57,7 @@ func (p *partition) chooseByTopic(it *disklist.Item) *dispatch.Worker {
 // advanceTopics indexes jobs, and dispatches them as it goes.
 func (p *partition) advanceTopics(tx *txn.Tx) {
 	p.m.peers.followLinks(tx)
+	p.reviewLockstep(tx)
 	for pages := 0; p.dispatchIndexed(tx); {
 		s := p.chooseSegmentToIndex()
 		if s == nil {

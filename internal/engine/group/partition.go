@@ -33,6 +33,7 @@ type partition struct {
 	displaced amount
 	surplus   surplus
 	topics    order.Index[*segment]
+	lockstep  lockstep
 	// indexBytes is the part of Manager.indexShare that topics uses.
 	indexBytes int
 	// isOrdered is explained at useOrder, and awaitsQueues at peers.awaitsQueues.

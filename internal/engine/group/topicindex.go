@@ -101,6 +101,8 @@ func (p *partition) chooseSegmentToIndex() *segment {
 		return s
 	case !isWanted:
 		return nil
+	case p.requestedSince <= horizon && p.isAheadOfLockstep(s):
+		return nil
 	case p.isLookAheadFull() && p.findOldestHead((*segment).hasJobs) <= horizon:
 		return nil // without such a job, the full indexes of two nodes could wait for each other
 	}

@@ -17,6 +17,7 @@ type Attachment struct {
 	isTooSlow atomic.Bool
 
 	// Guarded by q.mu.
+	recalls          uint32 // counts the calls of RecallTopic
 	formerConnection uint64 // Attempt.After
 	ownsInbound      bool   // see takeInbound
 	defersJobs       bool

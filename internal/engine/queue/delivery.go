@@ -66,6 +66,8 @@ type Out struct {
 	IsJob   bool
 	owned   bool // see Delivery.Owned
 	Attempt uint32
+	// Recalls is the latest result of RecallTopic at the time at which a job is sent.
+	Recalls uint32
 	// IsCopy and CopiedAt are those of msgstore.Job. IsByTopic says that the job was accepted under the policy by_topic.
 	IsCopy, IsByTopic bool
 	CopiedAt          ticket.Time

@@ -81,6 +81,7 @@ type pull struct {
 	bytes     int               // size of the payloads
 	publishes int               // number of PUBLISHes that are not counted yet
 	screen    *screen           // that of the Attachment
+	recalls   uint32            // likewise
 }
 
 // pullBytes is the approximate size of the packets that one Pull returns, whatever its

@@ -89,6 +89,7 @@ func (w *inflight) sendPacket(o packetOut, p *pull) {
 	p.bytes += len(e.msg.Payload)
 	if e.isJob() {
 		out.describeJob(&e.job)
+		out.Recalls = p.recalls
 	} else { // see CountJobOut
 		p.publishes++
 	}

@@ -38,6 +38,7 @@ func (a *Attachment) pull(dst []Out, limit int, mayRead bool) (packets []Out, is
 		if p.screen == nil {
 			p.screen = a.screen
 		}
+		p.recalls = a.recalls
 		isStopping := !a.isSending()
 		if isStopping {
 			q.inflight.unpark()

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -29,7 +30,8 @@ type fakeGroup struct {
 	added        int
 	mostInFlight int
 	// retries makes a failed job return after a pause, until its 20th attempt.
-	retries bool
+	retries     bool
+	hasNodeDown atomic.Bool
 }
 
 func newGroup(batch, parallel int) *fakeGroup {
@@ -152,6 +154,13 @@ func (m *fakeMember) Return(job *Job, d worker.Deferral) {
 	})
 }
 
+func (m *fakeMember) DeleteEnded(jobs []*Job) (held []*Job) {
+	m.g.change(func() {
+		held = slices.DeleteFunc(jobs, func(job *Job) bool { return !slices.Contains(m.inFlight, job) })
+	})
+	return held
+}
+
 func (m *fakeMember) Leave() {
 	m.g.change(func() { m.g.waiting, m.inFlight, m.hasLeft = slices.Concat(m.inFlight, m.g.waiting), nil, true })
 }
@@ -182,7 +191,8 @@ func storeAll(context.Context, []Job) Outcome { return Outcome{Verdict: Stored} 
 // startNode runs a Set until the end of the test.
 func startNode(t *testing.T, g *fakeGroup, target fakeTarget) *Set {
 	s := NewSet(Config{
-		Join: g.join, Log: slog.New(slog.DiscardHandler), Metrics: metrics.New(),
+		Join: g.join, Log: slog.New(slog.DiscardHandler), Metrics: metrics.New(), IsFinalized: func() bool { return true },
+		AreAllNodesUp: func() bool { return !g.hasNodeDown.Load() },
 		Declarations: func() (all []*groupinfo.Declaration) {
 			g.change(func() { all = append(all, g.declaration) })
 			return all

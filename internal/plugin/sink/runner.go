@@ -24,6 +24,7 @@ type runner struct {
 	set        *Set
 	key        groupinfo.Key
 	definition groupinfo.Sink
+	keepsOrder bool // see groupinfo.Declaration.BatchesInOrder
 	status     *status
 	log        *slog.Logger
 	// cancel ends the runner after its present writes, and abort also interrupts those.
@@ -32,13 +33,17 @@ type runner struct {
 
 	target Target
 	pacer  *worker.Pacer
+	size   writeSize
 	// outage is the one that the status shows, or nil. logged is the last one that the log has reported.
 	outage, logged *worker.Outage
 }
 
 func startRunner(set *Set, d *groupinfo.Declaration, st *status) *runner {
 	r := &runner{set: set, key: d.Key, definition: d.Sink, status: st, log: set.cfg.Log.With("sink", d.Name), done: make(chan struct{})}
-	r.pacer = worker.NewPacer(d.Sink.Parallel)
+	r.pacer, r.size = worker.NewPacer(d.Sink.Parallel), newWriteSize(d.Sink.Timeout)
+	if r.keepsOrder = d.BatchesInOrder(); r.keepsOrder {
+		r.pacer.KeepOrder()
+	}
 	writes, abort := context.WithCancel(context.Background())
 	ctx, cancel := context.WithCancel(writes)
 	r.cancel, r.abort = cancel, abort
@@ -117,7 +122,7 @@ func (r *runner) window() int {
 // joinGroup returns nil if ctx ends first.
 func (r *runner) joinGroup(ctx context.Context) Member {
 	for failures := 1; ; failures++ {
-		member, err := r.set.cfg.Join(ctx, worker.Options{Group: r.key, Name: memberPrefix + r.key.Name, Window: r.window()})
+		member, err := r.set.cfg.Join(ctx, worker.Options{Group: r.key, Name: memberPrefix + r.key.Name, Window: r.window(), KeepsOrder: r.keepsOrder})
 		if err == nil {
 			r.setStateUnlessDown(groupinfo.SinkRunning)
 			return member
@@ -145,6 +150,8 @@ func (r *runner) noteTry(err error) {
 	r.reportOutage()
 }
 
+const outageWarning = "the target of a sink is unavailable; its jobs wait, and the sink keeps trying"
+
 // loggedPauses keeps a target with many short outages from filling the log.
 const loggedPauses = 2
 
@@ -162,7 +169,7 @@ func (r *runner) reportOutage() {
 		r.status.setState(groupinfo.SinkUnavailable)
 		if r.outage.Pauses >= loggedPauses && r.logged != r.outage {
 			r.logged = r.outage
-			r.log.Warn("the target of a sink is unavailable; its jobs wait, and the sink keeps trying", "error", text)
+			r.log.Warn(outageWarning, "error", text)
 		}
 	case former != nil:
 		r.status.setState(groupinfo.SinkRunning)

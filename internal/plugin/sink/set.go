@@ -27,6 +27,10 @@ type Member interface {
 type Config struct {
 	Declarations func() []*groupinfo.Declaration
 	Join         func(context.Context, worker.Options) (Member, error)
+	// AreAllNodesUp reports whether this node has a link to every other node that can have jobs.
+	AreAllNodesUp func() bool
+	// IsFinalized reports whether all nodes can store the settings of this release.
+	IsFinalized func() bool
 	// Openers has the targets by their type.
 	Openers map[string]Opener
 	Log     *slog.Logger
@@ -103,7 +107,7 @@ func (s *Set) followDeclarations(ctx context.Context) {
 	defer cancel()
 	s.stopRunners(grace, func(r *runner) bool {
 		d := sinks[r.key]
-		return d == nil || d.Paused || d.Sink != r.definition
+		return d == nil || d.Paused || d.Sink != r.definition || d.BatchesInOrder() != r.keepsOrder
 	})
 	s.removeStatuses(sinks)
 	for key, d := range sinks {
@@ -163,10 +167,19 @@ func (s *Set) Report(key groupinfo.Key) groupinfo.SinkReport {
 // Check returns a *groupinfo.FieldError if the target refuses a definition. It opens no connection.
 func (s *Set) Check(d *groupinfo.Declaration) error {
 	target, err := s.openTarget(d.Name, d.Sink)
-	if err == nil {
-		target.Close()
+	if err != nil {
+		return err
 	}
-	return err
+	target.Close()
+	const needsUpgrade = `cannot be set until the upgrade is complete; run "mqadmin cluster finalize"`
+	switch {
+	case s.cfg.IsFinalized():
+	case d.Sink.Compression != "":
+		return &groupinfo.FieldError{Field: "compression", Rule: needsUpgrade}
+	case d.Sink.Timestamp != "":
+		return &groupinfo.FieldError{Field: "timestamp", Rule: needsUpgrade}
+	}
+	return nil
 }
 
 // TestResult is the result of Set.Test.
@@ -190,6 +203,8 @@ func (s *Set) Test(ctx context.Context, d *groupinfo.Declaration, sample *Job) (
 	defer cancel()
 	if sampler, ok := target.(Sampler); ok && sample != nil {
 		r.Text, r.Values, err = sampler.TestSample(ctx, sample)
+	} else if rehearser, ok := target.(Rehearser); ok {
+		r.Text, err = rehearser.Rehearse(ctx)
 	} else {
 		r.Text, err = target.Test(ctx)
 	}

@@ -1,12 +1,14 @@
 package sink
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/plugin/worker"
 )
 
@@ -26,6 +28,7 @@ type shift struct {
 	// calls counts the writes and tests in progress.
 	calls   int
 	results chan result
+	calm    calmPeriod
 	// idleSince is the time of the last arrival or result, and passedTests the number of tests since the last arrival.
 	idleSince   time.Time
 	passedTests int
@@ -35,11 +38,14 @@ type shift struct {
 type result struct {
 	attempt  *worker.Attempt
 	outcomes []Outcome
+	// took is 0 if the write has outlasted an outage, because its time then says nothing about its size.
+	took     time.Duration
+	slowdown string
 	testErr  error
 }
 
 func newShift(r *runner, member Member) *shift {
-	return &shift{runner: r, member: member, results: make(chan result), idleSince: time.Now()}
+	return &shift{runner: r, member: member, results: make(chan result), calm: newCalmPeriod(), idleSince: time.Now()}
 }
 
 // work delivers jobs until ctx or the membership ends, or an outage lasts so long that other nodes should get the jobs. It then
@@ -82,6 +88,8 @@ func (s *shift) receiveJobs(ctx context.Context, arrivals chan<- []*Job) {
 }
 
 func (s *shift) deliverJobs(ctx, writes context.Context, arrivals <-chan []*Job) {
+	checks := time.NewTicker(calmCheckInterval)
+	defer checks.Stop()
 	for ctx.Err() == nil {
 		nextTry := s.startWrites(writes)
 		select {
@@ -89,6 +97,8 @@ func (s *shift) deliverJobs(ctx, writes context.Context, arrivals <-chan []*Job)
 			s.pacer.Add(jobs)
 			s.idleSince, s.passedTests = time.Now(), 0
 		case <-nextTry:
+		case <-checks.C:
+			s.calm.recordCheck(s.status.read().State == groupinfo.SinkRunning && s.set.cfg.AreAllNodesUp())
 		case <-s.awaitTest():
 			s.calls++
 			go func() { s.results <- result{testErr: s.testTarget(ctx)} }()
@@ -114,34 +124,45 @@ func (s *shift) awaitTest() <-chan time.Time {
 // startWrites returns the channel of Pacer.AwaitTry, or nil if there is no room for another write.
 func (s *shift) startWrites(writes context.Context) <-chan time.Time {
 	for s.calls < s.definition.Parallel {
-		a := s.pacer.Begin(s.definition.Batch)
+		a := s.pacer.Begin(worker.Limit{Jobs: s.definition.Batch, Bytes: s.size.bytes})
 		if a == nil {
 			return s.pacer.AwaitTry()
 		}
 		s.calls++
 		s.status.writes.Inc()
 		s.pacer.Watch(a)
-		go func() { s.results <- result{attempt: a, outcomes: s.writeJobs(writes, a.Jobs)} }()
+		control := &Control{KeepsOrder: s.keepsOrder, MayForget: s.calm.isLong(), Interrupted: writes.Done()}
+		go func() { s.results <- s.writeJobs(writes, a, control) }()
 	}
 	return nil
 }
 
 // writeJobs returns an outcome for each job, with an error that operators may see.
-func (s *shift) writeJobs(ctx context.Context, jobs []*Job) []Outcome {
-	ctx, cancel := context.WithTimeout(ctx, s.definition.Timeout)
-	defer cancel()
-	batch := make([]Job, len(jobs))
-	for i, job := range jobs {
+func (s *shift) writeJobs(ctx context.Context, a *worker.Attempt, control *Control) result {
+	began := time.Now()
+	control.onSlow = func(cause string) { s.status.setSlowdown(cmp.Or(cause, describeSlowWrite(a, time.Since(began)))) }
+	control.ReportOutage = func(cause error) {
+		if text := describeError(cause); s.status.recordStall(a, text) {
+			s.log.Warn(outageWarning, "error", text)
+		}
+	}
+	ctx, stop := control.startTimeout(ctx, s.definition.Timeout)
+	batch := make([]Job, len(a.Jobs))
+	for i, job := range a.Jobs {
 		batch[i] = *job
 	}
-	outcomes := make([]Outcome, len(jobs))
+	outcomes := make([]Outcome, len(batch))
 	copy(outcomes, s.target.Write(ctx, batch))
 	for i, o := range outcomes {
 		if o.Verdict != Stored {
 			outcomes[i].Err = errors.New(describeError(o.Err))
 		}
 	}
-	return outcomes
+	r := result{attempt: a, outcomes: outcomes, slowdown: stop()}
+	if hadStalled := s.status.endStall(a); !hadStalled || slices.ContainsFunc(outcomes, isUnfinished) {
+		r.took = time.Since(began)
+	}
+	return r
 }
 
 // applyResult ignores the failure of a call that the runner has interrupted, because neither the jobs nor the target have caused it.
@@ -160,6 +181,9 @@ func (s *shift) applyResult(ctx, writes context.Context, r result) {
 			}
 		}
 	default:
+		if cause := cmp.Or(r.slowdown, s.size.recordWrite(r.attempt, r.outcomes, r.took)); cause != "" {
+			s.status.setSlowdown(cause)
+		}
 		s.status.failures.Add(s.pacer.Finish(r.attempt, r.outcomes))
 		s.status.recordAttempt(r.outcomes)
 		s.reportOutage()

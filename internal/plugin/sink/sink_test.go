@@ -53,6 +53,16 @@ func storeUnless(check func() error) func(context.Context, []Job) Outcome {
 	}
 }
 
+func TestNewSettingsNeedAFinalizedCluster(t *testing.T) {
+	open := func(string, groupinfo.Sink) (Target, error) { return fakeTarget{}, nil }
+	s := NewSet(Config{Openers: map[string]Opener{"": open}, IsFinalized: func() bool { return false }})
+	for _, definition := range []groupinfo.Sink{{}, {Compression: "none"}, {Timestamp: "received"}} {
+		if err := s.Check(&groupinfo.Declaration{Sink: definition}); (err == nil) != (definition == groupinfo.Sink{}) {
+			t.Errorf("%+v: %v", definition, err)
+		}
+	}
+}
+
 func TestVerdictsEndTheirJobs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(1, 1)
@@ -70,7 +80,7 @@ func TestVerdictsEndTheirJobs(t *testing.T) {
 
 func TestWritesKeepToTheirLimits(t *testing.T) {
 	for name, c := range map[string]struct{ payload, jobs, wantBatch int }{
-		"small": {10, 10_000, 100}, "large": {1 << 20, 1000, 8}, "huge": {9 << 20, 30, 1},
+		"small": {10, 10_000, 100}, "large": {1_000_000, 1000, 8}, "huge": {9 << 20, 30, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -1,6 +1,7 @@
 package sink
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,10 +11,14 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/redact"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+	"github.com/mqadmin/mqadmin/internal/plugin/worker"
 )
 
 // maxErrorLength limits the characters of an error, because a target can quote a payload. For that reason no metric has the text.
 const maxErrorLength = 500
+
+// slowdownTime is the time for which a slowdown is shown.
+const slowdownTime = time.Minute
 
 // The names of the metrics of a sink.
 const (
@@ -29,14 +34,19 @@ type status struct {
 	labels                    []metrics.Label
 	outages, writes, failures *metrics.Counter
 
-	mu     sync.Mutex // guards report
+	mu     sync.Mutex // guards the fields below
 	report groupinfo.SinkReport
+	// slowedAt is the time of report.Slowdown.
+	slowedAt time.Time
+	// stalls has the writes that wait for the end of an outage, with the time of their first report.
+	stalls map[*worker.Attempt]time.Time
 }
 
 func newStatus(key groupinfo.Key, registry *metrics.Registry) *status {
 	labels := []metrics.Label{{Name: "group", Value: key.Name}, {Name: "topic", Value: key.Filter}, {Name: "mountpoint", Value: key.Mountpoint}}
 	s := &status{
-		registry: registry, labels: labels, report: groupinfo.SinkReport{State: groupinfo.SinkStarting, Since: time.Now()},
+		registry: registry, labels: labels, stalls: map[*worker.Attempt]time.Time{},
+		report:   groupinfo.SinkReport{State: groupinfo.SinkStarting, Since: time.Now()},
 		outages:  registry.Counter(outagesMetric, "Times that the target of a sink has become unavailable, however briefly.", labels...),
 		writes:   registry.Counter(writesMetric, "Batches or requests that a sink has sent to its target.", labels...),
 		failures: registry.Counter(failuresMetric, "Attempts of a sink that have failed and count against the delivery limit.", labels...),
@@ -59,7 +69,42 @@ func (s *status) removeMetrics() {
 func (s *status) read() groupinfo.SinkReport {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.report
+	r := s.report
+	if time.Since(s.slowedAt) > slowdownTime {
+		r.Slowdown = ""
+	}
+	for _, since := range s.stalls {
+		if r.State != groupinfo.SinkUnavailable || since.Before(r.Since) {
+			r.State, r.Since = groupinfo.SinkUnavailable, since
+		}
+	}
+	return r
+}
+
+// recordStall shows an outage until endStall is called.
+func (s *status) recordStall(write *worker.Attempt, cause string) (isNewOutage bool) {
+	s.setError(cause)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if isNewOutage = len(s.stalls) == 0 && s.report.State != groupinfo.SinkUnavailable; isNewOutage {
+		s.outages.Inc()
+	}
+	s.stalls[write] = cmp.Or(s.stalls[write], time.Now())
+	return isNewOutage
+}
+
+func (s *status) endStall(write *worker.Attempt) (hadStalled bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_, hadStalled = s.stalls[write]
+	delete(s.stalls, write)
+	return hadStalled
+}
+
+func (s *status) setSlowdown(cause string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.report.Slowdown, s.slowedAt = cause, time.Now()
 }
 
 func (s *status) setState(state groupinfo.SinkState) {

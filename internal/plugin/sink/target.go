@@ -13,7 +13,7 @@ import (
 
 // Target is a database, a web service or a Kafka cluster. Its methods must be safe for concurrent use, and return soon after ctx ends.
 type Target interface {
-	// Write delivers jobs in their order, and returns one outcome for each.
+	// Write delivers jobs in their order, and returns one outcome for each. ctx has a Control.
 	Write(ctx context.Context, jobs []Job) []Outcome
 	// Test tries the connection and the statement without storing anything, and says in a sentence what it has verified.
 	Test(ctx context.Context) (string, error)
@@ -58,6 +58,12 @@ const (
 type Sampler interface {
 	// TestSample is Test with a message. It returns the values after an error too, as far as it knows them.
 	TestSample(ctx context.Context, job *Job) (string, []Value, error)
+}
+
+// Rehearser is a Target with a further test for operators. A runner does not repeat it, because the target may log it as an error.
+type Rehearser interface {
+	// Rehearse is Test with a request like that of a write.
+	Rehearse(ctx context.Context) (string, error)
 }
 
 // Value is the value that a placeholder has for a sample.

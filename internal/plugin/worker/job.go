@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/plugin/worker/blame"
@@ -35,6 +36,9 @@ type Job struct {
 	// Attempt begins with 1.
 	Attempt    int
 	Properties message.Properties
+
+	// recalls is queue.Out.Recalls.
+	recalls uint32
 }
 
 func newJob(o *queue.Out) *Job {
@@ -46,13 +50,22 @@ func newJob(o *queue.Out) *Job {
 	j := &Job{
 		ID: id.String(), ReceivedAt: id.Time(), Topic: m.Topic, QoS: m.QoS, ClientID: m.Publisher, Payload: m.Payload,
 		Attempt: max(int(o.Attempt), 1), Properties: *cmp.Or(m.Properties, &message.Properties{}), Sender: origin.Sender, Retain: m.Retain,
-		IsCopy: o.IsCopy, IsByTopic: o.IsByTopic,
+		IsCopy: o.IsCopy, IsByTopic: o.IsByTopic, recalls: o.Recalls,
 	}
 	if o.CopiedAt != 0 {
 		j.CopyID = id.CopiedAt(int64(o.CopiedAt)).String()
 	}
 	return j
 }
+
+// HashTopic returns the same number for all jobs that have to keep their order.
+func (j *Job) HashTopic() uint64 { return dispatch.HashTopic(j.Topic) }
+
+// jobOverhead is about the number of bytes that the ID and the other fields of a job add to a write.
+const jobOverhead = 128
+
+// Size estimates the bytes that a job takes in a write.
+func (j *Job) Size() int { return len(j.Topic) + len(j.Payload) + jobOverhead }
 
 func (j *Job) describe() blame.Message {
 	return blame.Message{ID: j.ID, Topic: j.Topic, ReceivedAt: j.ReceivedAt, IsRetry: j.Attempt > 1}

@@ -28,7 +28,8 @@ type Deferral = queue.Deferral
 // for a job is ignored, and so is any result after the end of the membership, because the job has then returned to the group.
 type Member struct {
 	clientID, filter string
-	parallel         int // see queue.Attachment.AllowPrefetch
+	parallel         int  // see queue.Attachment.AllowPrefetch
+	keepsOrder       bool // see Options.KeepsOrder
 	conn             *connection
 	closed           latch.Latch // the node has deleted the session
 	done             latch.Latch
@@ -38,6 +39,7 @@ type Member struct {
 	inFlight   map[*Job]uint16 // packet identifiers
 	ready      []*Job          // the jobs in flight that Receive has not returned yet
 	changed    *latch.Latch    // closed and replaced when Receive has a result
+	recalled   recalledTopics
 	isDrained  bool
 	err        error // nil until the membership ends
 }
@@ -89,27 +91,27 @@ func (m *Member) wakeReceivers() {
 
 // Complete reports that jobs are done.
 func (m *Member) Complete(jobs ...*Job) {
-	m.endJobs(jobs, fate.Acknowledged, fate.NoRequest, "", Deferral{})
+	m.endJobs(jobs, queue.JobResult{Event: fate.Acknowledged})
 }
 
 // Retry reports a failed attempt. If it was the last one that the group allows, the dead letter shows the reason.
 func (m *Member) Retry(job *Job, reason string, d Deferral) {
-	m.endJobs([]*Job{job}, fate.Acknowledged, fate.WantsRetry, reason, d)
+	m.returnJob(job, queue.JobResult{Event: fate.Acknowledged, Request: fate.WantsRetry, Error: shortenReason(reason), Deferral: d})
 }
 
 // Reject makes a dead letter that shows the reason.
 func (m *Member) Reject(job *Job, reason string) {
-	m.endJobs([]*Job{job}, fate.Acknowledged, fate.WantsDeadLetter, reason, Deferral{})
+	m.endJobs([]*Job{job}, queue.JobResult{Event: fate.Acknowledged, Request: fate.WantsDeadLetter, Error: shortenReason(reason)})
 }
 
 // TimeOut makes a dead letter of a job that was overdue, and whose work may have been done.
 func (m *Member) TimeOut(job *Job, reason string) {
-	m.endJobs([]*Job{job}, fate.TimedOut, fate.NoRequest, reason, Deferral{})
+	m.endJobs([]*Job{job}, queue.JobResult{Event: fate.TimedOut, Error: shortenReason(reason)})
 }
 
 // Return gives a job back without a failed attempt.
 func (m *Member) Return(job *Job, d Deferral) {
-	m.endJobs([]*Job{job}, fate.Unavailable, fate.NoRequest, "", d)
+	m.returnJob(job, queue.JobResult{Event: fate.Unavailable, Deferral: d})
 }
 
 // DisableAckTimeout is for a caller that applies the group's ack timeout itself.
@@ -120,24 +122,31 @@ func (m *Member) DisableAckTimeout() {
 	attachment.DisableAckTimeout()
 }
 
-func (m *Member) endJobs(jobs []*Job, event fate.Event, r fate.Request, reason string, d Deferral) {
-	if len(jobs) == 0 {
-		return
+func (m *Member) endJobs(jobs []*Job, result queue.JobResult) {
+	if pids, attachment := m.removeJobs(jobs...); len(pids) > 0 {
+		attachment.EndJobs(pids, result)
 	}
+}
+
+// removeJobs returns the packet identifiers of those jobs that the member was still holding.
+func (m *Member) removeJobs(jobs ...*Job) ([]uint16, *queue.Attachment) {
 	pids := make([]uint16, 0, len(jobs))
 	m.mu.Lock()
+	defer m.mu.Unlock()
 	for _, job := range jobs {
 		if pid, ok := m.inFlight[job]; ok {
 			pids = append(pids, pid)
 			delete(m.inFlight, job)
 		}
 	}
-	attachment := m.attachment
-	m.mu.Unlock()
+	return pids, m.attachment
+}
+
+func shortenReason(reason string) string {
 	if len(reason) > maxReason {
 		reason = reason[:maxReason] + "…"
 	}
-	attachment.EndJobs(pids, event, r, strings.ToValidUTF8(reason, "\uFFFD"), d)
+	return strings.ToValidUTF8(reason, "\uFFFD")
 }
 
 // Drain stops the arrival of jobs. Those that Receive has returned stay with the member, and all others return to the group.
@@ -150,7 +159,7 @@ func (m *Member) Drain() {
 	m.mu.Unlock()
 	if !wasDrained {
 		attachment.Drain() // first, so that the jobs do not come back
-		m.endJobs(unwanted, fate.Unavailable, fate.NoRequest, "", Deferral{})
+		m.endJobs(unwanted, queue.JobResult{Event: fate.Unavailable})
 		m.conn.unsubscribe(m.filter) // the policy by_topic would otherwise keep topics for this member
 	}
 }
@@ -217,6 +226,10 @@ func (r receiver) OnAttached(a *queue.Attachment) {
 func (r receiver) OnJob(o *queue.Out) {
 	m, job := r.m, newJob(o)
 	m.mu.Lock()
+	if m.recalled.recordArrival(job) {
+		m.mu.Unlock()
+		return
+	}
 	isDrained := m.isDrained
 	if m.err == nil { // otherwise the job returns with the end of the session
 		m.inFlight[job] = o.PacketID
@@ -229,6 +242,6 @@ func (r receiver) OnJob(o *queue.Out) {
 	}
 	m.mu.Unlock()
 	if isDrained {
-		m.endJobs([]*Job{job}, fate.Unavailable, fate.NoRequest, "", Deferral{})
+		m.endJobs([]*Job{job}, queue.JobResult{Event: fate.Unavailable})
 	}
 }

@@ -16,8 +16,6 @@ const (
 	LongestPause = 15 * time.Second
 	// longestWait limits the pause that a target can ask for.
 	longestWait = time.Hour
-	// maxBatchBytes limits the payloads of one attempt, unless it has a single job.
-	maxBatchBytes = 8 << 20
 )
 
 // Holder ends the jobs that a worker holds. *Member implements it.
@@ -26,6 +24,7 @@ type Holder interface {
 	Retry(job *Job, reason string, d Deferral)
 	Reject(job *Job, reason string)
 	Return(job *Job, d Deferral)
+	DeleteEnded(jobs []*Job) []*Job
 }
 
 // Pacer chooses the jobs that a worker attempts, and ends them as package blame decides. While the target is at fault, it allows only
@@ -33,6 +32,9 @@ type Holder interface {
 type Pacer struct {
 	judge  *blame.Judge
 	holder Holder
+	// keepsOrder selects the rules of order.go, and only then does running have the unfinished attempts.
+	keepsOrder bool
+	running    []*Attempt
 	// waiting has the received jobs that are in no attempt.
 	waiting []*Job
 	// outage is nil unless the target is at fault.
@@ -55,18 +57,27 @@ type Outage struct {
 
 // Attempt is one request, transaction or run of a program.
 type Attempt struct {
-	Jobs   []*Job
+	Jobs []*Job
+	// IsFull says that the limit has kept further jobs out.
+	IsFull bool
 	ticket blame.Attempt
 	// isScheduled marks a try that has waited for the end of a pause.
 	isScheduled bool
 }
 
+// Limit is the largest size of an attempt. A single job may exceed Bytes, which applies to the sum of Job.Size.
+type Limit struct{ Jobs, Bytes int }
+
 // NewPacer returns the Pacer for a worker that makes up to parallel attempts at once.
 func NewPacer(parallel int) *Pacer { return &Pacer{judge: blame.NewJudge(parallel)} }
 
+// KeepOrder makes the Pacer keep the order of each topic. Its members must have Options.KeepsOrder.
+func (p *Pacer) KeepOrder() { p.keepsOrder = true }
+
 // Attach begins a membership, or with nil ends it. The evidence from earlier memberships still applies.
 func (p *Pacer) Attach(h Holder) {
-	p.holder, p.waiting = h, nil
+	p.holder = h
+	p.waiting, p.running = nil, nil
 	p.judge.ForgetWatched()
 	if p.outage != nil {
 		p.outage.try = nil
@@ -74,7 +85,7 @@ func (p *Pacer) Attach(h Holder) {
 }
 
 // Add takes jobs that have arrived.
-func (p *Pacer) Add(jobs []*Job) { p.waiting = append(p.waiting, jobs...) }
+func (p *Pacer) Add(jobs []*Job) { p.waiting = append(p.waiting, p.deleteRecalled(jobs)...) }
 
 // HasJobs reports whether any job waits for an attempt.
 func (p *Pacer) HasJobs() bool { return len(p.waiting) > 0 }
@@ -82,7 +93,7 @@ func (p *Pacer) HasJobs() bool { return len(p.waiting) > 0 }
 // ReturnJobs gives the waiting jobs back to the group.
 func (p *Pacer) ReturnJobs() {
 	for p.HasJobs() {
-		p.holder.Return(p.takeJob(0), Deferral{})
+		p.deferJob(p.takeJob(0), Deferral{})
 	}
 }
 
@@ -94,17 +105,19 @@ func (p *Pacer) IsUnreachable() bool { return p.judge.Fault() == blame.Unreachab
 
 // AwaitTry returns a channel that has a value when Begin should be called again. It is nil if only a job or a result can change that.
 func (p *Pacer) AwaitTry() <-chan time.Time {
-	if p.outage == nil || p.outage.try != nil || !p.HasJobs() {
+	if p.outage == nil || !p.mayTry() {
 		return nil
 	}
 	return time.After(time.Until(p.outage.NextTry))
 }
 
-// Begin returns the next attempt, with up to limit jobs, or nil if none may begin now.
-func (p *Pacer) Begin(limit int) *Attempt {
+func (p *Pacer) mayTry() bool { return p.outage.try == nil && len(p.running) == 0 && p.HasJobs() }
+
+// Begin returns the next attempt, or nil if none may begin now.
+func (p *Pacer) Begin(limit Limit) *Attempt {
 	a, now := &Attempt{}, time.Now()
 	if p.outage == nil {
-		a.Jobs = p.takeBatch(limit, now)
+		a.Jobs, a.IsFull = p.takeBatch(limit, now)
 	} else if job, isScheduled := p.takeTry(now); job != nil {
 		a.Jobs, a.isScheduled = []*Job{job}, isScheduled
 		p.outage.try = a
@@ -113,6 +126,9 @@ func (p *Pacer) Begin(limit int) *Attempt {
 		return nil
 	}
 	a.ticket = p.judge.Begin(now)
+	if p.keepsOrder {
+		p.running = append(p.running, a)
+	}
 	return a
 }
 
@@ -130,41 +146,54 @@ func (p *Pacer) takeJob(i int) *Job {
 	return job
 }
 
-func (p *Pacer) takeBatch(limit int, now time.Time) (batch []*Job) {
-	for size := 0; p.HasJobs() && len(batch) < limit; {
+func (p *Pacer) takeBatch(limit Limit, now time.Time) (batch []*Job, isFull bool) {
+	busy, admitted := p.listBusyTopics(), topicSet{}
+	var passed []*Job
+	defer func() { p.waiting = slices.Insert(p.waiting, 0, passed...) }()
+	for size := 0; p.HasJobs(); {
+		if busy.has(p.waiting[0]) {
+			passed = append(passed, p.takeJob(0))
+			continue
+		}
 		m := p.waiting[0].describe()
 		goesAlone := p.judge.NeedsIsolation(m)
-		size += len(p.waiting[0].Payload)
-		if len(batch) > 0 && (goesAlone || size > maxBatchBytes) {
-			break
+		isFull = len(batch) == limit.Jobs || size+p.waiting[0].Size() > limit.Bytes
+		if len(batch) > 0 && (goesAlone || isFull) {
+			return batch, isFull
 		}
 		job := p.takeJob(0)
-		switch pause := p.judge.Admit(m, now); {
-		case pause > 0:
-			p.holder.Return(job, Deferral{Pause: pause})
-		case goesAlone:
-			return []*Job{job}
-		default:
-			batch = append(batch, job)
+		if !admitted.has(job) { // deferring a later job of a topic would recall those in the batch
+			if pause := p.judge.Admit(m, now); pause > 0 {
+				p.deferJob(job, Deferral{Pause: pause})
+				continue
+			}
 		}
+		if goesAlone {
+			return []*Job{job}, false
+		}
+		if p.keepsOrder {
+			admitted.add(job)
+		}
+		batch, size = append(batch, job), size+job.Size()
 	}
-	return batch
+	return batch, len(batch) == limit.Jobs
 }
 
 // takeTry returns the job that shows whether the outage has ended, or nil.
 func (p *Pacer) takeTry(now time.Time) (job *Job, isScheduled bool) {
 	o := p.outage
-	if o.try != nil || !p.HasJobs() {
+	if !p.mayTry() {
 		return nil, false
 	}
-	if i := slices.IndexFunc(p.waiting, func(j *Job) bool { return p.judge.IsPromising(j.describe()) }); i >= 0 {
-		return p.takeJob(i), false
+	candidates := p.listCandidates()
+	if i := slices.IndexFunc(candidates, func(j *Job) bool { return p.judge.IsPromising(j.describe()) }); i >= 0 {
+		return p.takeJob(slices.Index(p.waiting, candidates[i])), false
 	}
 	if now.Before(o.NextTry) {
 		return nil, false
 	}
 	if o.Pauses < firstSearch || p.IsUnreachable() {
-		job = slices.MinFunc(p.waiting, func(a, b *Job) int {
+		job = slices.MinFunc(candidates, func(a, b *Job) int {
 			return cmp.Compare(p.judge.MeasureDoubt(a.describe()), p.judge.MeasureDoubt(b.describe()))
 		})
 	} else if job = p.searchBacklog(now); job == nil {
@@ -180,19 +209,29 @@ func (p *Pacer) takeTry(now time.Time) (job *Job, isScheduled bool) {
 // Finish ends the jobs of an attempt, or keeps them for another. Each outcome other than Stored must have an error. Finish returns the
 // number of jobs that were charged a failed attempt.
 func (p *Pacer) Finish(a *Attempt, outcomes []blame.Outcome) (charged int) {
-	messages := make([]blame.Message, len(a.Jobs))
-	for i, job := range a.Jobs {
+	jobs, outcomes := p.omitFollowers(a.Jobs, outcomes)
+	messages := make([]blame.Message, len(jobs))
+	for i, job := range jobs {
 		messages[i] = job.describe()
 	}
-	var stored []*Job
-	var cause blame.Outcome
-	for i, d := range p.judge.Decide(a.ticket, time.Now(), messages, outcomes) {
-		job, deferral := a.Jobs[i], Deferral{Pause: min(d.Pause, longestWait), GoesLast: d.GoesLast}
+	decisions := p.judge.Decide(a.ticket, time.Now(), messages, outcomes)
+	stored := make([]*Job, 0, len(jobs))
+	for i, d := range decisions { // these come first, because the return of an earlier job would recall them
 		switch d.Action {
 		case blame.Complete:
-			stored = append(stored, job)
+			stored = append(stored, jobs[i])
 		case blame.Bury:
-			p.holder.Reject(job, outcomes[i].Err.Error())
+			p.holder.Reject(jobs[i], outcomes[i].Err.Error())
+		default:
+		}
+	}
+	p.holder.Complete(stored...)
+	var kept []*Job
+	var cause blame.Outcome
+	for i, d := range decisions {
+		job, deferral := jobs[i], Deferral{Pause: min(d.Pause, longestWait), GoesLast: d.GoesLast}
+		switch d.Action {
+		case blame.Complete, blame.Bury:
 		case blame.Charge:
 			charged++
 			p.holder.Retry(job, outcomes[i].Err.Error(), deferral)
@@ -201,10 +240,12 @@ func (p *Pacer) Finish(a *Attempt, outcomes []blame.Outcome) (charged int) {
 			p.holder.Return(job, deferral)
 		case blame.Keep:
 			cause = outcomes[i]
-			p.waiting = append(p.waiting, job)
+			kept = append(kept, job)
 		}
 	}
-	p.holder.Complete(stored...)
+	if len(stored) < len(a.Jobs) {
+		p.keepJobs(a, kept)
+	}
 	p.Withdraw(a)
 	p.followJudge(cause, a.isScheduled)
 	return charged
@@ -212,6 +253,7 @@ func (p *Pacer) Finish(a *Attempt, outcomes []blame.Outcome) (charged int) {
 
 // Withdraw ends an attempt that says nothing about the target. The caller ends its jobs.
 func (p *Pacer) Withdraw(a *Attempt) {
+	p.running = slices.DeleteFunc(p.running, func(other *Attempt) bool { return other == a })
 	if p.outage != nil && p.outage.try == a {
 		p.outage.try = nil
 	}

@@ -50,7 +50,7 @@ func (p *Pacer) searchBacklog(now time.Time) *Job {
 		}
 		s.passed[job.ID]++
 		s.jobs, s.bytes = s.jobs+1, s.bytes+len(job.Payload)
-		p.holder.Return(p.takeJob(0), Deferral{GoesLast: true})
+		p.deferJob(p.takeJob(0), Deferral{GoesLast: true})
 	}
 	return nil
 }

@@ -65,6 +65,8 @@ type Options struct {
 	Window int
 	// Prefetch is the number of further jobs that the member may get in advance while it is fast.
 	Prefetch int
+	// KeepsOrder makes Member.Retry and Member.Return recall all other jobs of the topic; see groupinfo.Declaration.BatchesInOrder.
+	KeepsOrder bool
 }
 
 // Join adds a member to a group. ctx limits only this call. It fails whenever the node would refuse a client or its subscription,
@@ -77,6 +79,7 @@ func (h *Host) Join(ctx context.Context, o Options) (*Member, error) {
 		return nil, fmt.Errorf("joining the group: %w", err)
 	}
 	m := newMember(message.WorkerPrefix+o.Name+"/"+rand.Text()[:12], o.Group.Subscription())
+	m.keepsOrder = o.KeepsOrder
 	if o.Prefetch > 0 {
 		m.parallel = o.Window
 	}

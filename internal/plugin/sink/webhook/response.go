@@ -115,7 +115,7 @@ func (e *endpoint) quoteBody(r *response) string {
 
 // explainTransportError adds the remedy. The errors of the transport name the host, but not the URL.
 func explainTransportError(ctx context.Context, err error) error {
-	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+	if errors.Is(context.Cause(ctx), context.DeadlineExceeded) {
 		return errors.New("the service did not answer in time: make it faster, or raise the sink's timeout")
 	}
 	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {

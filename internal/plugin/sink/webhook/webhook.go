@@ -16,6 +16,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/httpproxy"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/plugin/sink"
+	"github.com/mqadmin/mqadmin/internal/plugin/sink/line"
 )
 
 const (
@@ -44,7 +45,7 @@ func New(_ string, d groupinfo.Sink) (sink.Target, error) {
 	}
 	return &target{endpoint: e, transport: &http.Transport{
 		Proxy:               http.ProxyFromEnvironment,
-		DialContext:         (&net.Dialer{Timeout: connectTimeout}).DialContext,
+		DialContext:         line.WrapDial((&net.Dialer{Timeout: connectTimeout}).DialContext),
 		TLSClientConfig:     secure,
 		TLSHandshakeTimeout: connectTimeout,
 		MaxIdleConnsPerHost: d.Parallel,
@@ -72,7 +73,11 @@ func (t *target) postJob(ctx context.Context, job *sink.Job) sink.Outcome {
 		return sink.Outcome{Verdict: sink.Rejected, Err: err, IsUnsent: true}
 	}
 	var hasConnected atomic.Bool
-	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { hasConnected.Store(true) }})
+	control := sink.FindControl(ctx)
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(info httptrace.GotConnInfo) {
+		hasConnected.Store(true)
+		control.Watch(line.FindMeasure(info.Conn))
+	}})
 	r, err := t.sendRequest(ctx, http.MethodPost, header, body)
 	if err != nil {
 		return sink.Outcome{Verdict: sink.Unavailable, Err: t.explainFailure(ctx, err), IsUnsent: !hasConnected.Load()}

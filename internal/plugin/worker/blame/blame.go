@@ -64,8 +64,10 @@ func (j *Judge) ClearFault() { j.streak = streak{} }
 // position of a message within a batch does not matter.
 func (j *Judge) Decide(a Attempt, now time.Time, messages []Message, outcomes []Outcome) []Decision {
 	j.endWatch(a, messages[0].Topic, outcomes[0].Verdict, now)
+	hasSuccess := false
 	for i, m := range messages {
 		if outcomes[i].Verdict == Stored {
+			hasSuccess = true
 			j.recordSuccess(a, m)
 		}
 	}
@@ -74,13 +76,13 @@ func (j *Judge) Decide(a Attempt, now time.Time, messages []Message, outcomes []
 	}
 	cost := now.Sub(a.began) / time.Duration(len(messages))
 	for i, m := range messages {
-		if outcomes[i].Verdict != Stored {
+		if outcomes[i].Verdict != Stored && !outcomes[i].IsTooLarge {
 			j.recordFailure(a, m, outcomes[i], cost)
 		}
 	}
 	decisions := make([]Decision, len(messages))
 	for i, m := range messages {
-		decisions[i] = j.decideMessage(m, outcomes[i])
+		decisions[i] = j.decideMessage(m, outcomes[i], hasSuccess)
 	}
 	return decisions
 }
@@ -149,12 +151,13 @@ func (j *Judge) isSuspect(m Message) bool {
 	return j.messages.find(m.ID).points >= strike || j.isBadTopic(m.Topic)
 }
 
-func (j *Judge) decideMessage(m Message, o Outcome) Decision {
+// decideMessage never keeps a rejected message if its attempt has stored others, which may be later ones of its topic.
+func (j *Judge) decideMessage(m Message, o Outcome, hasSuccess bool) Decision {
 	switch o.Verdict {
 	case Stored:
 		return Decision{Action: Complete}
 	case Rejected:
-		if o.IsUnsent || j.isSuspect(m) || !j.streak.rejectsAll() {
+		if o.IsUnsent || hasSuccess || j.isSuspect(m) || !j.streak.rejectsAll() {
 			j.messages.remove(m.ID)
 			return Decision{Action: Bury}
 		}
@@ -163,7 +166,9 @@ func (j *Judge) decideMessage(m Message, o Outcome) Decision {
 			return Decision{Action: Charge, GoesLast: m.IsRetry && !j.isSuspect(m)}
 		}
 	case Unavailable:
-		return j.decideUnavailable(m, o)
+		if !o.IsTooLarge {
+			return j.decideUnavailable(m, o)
+		}
 	}
 	return Decision{Action: Keep}
 }

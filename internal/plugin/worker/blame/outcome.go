@@ -28,7 +28,12 @@ type Outcome struct {
 	// IsUnsent says that the target has not seen the message, which makes the verdict certain: either the target is unreachable,
 	// or the message cannot be encoded. A target also sets it for an outage that no message can have caused.
 	IsUnsent bool
+	// IsTooLarge says that an unavailable target has refused the size of a whole batch. That is no evidence against it, or against a message.
+	IsTooLarge bool
 }
+
+// IsFinal reports whether the target has taken or refused the message for good.
+func (o Outcome) IsFinal() bool { return o.Verdict == Stored || o.Verdict == Rejected }
 
 // Message has the parts of a job that the rule uses.
 type Message struct {

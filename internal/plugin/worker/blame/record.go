@@ -67,9 +67,17 @@ func hashKey(key string) uint64 {
 
 // find returns the zero value for a key without failures.
 func (rs records) find(key string) record {
+	if rs.lru.Len() == 0 { // the usual case needs no hash
+		return record{}
+	}
 	r, _ := rs.lru.Peek(hashKey(key))
 	return r
 }
 
 func (rs records) put(key string, r record) { rs.lru.Add(hashKey(key), r) }
-func (rs records) remove(key string)        { rs.lru.Remove(hashKey(key)) }
+
+func (rs records) remove(key string) {
+	if rs.lru.Len() > 0 {
+		rs.lru.Remove(hashKey(key))
+	}
+}
