@@ -2,7 +2,8 @@ package postgres
 
 import (
 	"context"
-	"errors"
+	"fmt"
+	"slices"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -11,8 +12,17 @@ import (
 
 // row has the parameters for one job, and the place for its outcome.
 type row struct {
+	job     *sink.Job
 	values  [][]byte
 	outcome *sink.Outcome
+}
+
+// batch is one write on its connection.
+type batch struct {
+	target *target
+	*connection
+	query      *query
+	keepsOrder bool
 }
 
 // unknownRow is the position of an error that the server has reported for a transaction as a whole.
@@ -21,13 +31,13 @@ const unknownRow = -1
 // storeRows commits the rows in their order, in one transaction if possible. The server aborts a transaction at its first bad
 // row. The rows before that one are then committed by themselves, so a row is judged only by what is really stored.
 // The error, if any, concerns all rows that have no outcome.
-func (c *connection) storeRows(ctx context.Context, q *query, lock *writeLock, rows []row) error {
+func (b batch) storeRows(ctx context.Context, rows []row) error {
 	size := len(rows)
 	for len(rows) > 0 {
 		size = min(size, len(rows))
-		position, err := c.commitRows(ctx, q, lock, rows[:size])
+		position, err := b.commitRows(ctx, rows[:size])
 		if hasCode(err, deadlockDetected) {
-			lock.recordDeadlock()
+			b.target.lock.recordDeadlock()
 		}
 		verdict := judgeError(err)
 		switch {
@@ -43,7 +53,7 @@ func (c *connection) storeRows(ctx context.Context, q *query, lock *writeLock, r
 			return err
 		case position == 0 || size == 1:
 			*rows[0].outcome = sink.Outcome{Verdict: verdict, Err: describeRowError(err)}
-			rows = rows[1:]
+			rows = b.skipFollowers(rows[0], rows[1:])
 			size = max(size/2, 1) // if many rows are bad, do not send the rest again for each of them
 		case position == unknownRow:
 			size /= 2
@@ -54,36 +64,82 @@ func (c *connection) storeRows(ctx context.Context, q *query, lock *writeLock, r
 	return nil
 }
 
+// skipFollowers returns the rows that may be stored after a bad one. The others get its outcome, and wait for its next attempt.
+func (b batch) skipFollowers(bad row, rest []row) []row {
+	if !b.keepsOrder || bad.outcome.Verdict == sink.Rejected {
+		return rest
+	}
+	return slices.DeleteFunc(rest, func(r row) bool {
+		isFollower := r.job.HashTopic() == bad.job.HashTopic()
+		if isFollower {
+			*r.outcome = *bad.outcome
+		}
+		return isFollower
+	})
+}
+
 // commitRows runs one transaction. If that fails, it returns the position of the row at which it failed, or unknownRow.
 // COMMIT is sent only after all rows have succeeded, so that a server that was too slow does not commit them later.
-func (c *connection) commitRows(ctx context.Context, q *query, lock *writeLock, rows []row) (position int, err error) {
-	preamble := []string{"BEGIN", limitIdleTime(ctx), requireFlush, lock.buildStatement()}
-	batch := &pgconn.Batch{}
-	for _, sql := range preamble {
-		batch.ExecParams(sql, nil, nil, nil, nil)
-	}
-	isBulk := q.allowsBulk()
-	if isBulk {
-		q.queueArrays(batch, rows)
-	} else {
-		q.queueRows(batch, rows)
-	}
-	succeeded, hasStandby, err := readResults(c.conn.ExecBatch(ctx, batch))
+func (b batch) commitRows(ctx context.Context, rows []row) (position int, err error) {
+	position, hasStandby, err := b.runStatements(ctx, rows)
 	if err == nil {
-		return unknownRow, c.commit(ctx, hasStandby) // checks the deferred constraints
+		return unknownRow, b.commit(ctx, hasStandby) // checks the deferred constraints
 	}
-	if !c.conn.IsClosed() {
-		if err := c.exec(ctx, "ROLLBACK"); err != nil {
+	if !b.conn.IsClosed() {
+		if err := b.exec(ctx, "ROLLBACK"); err != nil {
 			return unknownRow, err
 		}
 	}
-	if succeeded < len(preamble) && ctx.Err() == nil {
-		return unknownRow, errors.New("beginning a transaction: " + err.Error()) // without its code, which would blame a row
+	return position, err
+}
+
+// runStatements begins a transaction, and runs the statement for the rows that the ledger does not have.
+func (b batch) runStatements(ctx context.Context, rows []row) (position int, hasStandby bool, err error) {
+	request, preamble := &pgconn.Batch{}, []string{"BEGIN", b.target.limitIdleTime(), requireFlush, b.target.lock.buildStatement()}
+	for _, sql := range preamble {
+		request.ExecParams(sql, nil, nil, nil, nil)
 	}
-	if isBulk || succeeded < len(preamble) {
-		return unknownRow, err
+	var answer results
+	switch ledger := b.target.ledger; {
+	case ledger != nil:
+		ledger.queueInsert(request, rows)
+		if answer, err = b.send(ctx, request); err != nil {
+			return unknownRow, false, fmt.Errorf("%w: %w", errPreamble, err)
+		}
+		position, err = b.runNewRows(ctx, rows, answer.newIDs)
+		return position, answer.hasStandby, err
+	case b.query.allowsBulk():
+		b.query.queueArrays(request, rows)
+		answer, err = b.send(ctx, request)
+		position = unknownRow
+	default:
+		b.query.queueRows(request, rows)
+		answer, err = b.send(ctx, request)
+		position = answer.succeeded - len(preamble)
 	}
-	return succeeded - len(preamble), err
+	if err != nil && answer.succeeded < len(preamble) {
+		return unknownRow, false, fmt.Errorf("%w: %w", errPreamble, err)
+	}
+	return position, answer.hasStandby, err
+}
+
+// runNewRows skips the rows whose statement an earlier transaction has run.
+func (b batch) runNewRows(ctx context.Context, rows []row, newIDs map[string]bool) (position int, err error) {
+	var newRows []row
+	var positions []int
+	for i, r := range rows {
+		if id := findLedgerID(r.job); id == "" || newIDs[id] {
+			delete(newIDs, id) // a batch can have a job together with its repeat
+			newRows, positions = append(newRows, r), append(positions, i)
+		}
+	}
+	if len(newRows) == 0 {
+		return unknownRow, nil
+	}
+	request := &pgconn.Batch{}
+	b.query.queueRows(request, newRows)
+	answer, err := b.send(ctx, request)
+	return append(positions, unknownRow)[answer.succeeded], err
 }
 
 func (q *query) queueRows(batch *pgconn.Batch, rows []row) {
@@ -93,16 +149,31 @@ func (q *query) queueRows(batch *pgconn.Batch, rows []row) {
 	}
 }
 
-// readResults returns the number of statements before the first error, and the result of requireFlush. It discards all other rows.
-func readResults(results *pgconn.MultiResultReader) (succeeded int, hasStandby bool, err error) {
-	for results.NextResult() {
-		r := results.ResultReader()
-		if fields := r.FieldDescriptions(); len(fields) > 0 && fields[0].Name == standbyColumn && r.NextRow() {
-			hasStandby = string(r.Values()[0]) == "t"
+// results are the parts of the answers to a request that the sink uses.
+type results struct {
+	// succeeded is the number of statements before the first error.
+	succeeded int
+	// hasStandby is the result of requireFlush, and newIDs that of ledger.queueInsert.
+	hasStandby bool
+	newIDs     map[string]bool
+}
+
+func (c *connection) send(ctx context.Context, request *pgconn.Batch) (results, error) {
+	answer, reader := results{newIDs: map[string]bool{}}, c.conn.ExecBatch(ctx, request)
+	for reader.NextResult() {
+		r := reader.ResultReader()
+		switch fields := r.FieldDescriptions(); {
+		case len(fields) == 0:
+		case fields[0].Name == standbyColumn && r.NextRow():
+			answer.hasStandby = string(r.Values()[0]) == "t"
+		case fields[0].Name == newIDColumn:
+			for r.NextRow() {
+				answer.newIDs[string(r.Values()[0])] = true
+			}
 		}
 		if _, err := r.Close(); err == nil {
-			succeeded++
+			answer.succeeded++
 		}
 	}
-	return succeeded, hasStandby, results.Close()
+	return answer, reader.Close()
 }

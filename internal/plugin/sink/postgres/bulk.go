@@ -17,26 +17,34 @@ func (q *query) allowsBulk() bool {
 // queueArrays inserts all rows with one statement, which saves the server from starting its executor for each row.
 func (q *query) queueArrays(batch *pgconn.Batch, rows []row) {
 	arrays, types := make([][]byte, len(q.types)), make([]uint32, len(q.types))
+	values := make([][]byte, len(rows))
 	for column, oid := range q.types {
+		for i, r := range rows {
+			values[i] = r.values[column]
+		}
 		if oid == pgtype.ByteaOID {
-			arrays[column], types[column] = encodeArray(rows, column, pgtype.ByteaOID), pgtype.ByteaArrayOID
+			arrays[column], types[column] = encodeArray(values, pgtype.ByteaOID), pgtype.ByteaArrayOID
 		} else {
-			arrays[column], types[column] = encodeArray(rows, column, pgtype.TextOID), pgtype.TextArrayOID
+			arrays[column], types[column] = encodeArray(values, pgtype.TextOID), pgtype.TextArrayOID
 		}
 	}
 	batch.ExecParams(q.bulkSQL, arrays, types, []int16{pgtype.BinaryFormatCode}, nil)
 }
 
-// encodeArray returns a column in the binary format of an array, in which texts and bytes need no escaping. No value may be NULL.
-func encodeArray(rows []row, column int, elementType uint32) []byte {
+// encodeArray returns values in the binary format of an array, in which texts and bytes need no escaping. No value may be NULL.
+func encodeArray(values [][]byte, elementType uint32) []byte {
 	const dimensions, hasNulls, firstIndex = 1, 0, 1
-	var array []byte
-	for _, field := range []uint32{dimensions, hasNulls, elementType, uint32(len(rows)), firstIndex} {
+	header := []uint32{dimensions, hasNulls, elementType, uint32(len(values)), firstIndex}
+	size := 4 * (len(header) + len(values))
+	for _, value := range values {
+		size += len(value)
+	}
+	array := make([]byte, 0, size)
+	for _, field := range header {
 		array = binary.BigEndian.AppendUint32(array, field)
 	}
-	for _, r := range rows {
-		array = binary.BigEndian.AppendUint32(array, uint32(len(r.values[column])))
-		array = append(array, r.values[column]...)
+	for _, value := range values {
+		array = append(binary.BigEndian.AppendUint32(array, uint32(len(value))), value...)
 	}
 	return array
 }

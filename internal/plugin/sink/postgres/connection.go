@@ -57,10 +57,6 @@ func (c *connection) planQuery(ctx context.Context, q *query) error {
 
 // limitIdleTime makes the server end a transaction whose node has vanished. Otherwise its locks would keep the surviving
 // node from storing the same messages until TCP gives up, which takes hours.
-func limitIdleTime(ctx context.Context) string {
-	limit := time.Minute
-	if deadline, ok := ctx.Deadline(); ok {
-		limit = max(time.Until(deadline), time.Second)
-	}
-	return fmt.Sprint("SET LOCAL idle_in_transaction_session_timeout = ", limit.Milliseconds())
+func (t *target) limitIdleTime() string {
+	return fmt.Sprint("SET LOCAL idle_in_transaction_session_timeout = ", max(t.timeout, time.Second).Milliseconds())
 }

@@ -24,6 +24,7 @@ const (
 	invalidAuthorization = "28000"
 	invalidPassword      = "28P01"
 	unknownDatabase      = "3D000"
+	unknownSchema        = "3F000"
 	serializationFailure = "40001"
 	deadlockDetected     = "40P01"
 	permissionDenied     = "42501"
@@ -41,16 +42,24 @@ const (
 // maxMessageLength limits a message of the server, which may quote a whole payload.
 const maxMessageLength = 500
 
+// errPreamble marks an error that no row has caused, whatever its code is.
+var errPreamble = errors.New("beginning a transaction")
+
 func hasCode(err error, codes ...string) bool {
 	e, ok := errors.AsType[*pgconn.PgError](err)
 	return ok && slices.Contains(codes, e.Code)
+}
+
+// isOverdue reports whether a write has reached its timeout. The driver reports that as a canceled context.
+func isOverdue(ctx context.Context) bool {
+	return errors.Is(context.Cause(ctx), context.DeadlineExceeded)
 }
 
 // judgeError returns the verdict for the row that was running at an error. The server has accepted the statement before.
 // An error that a row may or may not have caused is a failed attempt, so that it neither blocks the sink nor ends the job at once.
 func judgeError(err error) sink.Verdict {
 	e, ok := errors.AsType[*pgconn.PgError](err)
-	if !ok || e.SeverityUnlocalized == "FATAL" || e.SeverityUnlocalized == "PANIC" {
+	if !ok || errors.Is(err, errPreamble) || e.SeverityUnlocalized == "FATAL" || e.SeverityUnlocalized == "PANIC" {
 		return sink.Unavailable
 	}
 	// Some codes have several causes. The function of the server that reports the error tells them apart in every language.
@@ -129,9 +138,11 @@ func explain(err error) error {
 		advice = "check the user, the password and the database in the URL"
 	case hasCode(err, readOnlyTransaction), isConnecting && strings.Contains(text, "read only"):
 		advice = "the server is read-only, so name the primary server in the URL"
+	case errors.Is(err, errLedger): // it has its own advice
+		return errors.New(text)
 	case hasCode(err, permissionDenied):
 		advice = "grant the privilege to the user in the URL"
-	case hasCode(err, undefinedTable):
+	case hasCode(err, undefinedTable) && !errors.Is(err, errPreamble): // the next connection creates a missing ledger
 		advice = "create the table, or correct the statement"
 	case hasCode(err, indeterminateType, ambiguousFunction, datatypeMismatch):
 		advice = "give the placeholder a type, as in ${payload.count}::integer"
@@ -140,7 +151,7 @@ func explain(err error) error {
 	case isConnecting:
 		advice = "check that the server is running, and that the URL is correct"
 	case errors.Is(err, context.DeadlineExceeded):
-		return errors.New("the database did not answer in time: look for locks and slow statements, raise the sink's timeout, or lower its batch")
+		return errors.New("the database did not answer in time: look for locks and slow statements, or raise the sink's timeout")
 	default:
 		return errors.New(text)
 	}

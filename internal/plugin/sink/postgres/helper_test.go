@@ -5,6 +5,7 @@ package postgres
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"fmt"
 	"os"
 	"strings"
@@ -58,6 +59,15 @@ func newJobs(payloads ...string) []sink.Job {
 			ID: fmt.Sprintf("%04x", i), ReceivedAt: time.UnixMicro(1_800_000_000_123_456), Attempt: 1,
 			Topic: "plant/it's", QoS: 2, ClientID: `c\1`, Payload: []byte(payload),
 		}
+	}
+	return jobs
+}
+
+// newOtherJobs returns jobs that no sink has recorded yet.
+func newOtherJobs(payloads ...string) []sink.Job {
+	jobs := newJobs(payloads...)
+	for i := range jobs {
+		jobs[i].ID = rand.Text()
 	}
 	return jobs
 }

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/mqadmin/mqadmin/internal/plugin/sink/line"
 )
 
 // applyClientParameters handles the parameters of libpq that the driver does not know. It would send them to the server as settings,
@@ -57,7 +59,7 @@ func applyKeepAlive(config *pgconn.Config) (err error) {
 		Interval: time.Duration(takeNumber("keepalives_interval", "0")) * time.Second,
 		Count:    takeNumber("keepalives_count", "0"),
 	}}
-	config.DialFunc = dialer.DialContext
+	config.DialFunc = line.WrapDial(dialer.DialContext)
 	return err
 }
 

@@ -120,16 +120,11 @@ func TestSystemNodeVanishesBeforeCommit(t *testing.T) {
 		vanish()
 		<-t.Context().Done()
 	})
-	checkWrite(shortDeadline{ctx}, t, openTarget(t, db, groupinfo.Sink{Table: "t", URL: url}), newJobs("a"), "U", "")
+	checkWrite(ctx, t, openTarget(t, db, groupinfo.Sink{Table: "t", URL: url, Timeout: 5 * time.Second}), newJobs("a"), "U", "")
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Second)
 	defer cancel()
 	checkWrite(ctx, t, openTarget(t, db, groupinfo.Sink{Table: "t"}), newJobs("a"), "S", "")
 }
-
-// shortDeadline always has one second left, however busy the machine is.
-type shortDeadline struct{ context.Context }
-
-func (shortDeadline) Deadline() (time.Time, bool) { return time.Now().Add(time.Second), true }
 
 func TestSystemSlowServerCommitsNothingLater(t *testing.T) {
 	db := emptyDatabase(t)

@@ -2,20 +2,26 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"sync"
+	"time"
 
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/plugin/pghosts"
 	"github.com/mqadmin/mqadmin/internal/plugin/sink"
+	"github.com/mqadmin/mqadmin/internal/plugin/sink/line"
 )
 
 // target runs one statement for each job. It has at most one connection for each concurrent call.
 type target struct {
 	server    server
 	statement *statement
-	table     *table // nil if the user has written the statement
+	table     *table  // nil if the user has written the statement
+	ledger    *ledger // nil otherwise
 	lock      writeLock
+	timeout   time.Duration
 
 	mu   sync.Mutex // guards idle
 	idle []*connection
@@ -24,6 +30,7 @@ type target struct {
 // New implements sink.Opener.
 func New(name string, d groupinfo.Sink) (sink.Target, error) {
 	t := &target{server: server{url: d.URL, caFile: d.CAFile, sinkName: name, hosts: &pghosts.Chooser{}}, lock: writeLock{sinkName: name}}
+	t.timeout = cmp.Or(d.Timeout, time.Minute)
 	if _, err := t.server.buildConfig(); err != nil {
 		return nil, err
 	}
@@ -38,6 +45,7 @@ func New(name string, d groupinfo.Sink) (sink.Target, error) {
 	if t.statement, err = parseStatement(d.SQL); err != nil {
 		return nil, &groupinfo.FieldError{Field: "sql", Rule: err.Error()}
 	}
+	t.ledger = &ledger{sinkName: name}
 	return t, nil
 }
 
@@ -45,6 +53,9 @@ func New(name string, d groupinfo.Sink) (sink.Target, error) {
 func (t *target) Write(ctx context.Context, jobs []sink.Job) []sink.Outcome {
 	outcomes := make([]sink.Outcome, len(jobs))
 	if err := t.storeJobs(ctx, jobs, outcomes); err != nil {
+		if errors.Is(err, context.Canceled) && isOverdue(ctx) {
+			err = context.DeadlineExceeded
+		}
 		err = explain(err)
 		for i := range outcomes {
 			if outcomes[i].Verdict == sink.Unavailable {
@@ -64,6 +75,8 @@ func (t *target) storeJobs(ctx context.Context, jobs []sink.Job, outcomes []sink
 		}
 		return err
 	}
+	control := sink.FindControl(ctx)
+	control.Watch(line.FindMeasure(c.conn.Conn()))
 	rows := make([]row, 0, len(jobs))
 	for i := range jobs {
 		values, err := q.encodeValues(&jobs[i])
@@ -71,9 +84,13 @@ func (t *target) storeJobs(ctx context.Context, jobs []sink.Job, outcomes []sink
 			outcomes[i] = sink.Outcome{Verdict: sink.Rejected, Err: err, IsUnsent: true}
 			continue
 		}
-		rows = append(rows, row{values: values, outcome: &outcomes[i]})
+		rows = append(rows, row{job: &jobs[i], values: values, outcome: &outcomes[i]})
 	}
-	if err := c.storeRows(ctx, q, &t.lock, rows); err != nil {
+	err = batch{t, c, q, control.KeepsOrder}.storeRows(ctx, rows)
+	if err == nil && t.ledger != nil && control.MayForget {
+		err = t.ledger.deleteOld(ctx, c)
+	}
+	if err != nil {
 		c.close() // the next connection may reach another server, such as a standby that was promoted
 		return err
 	}
@@ -85,6 +102,8 @@ func (t *target) storeJobs(ctx context.Context, jobs []sink.Job, outcomes []sink
 
 // acquireConnection returns a working connection, and the statement with the types that its parameters have now.
 func (t *target) acquireConnection(ctx context.Context) (*connection, *query, error) {
+	ctx, cancel := context.WithTimeout(ctx, t.timeout) // the hosts of the URL share the time until this deadline
+	defer cancel()
 	if c := t.takeIdle(); c != nil {
 		q, err := c.describe(ctx, t.statement)
 		if err == nil {
@@ -121,10 +140,14 @@ func (t *target) takeIdle() *connection {
 	return c
 }
 
-// prepareConnection describes the statement on a new connection. If the sink has a table, it first creates and checks it.
+// prepareConnection creates and checks the sink's table or ledger, and describes the statement on a new connection.
 func (t *target) prepareConnection(ctx context.Context, c *connection) (*query, error) {
 	if t.table == nil {
-		return c.describe(ctx, t.statement)
+		q, err := c.describe(ctx, t.statement)
+		if err != nil {
+			return nil, err
+		}
+		return q, t.ledger.prepareTable(ctx, c)
 	}
 	if _, err := t.table.createIfMissing(ctx, c); err != nil {
 		return nil, err

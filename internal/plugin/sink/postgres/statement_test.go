@@ -50,7 +50,7 @@ func TestSystemPlaceholders(t *testing.T) {
 		if c.columnType == "blob" { // it refuses the NULL with which Test plans the statement
 			checkTest(t, target, "The statement is valid")
 		}
-		checkWrite(t.Context(), t, target, newJobs(c.payload), "S", "")
+		checkWrite(t.Context(), t, target, newOtherJobs(c.payload), "S", "")
 		checkRows(t, db, "SELECT v FROM t -- "+c.expression, c.want)
 		target.Close()
 	}
@@ -60,9 +60,9 @@ func TestSystemChangedColumnType(t *testing.T) {
 	db := emptyDatabase(t)
 	db.Query(t, "CREATE TABLE t (v bytea)")
 	target := openTarget(t, db, groupinfo.Sink{SQL: "INSERT INTO t VALUES (${payload})"})
-	checkWrite(t.Context(), t, target, newJobs("a"), "S", "")
+	checkWrite(t.Context(), t, target, newOtherJobs("a"), "S", "")
 	db.Query(t, "ALTER TABLE t ALTER v TYPE text USING convert_from(v, 'UTF8')")
-	checkWrite(t.Context(), t, target, newJobs("b"), "S", "")
+	checkWrite(t.Context(), t, target, newOtherJobs("b"), "S", "")
 	checkRows(t, db, "SELECT v FROM t ORDER BY v", "a", "b")
 }
 
@@ -96,7 +96,7 @@ func TestSystemBadRows(t *testing.T) {
 		} {
 			db.Query(t, "TRUNCATE t")
 			payloads := strings.Split(c.payloads, ",")
-			checkWrite(t.Context(), t, target, newJobs(payloads...), c.verdicts, c.text)
+			checkWrite(t.Context(), t, target, newOtherJobs(payloads...), c.verdicts, c.text)
 			var stored []string
 			for i, payload := range payloads {
 				if c.verdicts[i] == 'S' {
@@ -112,10 +112,10 @@ func TestSystemBadPayloads(t *testing.T) {
 	db := emptyDatabase(t)
 	db.Query(t, "CREATE TABLE t (v integer) PARTITION BY RANGE (v); CREATE TABLE p PARTITION OF t FOR VALUES FROM (0) TO (10)")
 	target := openTarget(t, db, groupinfo.Sink{SQL: "INSERT INTO t VALUES (${payload.v})"})
-	checkWrite(t.Context(), t, target, newJobs("", `{"v":1}`, "21.5", `{"v":2`, "{\"v\":\"\xff\"}"), "RSRRR", "not a JSON object or array")
-	checkWrite(t.Context(), t, target, newJobs("hello"), "R", "not a JSON object or array")
-	checkWrite(t.Context(), t, target, newJobs(`{"v":"`+strings.Repeat("ä", 1<<19)+`"}`), "R", "ä… (SQLSTATE 22P02)")
-	checkWrite(t.Context(), t, target, newJobs(`{"v":10}`, `{"v":3}`), "FS", "no partition")
+	checkWrite(t.Context(), t, target, newOtherJobs("", `{"v":1}`, "21.5", `{"v":2`, "{\"v\":\"\xff\"}"), "RSRRR", "not a JSON object or array")
+	checkWrite(t.Context(), t, target, newOtherJobs("hello"), "R", "not a JSON object or array")
+	checkWrite(t.Context(), t, target, newOtherJobs(`{"v":"`+strings.Repeat("ä", 1<<19)+`"}`), "R", "ä… (SQLSTATE 22P02)")
+	checkWrite(t.Context(), t, target, newOtherJobs(`{"v":10}`, `{"v":3}`), "FS", "no partition")
 	checkRows(t, db, "SELECT v FROM t ORDER BY v", "1", "3")
 }
 
@@ -131,7 +131,7 @@ func TestSystemFaultyStatementPausesTheSink(t *testing.T) {
 	} {
 		target := openTarget(t, db, groupinfo.Sink{SQL: sql})
 		checkTest(t, target, "error: "+problem)
-		checkWrite(t.Context(), t, target, newJobs("a", "b"), "UU", problem)
+		checkWrite(t.Context(), t, target, newOtherJobs("a", "b"), "UU", problem)
 	}
 }
 
@@ -141,7 +141,7 @@ func TestSystemTestRunsNothing(t *testing.T) {
 	for _, sql := range []string{"INSERT INTO t (v) VALUES (${payload})", "CALL p(${payload})"} {
 		target := openTarget(t, db, groupinfo.Sink{SQL: sql})
 		checkTest(t, target, "The statement is valid")
-		checkWrite(t.Context(), t, target, newJobs("a"), "S", "")
+		checkWrite(t.Context(), t, target, newOtherJobs("a"), "S", "")
 	}
 	checkRows(t, db, "SELECT * FROM t ORDER BY n", "1|a", "2|a") // not even the sequence has advanced
 }

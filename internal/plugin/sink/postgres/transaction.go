@@ -32,7 +32,7 @@ func (c *connection) commit(ctx context.Context, hasStandby bool) error {
 		}
 	}
 	err := c.exec(ctx, "COMMIT")
-	if c.hasSkippedStandby || hasStandby && errors.Is(err, context.DeadlineExceeded) {
+	if c.hasSkippedStandby || hasStandby && err != nil && isOverdue(ctx) {
 		return errStandby
 	}
 	return err

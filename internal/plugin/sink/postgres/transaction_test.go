@@ -56,8 +56,8 @@ func TestSystemDeadlockMakesWritesExclusive(t *testing.T) {
 	const sql = "INSERT INTO t (v, mode) SELECT ${payload}, mode FROM pg_locks WHERE locktype = 'advisory' AND pid = pg_backend_pid()"
 	target := openTarget(t, db, groupinfo.Sink{SQL: sql})
 	checkWrite(t.Context(), t, target, newJobs("a"), "S", "")
-	checkWrite(t.Context(), t, target, newJobs("code deadlock_detected"), "U", "40P01")
-	checkWrite(t.Context(), t, target, newJobs("b"), "S", "")
+	checkWrite(t.Context(), t, target, newOtherJobs("code deadlock_detected"), "U", "40P01")
+	checkWrite(t.Context(), t, target, newOtherJobs("b"), "S", "")
 	checkRows(t, db, "SELECT mode FROM t ORDER BY n", "ShareLock", "ExclusiveLock")
 }
 

@@ -62,12 +62,14 @@ func (t *target) runTrial(ctx context.Context, try trial) (string, error) {
 			return "", explain(err)
 		}
 	}
-	if err := c.exec(ctx, "BEGIN; "+limitIdleTime(ctx)); err != nil {
+	if err := c.exec(ctx, "BEGIN; "+t.limitIdleTime()); err != nil {
 		return "", explain(err)
 	}
 	var verified string
 	if t.table == nil {
-		verified, err = try(c, q, false)
+		if err = t.ledger.prepareTable(ctx, c); err == nil {
+			verified, err = try(c, q, false)
+		}
 	} else {
 		verified, err = t.tryTable(ctx, c, try)
 	}
@@ -85,7 +87,7 @@ func (t *target) tryTable(ctx context.Context, c *connection, try trial) (string
 	}
 	if isAborted := c.conn.TxStatus() == 'E'; isAborted { // another node has created the table meanwhile
 		isNew = false
-		if err := c.exec(ctx, "ROLLBACK; BEGIN; "+limitIdleTime(ctx)); err != nil {
+		if err := c.exec(ctx, "ROLLBACK; BEGIN; "+t.limitIdleTime()); err != nil {
 			return "", err
 		}
 	}

@@ -61,7 +61,7 @@ func TestSystemValuesSurviveExpressions(t *testing.T) {
 			if !strings.Contains(c.sql, "INSERT") {
 				c.sql = "INSERT INTO t VALUES (" + c.sql + ")"
 			}
-			target, jobs := openTarget(t, db, groupinfo.Sink{SQL: strings.ReplaceAll(c.sql, "?", "${payload.v}")}), newJobs(`{"v": `+c.value+"}")
+			target, jobs := openTarget(t, db, groupinfo.Sink{SQL: strings.ReplaceAll(c.sql, "?", "${payload.v}")}), newOtherJobs(`{"v": `+c.value+"}")
 			if c.want == refused {
 				checkWrite(t.Context(), t, target, jobs, "R", "invalid input syntax")
 				return
@@ -77,7 +77,7 @@ func TestSystemSampleShowsItsValuesAndStoresNothing(t *testing.T) {
 	db.Query(t, "CREATE TABLE t (k integer, v real CHECK (v < 100), w text); INSERT INTO t VALUES (7, 0)")
 	target := openTarget(t, db, groupinfo.Sink{SQL: "UPDATE t SET v = ${payload.0}/10, w = ${payload.2} WHERE k = ${payload.1}"}).(sink.Sampler)
 	for value, want := range map[string]string{"215": "affected 1 row", "2150": "violates check constraint"} {
-		text, values, err := target.TestSample(t.Context(), &newJobs("[" + value + ", 7.0]")[0])
+		text, values, err := target.TestSample(t.Context(), &newOtherJobs("[" + value + ", 7.0]")[0])
 		if !strings.Contains(fmt.Sprint(text, err), want) || len(values) != 3 {
 			t.Fatalf("got %q, %v and %v", text, values, err)
 		}
