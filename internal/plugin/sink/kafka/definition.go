@@ -1,15 +1,18 @@
 package kafka
 
 import (
+	"cmp"
 	"crypto/tls"
 	"regexp"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/mqadmin/mqadmin/internal/base/clienttls"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/plugin/sink"
 )
 
-// The values of the settings key and body.
+// The values of the settings key, body and timestamp.
 const (
 	topicKey    = "topic"
 	clientIDKey = "clientid"
@@ -17,7 +20,12 @@ const (
 
 	payloadFormat = "payload"
 	jsonFormat    = "json"
+
+	sentTime     = "sent"
+	receivedTime = "received"
 )
+
+const defaultCompression = "snappy"
 
 // The range of the setting max_record_bytes. By default, Kafka closes the connection after a request of more than 100 MB, which would
 // look like an outage.
@@ -32,6 +40,7 @@ var topicName = regexp.MustCompile(`^[A-Za-z0-9._-]{1,249}$`)
 type definition struct {
 	groupinfo.Sink
 	address
+	codec kgo.CompressionCodec
 }
 
 func parseDefinition(s groupinfo.Sink) (*definition, error) {
@@ -39,6 +48,9 @@ func parseDefinition(s groupinfo.Sink) (*definition, error) {
 	if err != nil {
 		return nil, &groupinfo.FieldError{Field: "url", Rule: err.Error()}
 	}
+	codec, isCodec := map[string]kgo.CompressionCodec{
+		"none": kgo.NoCompression(), "gzip": kgo.GzipCompression(), "snappy": kgo.SnappyCompression(), "lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression(),
+	}[cmp.Or(s.Compression, defaultCompression)]
 	const needsTLS = "needs a URL that begins with kafkas://"
 	for _, c := range []struct {
 		isValid     bool
@@ -47,6 +59,8 @@ func parseDefinition(s groupinfo.Sink) (*definition, error) {
 		{isTopicName(s.KafkaTopic), "kafka_topic", "must be the name of one Kafka topic, with up to 249 letters, digits, dots, hyphens and underscores"},
 		{s.Key == topicKey || s.Key == clientIDKey || s.Key == noKey, "key", "must be topic, clientid or none"},
 		{s.Body == payloadFormat || s.Body == jsonFormat, "body", "must be payload or json"},
+		{isCodec, "compression", "must be none, gzip, snappy, lz4 or zstd"},
+		{s.Timestamp == "" || s.Timestamp == sentTime || s.Timestamp == receivedTime, "timestamp", "must be sent or received"},
 		{s.MaxRecordBytes >= minRecordLimit && s.MaxRecordBytes <= maxRecordLimit, "max_record_bytes", "must be between 1KB and 64MB"},
 		{a.usesTLS || s.CAFile == "", "ca_file", needsTLS},
 		{a.usesTLS || s.ClientCertFile == "", "client_cert_file", needsTLS},
@@ -57,7 +71,7 @@ func parseDefinition(s groupinfo.Sink) (*definition, error) {
 			return nil, &groupinfo.FieldError{Field: c.field, Rule: c.rule}
 		}
 	}
-	d := &definition{Sink: s, address: a}
+	d := &definition{Sink: s, address: a, codec: codec}
 	_, err = d.loadTLS()
 	return d, err
 }

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -21,28 +22,51 @@ func findCode(err error) *kerr.Error {
 	return code
 }
 
-// isAboutRecord reports whether Kafka has refused a batch because of its content. Every other error is an outage.
-func isAboutRecord(err error) bool {
+// isAboutRecord reports whether Kafka has refused a batch because of one of its records. Every other error is an outage. That includes
+// the refusals that follow from the sink's settings or from the clock, because they would hit every record.
+func (d *definition) isAboutRecord(err error) bool {
 	switch findCode(err) {
-	case kerr.MessageTooLarge, kerr.RecordListTooLarge, kerr.InvalidRecord, kerr.InvalidTimestamp, kerr.CorruptMessage:
+	case kerr.MessageTooLarge, kerr.RecordListTooLarge:
 		return true
+	case kerr.InvalidRecord:
+		return d.Key != noKey
 	}
 	return false
 }
 
 // judgeRefusal returns the outcome of a record that Kafka has refused although it was alone in its batch.
 func judgeRefusal(err error) sink.Outcome {
-	code := findCode(err)
-	verdict, advice := sink.Rejected, "raise the topic's max.message.bytes"
+	code, advice := findCode(err), "check the topic's rules for records"
 	switch code {
-	case kerr.InvalidRecord:
-		advice = "check the topic's rules for records, such as the key that a compacted topic needs"
-	case kerr.InvalidTimestamp:
-		advice = "the record has the time at which the message arrived, so check the topic's limits for timestamps"
-	case kerr.CorruptMessage:
-		verdict, advice = sink.Failed, "it was damaged in transit, or it lacks the key that a compacted topic needs"
+	case kerr.MessageTooLarge:
+		advice = "raise the topic's max.message.bytes"
+	case kerr.RecordListTooLarge:
+		advice = "raise the topic's segment.bytes"
 	}
-	return sink.Outcome{Verdict: verdict, Err: fmt.Errorf("the Kafka server refused the record (%s); %s", code.Message, advice)}
+	return sink.Outcome{Verdict: sink.Rejected, Err: fmt.Errorf("the Kafka server refused the record (%s); %s", code.Message, advice)}
+}
+
+// errTooLarge means that a server keeps closing the connection when it gets the request, which is how Kafka refuses its size.
+var errTooLarge = errors.New("the Kafka server closes the connection when it gets the request; check its socket.request.max.bytes")
+
+// explainRefusal returns nil unless the code says that the topic takes none of this sink's records.
+func (d *definition) explainRefusal(code *kerr.Error) error {
+	var advice string
+	switch {
+	case code == kerr.InvalidTimestamp && d.Timestamp == receivedTime:
+		advice = "the messages may be older than the topic's message.timestamp.before.max.ms, so give the sink timestamp=sent, or check the clock of this node"
+	case code == kerr.InvalidTimestamp:
+		advice = "the clock of this node differs from that of the server by more than the topic allows, so correct the clock that is wrong"
+	case (code == kerr.InvalidRecord || code == kerr.CorruptMessage) && d.Key == noKey:
+		advice = "a compacted topic needs a key, so give the sink key=topic"
+	case code == kerr.CorruptMessage:
+		advice = "they were damaged in transit, so check the network"
+	case code == kerr.UnsupportedForMessageFormat || code == kerr.UnsupportedCompressionType:
+		advice = "it may not support " + cmp.Or(d.Compression, defaultCompression) + ", so give the sink compression=none"
+	default:
+		return nil
+	}
+	return fmt.Errorf("the Kafka server refuses the records (%s); %s", code.Message, advice)
 }
 
 // chooseCause prefers an answer of Kafka to an error of the client, such as a timeout. former may be nil.
@@ -64,9 +88,13 @@ func (p *producer) explainOutage(ctx context.Context, err error) error {
 	case ctx.Err() != nil:
 		return errors.New("the Kafka cluster did not answer in time; check its servers, or raise the sink's timeout")
 	case errors.Is(err, kgo.ErrRecordRetries):
-		return fmt.Errorf("the Kafka topic %q does not confirm records; check that each partition has a leader and enough in-sync replicas", p.KafkaTopic)
+		return p.explainUnconfirmed()
 	}
 	return fmt.Errorf("the request to Kafka failed: %w", err)
+}
+
+func (d *definition) explainUnconfirmed() error {
+	return fmt.Errorf("the Kafka topic %q does not confirm records; check that each partition has a leader and enough in-sync replicas", d.KafkaTopic)
 }
 
 const loginAdvice = "check the user, the password and the parameter sasl in the URL"
@@ -82,14 +110,15 @@ func (d *definition) explainCode(code *kerr.Error) error {
 	case kerr.UnknownTopicOrPartition, kerr.UnknownTopicID:
 		return fmt.Errorf("the Kafka topic %q does not exist; create it, or correct the sink's kafka-topic", d.KafkaTopic)
 	case kerr.TopicAuthorizationFailed:
-		return fmt.Errorf("the sink has no permission to write to the Kafka topic %q; allow its user the operation Write on that topic", d.KafkaTopic)
+		return fmt.Errorf("the sink has no permission to write to the Kafka topic %q, or the topic does not exist; "+
+			"check its name, and allow the sink's user the operation Write on it", d.KafkaTopic)
 	case kerr.ClusterAuthorizationFailed:
 		return fmt.Errorf("the sink has no permission to produce; allow its user the operation Write on the Kafka topic %q, "+
 			"and before Kafka 2.8 also IdempotentWrite on the cluster", d.KafkaTopic)
 	case kerr.NotEnoughReplicas, kerr.NotEnoughReplicasAfterAppend:
 		return fmt.Errorf("the Kafka topic %q has fewer in-sync replicas than its min.insync.replicas; start the servers that are down", d.KafkaTopic)
 	}
-	return fmt.Errorf("the Kafka server answered %w", code)
+	return cmp.Or(d.explainRefusal(code), fmt.Errorf("the Kafka server answered %w", code))
 }
 
 func (d *definition) explainFailure(f *failure) error {

@@ -3,9 +3,11 @@ package kafka
 
 import (
 	"context"
+	"errors"
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/plugin/sink"
@@ -48,10 +50,11 @@ func (t *target) Write(ctx context.Context, jobs []sink.Job) []sink.Outcome {
 		return outcomes
 	}
 	if err := t.writeBatch(ctx, batch); err != nil {
+		// Only its size lets a record make Kafka unavailable. Without IsUnsent, the jobs of a partition that is down would use up their attempts.
+		isTooLarge := errors.Is(err, errTooLarge)
 		for _, d := range batch {
 			if d.outcome.Verdict == sink.Unavailable {
-				// No content makes Kafka unavailable. Without IsUnsent, the jobs of a partition that is down would use up their attempts.
-				*d.outcome = sink.Outcome{Verdict: sink.Unavailable, Err: err, IsUnsent: true}
+				*d.outcome = sink.Outcome{Verdict: sink.Unavailable, Err: err, IsUnsent: !isTooLarge, IsTooLarge: isTooLarge && len(batch) > 1}
 			}
 		}
 	}
@@ -60,7 +63,7 @@ func (t *target) Write(ctx context.Context, jobs []sink.Job) []sink.Outcome {
 
 // writeBatch returns the cause of an outage, and then leaves the outcomes of some records unset.
 func (t *target) writeBatch(ctx context.Context, batch []delivery) error {
-	p, err := t.takeProducer(ctx)
+	p, err := t.takeProducer(ctx, sink.FindControl(ctx).KeepsOrder)
 	if err != nil {
 		return err
 	}
@@ -75,18 +78,20 @@ func (t *target) writeBatch(ctx context.Context, batch []delivery) error {
 }
 
 // takeProducer returns a producer for the exclusive use of one write.
-func (t *target) takeProducer(ctx context.Context) (*producer, error) {
+func (t *target) takeProducer(ctx context.Context, keepsOrder bool) (*producer, error) {
 	if p := t.takeIdle(); p != nil {
 		return p, nil
 	}
-	p, err := newProducer(t.definition)
+	p, err := newProducer(t.definition, keepsOrder)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := p.findTopic(ctx); err != nil { // the client would retry for a long time, and then hide the cause
+	topic, err := p.findTopic(ctx)
+	if err != nil { // the client would retry for a long time, and then hide the cause
 		p.close()
 		return nil, err
 	}
+	p.topicID = topic.TopicID
 	return p, nil
 }
 
@@ -102,12 +107,24 @@ func (t *target) takeIdle() (p *producer) {
 
 // Test implements sink.Target.
 func (t *target) Test(ctx context.Context) (string, error) {
-	p, err := newProducer(t.definition)
+	return t.runTest(ctx, (*producer).testPermission)
+}
+
+// Rehearse implements sink.Rehearser.
+func (t *target) Rehearse(ctx context.Context) (string, error) {
+	return t.runTest(ctx, (*producer).rehearseWrite)
+}
+
+// topicTest is the last part of a test. It returns a sentence about what it has verified.
+type topicTest func(p *producer, ctx context.Context, topic *kmsg.MetadataResponseTopic) (string, error)
+
+func (t *target) runTest(ctx context.Context, last topicTest) (string, error) {
+	p, err := newProducer(t.definition, false)
 	if err != nil {
 		return "", err
 	}
 	defer p.close()
-	return p.testTopic(ctx)
+	return p.testTopic(ctx, last)
 }
 
 // Close implements sink.Target.

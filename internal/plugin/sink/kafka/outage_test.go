@@ -14,6 +14,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/plugin/sink"
 	"github.com/mqadmin/mqadmin/internal/test/kafkatest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // The steps have a time limit of 15 minutes, so the test hangs if a write ignores its context.
@@ -150,12 +151,69 @@ func TestSinkRecoversWhenItGetsThePermission(t *testing.T) {
 	checkWrite(t.Context(), t, target, newJobs(1), "S", "")
 }
 
+// The server stores the records, but does not confirm them until long after the timeout.
+func TestOrderedWriteOutlastsItsTimeout(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
+	t.Parallel()
+	c := startCluster(t)
+	target := openTarget(t, newDefinition(c.URL()))
+	fault := c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Err: kerr.RequestTimedOut, Count: -1})
+	var cause error
+	ctx, timeOut := context.WithCancel(sink.WithControl(t.Context(), &sink.Control{KeepsOrder: true, ReportOutage: func(err error) {
+		cause = err
+		fault.Remove()
+	}}))
+	go func() {
+		defer timeOut()
+		_ = poll.Await(ctx, func() error { // the write below fails without the hits
+			if fault.Hits() < 3*(retries+2) {
+				return errors.New("the client has retries left")
+			}
+			return nil
+		})
+	}()
+	checkWrite(ctx, t, target, newJobs(10), allStored, "")
+	checkError(t, cause, "does not confirm records")
+	if got := c.CountRecords(testTopic); got != 10 {
+		t.Errorf("the topic has %d records, want 10", got)
+	}
+}
+
+func TestOrderedWriteEndsWithItsRunner(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t)
+	hasArrived := silence(c, kmsg.Produce)
+	ctx, cancel := context.WithCancel(sink.WithControl(t.Context(), &sink.Control{KeepsOrder: true, Interrupted: hasArrived, ReportOutage: func(error) {}}))
+	go func() { <-hasArrived; cancel() }()
+	checkWrite(ctx, t, openTarget(t, newDefinition(c.URL())), newJobs(5), "UUUUU", "did not answer in time")
+}
+
+func TestHangUpAfterALargeRequestIsARefusalOfItsSize(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
+	t.Parallel()
+	c := kafkatest.New(t, kfake.SeedTopics(1, testTopic))
+	c.ControlKey(kmsg.Produce.Int16(), func(kmsg.Request) (kmsg.Response, error, bool) {
+		c.KeepControl()
+		return nil, errors.New("too large"), true
+	})
+	ctx := sink.WithControl(t.Context(), &sink.Control{KeepsOrder: true, ReportOutage: func(error) {}})
+	for _, o := range openTarget(t, newDefinition(c.URL())).Write(ctx, newJobs(2)) {
+		if checkError(t, o.Err, "socket.request.max.bytes"); !o.IsTooLarge || o.Verdict != sink.Unavailable {
+			t.Errorf("the outcome is %+v", o)
+		}
+	}
+}
+
 // After an ordinary close, the system would deliver the rest of the request, and the server would read a regular end.
 func TestClosedConnectionDiscardsUnsentData(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	defer listener.Close()
-	client, err := dialer{timeout: time.Minute}.dial(t.Context(), "tcp", listener.Addr().String())
+	client, err := (&lines{loadTLS: new(definition).loadTLS, step: time.Minute}).dial(t.Context(), "tcp", listener.Addr().String())
 	must(t, err)
 	server, err := listener.Accept()
 	must(t, err)

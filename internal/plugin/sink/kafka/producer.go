@@ -2,9 +2,7 @@ package kafka
 
 import (
 	"context"
-	"crypto/tls"
 	"math/rand/v2"
-	"net"
 	"slices"
 	"sync"
 	"time"
@@ -13,6 +11,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/backoff"
 	"github.com/mqadmin/mqadmin/internal/plugin/sink"
+	"github.com/mqadmin/mqadmin/internal/plugin/worker"
 )
 
 const (
@@ -26,6 +25,9 @@ const (
 	// shortestStep and longestStep are the range that the client allows for the time limit of a request.
 	shortestStep = 100 * time.Millisecond
 	longestStep  = 15 * time.Minute
+
+	// requestOverhead is the room for the header of a request and the name of its topic.
+	requestOverhead = 1 << 10
 )
 
 // producer is a Kafka client. It serves one write at a time, because the client fails all records of a partition together.
@@ -33,28 +35,36 @@ type producer struct {
 	*definition
 	client  *kgo.Client
 	watcher *watcher
+	lines   *lines
+	// keepsOrder: the client never gives up a record that Kafka may have stored; see awaitCertainty.
+	keepsOrder bool
+	// topicID is zero before Kafka 2.8.
+	topicID [16]byte
 	// close may be called several times. It fails the records that the client still has.
 	close func()
 }
 
-// newProducer does not connect. It reads the certificates again, so that a sink finds renewed ones after an outage.
-func newProducer(d *definition) (*producer, error) {
-	secure, err := d.loadTLS()
+// newProducer does not connect.
+func newProducer(d *definition, keepsOrder bool) (*producer, error) {
+	_, err := d.loadTLS()
 	if err != nil {
 		return nil, err
 	}
 	// A step gets only a part of the timeout, and the order of the seeds varies, so that a server that hangs does not hide the others.
 	step, seeds := min(max(d.Timeout/4, shortestStep), longestStep), slices.Clone(d.seeds)
 	rand.Shuffle(len(seeds), func(i, k int) { seeds[i], seeds[k] = seeds[k], seeds[i] })
-	p := &producer{definition: d, watcher: &watcher{}}
+	p := &producer{definition: d, watcher: &watcher{}, lines: &lines{loadTLS: d.loadTLS, step: step}, keepsOrder: keepsOrder}
 	options := []kgo.Opt{
-		kgo.SeedBrokers(seeds...), kgo.ClientID("mqadmin"), kgo.DisableClientMetrics(), kgo.WithHooks(p.watcher),
-		kgo.Dialer(dialer{secure, step}.dial), kgo.RequestTimeoutOverhead(step), kgo.ProduceRequestTimeout(2 * step),
+		kgo.SeedBrokers(seeds...), kgo.ClientID("mqadmin"), kgo.DisableClientMetrics(), kgo.WithHooks(p.watcher, p.lines),
+		kgo.Dialer(p.lines.dial), kgo.RequestTimeoutOverhead(step), kgo.ProduceRequestTimeout(2 * step),
 		kgo.RequestRetries(retries), kgo.RecordRetries(retries), kgo.MetadataMinAge(metadataPause),
 		kgo.RetryBackoffFn(func(failures int) time.Duration { return backoff.After(failures, firstPause, longestPause) }),
 		kgo.RequiredAcks(kgo.AllISRAcks()), kgo.ProducerBatchMaxBytes(int32(d.MaxRecordBytes)),
-		kgo.ManualFlushing(), kgo.ProducerLinger(0),
-		kgo.AllowIdempotentProduceCancellation(), // otherwise the client retries a record that it has sent for ever
+		kgo.BrokerMaxWriteBytes(int32(d.MaxRecordBytes + requestOverhead)), kgo.ProducerBatchCompression(d.codec),
+		kgo.ManualFlushing(), kgo.ProducerLinger(0), kgo.MaxBufferedRecords(worker.MaxWindow),
+	}
+	if !keepsOrder {
+		options = append(options, kgo.AllowIdempotentProduceCancellation())
 	}
 	if d.login != nil {
 		options = append(options, kgo.SASL(d.login))
@@ -71,11 +81,12 @@ func newProducer(d *definition) (*producer, error) {
 func (p *producer) deliverBatch(ctx context.Context, batch []delivery) error {
 	var refused []delivery
 	var outage error
-	for i, err := range p.produceRecords(ctx, batch) {
+	errs, isTooLarge := p.produceRecords(ctx, batch)
+	for i, err := range errs {
 		switch d := batch[i]; {
 		case err == nil:
 			d.outcome.Verdict = sink.Stored
-		case !isAboutRecord(err):
+		case !p.isAboutRecord(err):
 			outage = chooseCause(outage, err)
 		case len(batch) == 1:
 			*d.outcome = judgeRefusal(err)
@@ -83,7 +94,10 @@ func (p *producer) deliverBatch(ctx context.Context, batch []delivery) error {
 			refused = append(refused, d)
 		}
 	}
-	if outage != nil {
+	switch {
+	case outage != nil && isTooLarge:
+		return errTooLarge
+	case outage != nil:
 		return p.explainOutage(ctx, outage)
 	}
 	for half := range slices.Chunk(refused, max((len(refused)+1)/2, 1)) {
@@ -92,54 +106,4 @@ func (p *producer) deliverBatch(ctx context.Context, batch []delivery) error {
 		}
 	}
 	return nil
-}
-
-// produceRecords returns the error of each record, which is nil if all in-sync replicas have it. It does not use ProduceSync, whose
-// results have another order than the records, and which ignores ctx while a connection is being set up.
-func (p *producer) produceRecords(ctx context.Context, batch []delivery) []error {
-	p.watcher.reset()
-	errs := make([]error, len(batch))
-	var pending sync.WaitGroup
-	pending.Add(len(batch))
-	for i, d := range batch {
-		p.client.Produce(ctx, d.record, func(_ *kgo.Record, err error) {
-			errs[i] = err
-			pending.Done()
-		})
-	}
-	if err := p.client.Flush(ctx); err != nil {
-		p.close()
-	}
-	pending.Wait()
-	return errs
-}
-
-type dialer struct {
-	// secure is nil without TLS.
-	secure  *tls.Config
-	timeout time.Duration
-}
-
-func (d dialer) dial(ctx context.Context, network, address string) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, d.timeout)
-	defer cancel()
-	conn, err := new(net.Dialer).DialContext(ctx, network, address)
-	if err != nil {
-		return nil, err
-	}
-	if tcp, ok := conn.(*net.TCPConn); ok {
-		// The system would go on sending an abandoned request after Close. Its records could then arrive after newer ones.
-		_ = tcp.SetLinger(0) // it fails only for a connection that has ended
-	}
-	if d.secure == nil {
-		return conn, nil
-	}
-	config := d.secure.Clone()
-	config.ServerName, _, _ = net.SplitHostPort(address) // DialContext has accepted the address
-	secured := tls.Client(conn, config)
-	if err := secured.HandshakeContext(ctx); err != nil {
-		conn.Close()
-		return nil, err
-	}
-	return secured, nil
 }

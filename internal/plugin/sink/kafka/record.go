@@ -2,8 +2,10 @@ package kafka
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -25,12 +27,15 @@ const (
 
 // encodeJob returns the record for a job. The record shares the job's payload.
 func (d *definition) encodeJob(job *sink.Job) (*kgo.Record, error) {
-	r := &kgo.Record{Topic: d.KafkaTopic, Value: job.Payload, Timestamp: job.ReceivedAt, Headers: listHeaders(job)}
+	r := &kgo.Record{Topic: d.KafkaTopic, Value: job.Payload, Headers: listHeaders(job)}
+	if d.Timestamp == receivedTime { // otherwise the client sets the present time, so that Kafka does not take a backlog for expired
+		r.Timestamp = job.ReceivedAt
+	}
 	switch d.Key {
 	case topicKey:
-		r.Key = []byte(job.Topic)
+		r.Key = r.Headers[topicHeader].Value
 	case clientIDKey:
-		r.Key = []byte(job.ClientID)
+		r.Key = r.Headers[clientIDHeader].Value
 	}
 	if d.Body == jsonFormat {
 		var err error
@@ -52,12 +57,21 @@ func (d *definition) encodeJob(job *sink.Job) (*kgo.Record, error) {
 	return r, nil
 }
 
+// The positions of the headers that can be the key too.
+const topicHeader, clientIDHeader = 1, 2
+
 func listHeaders(job *sink.Job) []kgo.RecordHeader {
+	buffer := make([]byte, 0, len(job.ID)+len(job.Topic)+len(job.ClientID)+1+len(time.RFC3339Nano)) // one allocation for all values
+	store := func(text string) []byte {
+		buffer = append(buffer, text...)
+		return slices.Clip(buffer[len(buffer)-len(text):])
+	}
 	headers := []kgo.RecordHeader{
-		{Key: ownPrefix + "id", Value: []byte(job.ID)},
-		{Key: ownPrefix + "topic", Value: []byte(job.Topic)},
-		{Key: ownPrefix + "client-id", Value: []byte(job.ClientID)},
-		{Key: ownPrefix + "qos", Value: []byte(strconv.Itoa(int(job.QoS)))},
+		{Key: ownPrefix + "id", Value: store(job.ID)},
+		{Key: ownPrefix + "topic", Value: store(job.Topic)},
+		{Key: ownPrefix + "client-id", Value: store(job.ClientID)},
+		{Key: ownPrefix + "qos", Value: store(strconv.Itoa(int(job.QoS)))},
+		{Key: ownPrefix + "received-at", Value: store(job.ReceivedAt.UTC().Format(time.RFC3339Nano))},
 	}
 	for _, p := range job.Properties.User {
 		name := p.Name

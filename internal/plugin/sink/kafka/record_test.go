@@ -24,7 +24,7 @@ import (
 func TestSystemKcatReadsTheRecord(t *testing.T) {
 	kafkatest.RequireKcat(t)
 	job := sink.Job{ID: "01", Topic: "plant/ä", Payload: []byte("21.5"), QoS: 2, ClientID: "sensor", ReceivedAt: time.UnixMicro(1_800_000_000_250_999)}
-	headers := []string{"mqtt-id", "01", "mqtt-topic", "plant/ä", "mqtt-client-id", "sensor", "mqtt-qos", "2"}
+	headers := []string{"mqtt-id", "01", "mqtt-topic", "plant/ä", "mqtt-client-id", "sensor", "mqtt-qos", "2", "mqtt-received-at", "2027-01-15T08:00:00.250999Z"}
 	for name, change := range map[string]func(*groupinfo.Sink, *sink.Job, *kafkatest.Record){
 		"defaults":                     func(*groupinfo.Sink, *sink.Job, *kafkatest.Record) {},
 		"key=clientid":                 func(d *groupinfo.Sink, _ *sink.Job, r *kafkatest.Record) { d.Key, r.Key = clientIDKey, new("sensor") },
@@ -43,6 +43,7 @@ func TestSystemKcatReadsTheRecord(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := kafkatest.New(t, kfake.SeedTopics(1, testTopic))
 			d, j := newDefinition(c.URL()), job
+			d.Timestamp = receivedTime
 			want := kafkatest.Record{Key: new("plant/ä"), Payload: new("21.5"), Timestamp: 1_800_000_000_250, Headers: headers}
 			change(&d, &j, &want)
 			checkWrite(t.Context(), t, openTarget(t, d), []sink.Job{j}, "S", "")
@@ -115,10 +116,11 @@ func TestVerdictOfEachAnswer(t *testing.T) {
 		code          *kerr.Error
 		verdict, text string
 	}{
-		{kerr.RecordListTooLarge, "R", "RECORD_LIST_TOO_LARGE"},
-		{kerr.InvalidRecord, "R", "the key that a compacted topic needs"},
-		{kerr.InvalidTimestamp, "R", "limits for timestamps"},
-		{kerr.CorruptMessage, "F", "damaged in transit"},
+		{kerr.RecordListTooLarge, "R", "segment.bytes"},
+		{kerr.InvalidRecord, "R", "rules for records"},
+		{kerr.InvalidTimestamp, "U", "the clock of this node"},
+		{kerr.CorruptMessage, "U", "damaged in transit"},
+		{kerr.UnsupportedForMessageFormat, "U", "may not support snappy, so give the sink compression=none"},
 		{kerr.TopicAuthorizationFailed, "U", "no permission to write"},
 		{kerr.UnknownServerError, "U", "answered UNKNOWN_SERVER_ERROR"},
 	} {
@@ -129,6 +131,45 @@ func TestVerdictOfEachAnswer(t *testing.T) {
 		fault.Remove()
 		checkWrite(t.Context(), t, target, newJobs(5), "SSSSS", "")
 	}
+}
+
+func TestRehearsalTriesTheCompressionAndTheKey(t *testing.T) {
+	t.Parallel()
+	c := kafkatest.New(t)
+	must(t, c.CreateTopic(testTopic, 1, map[string]string{"cleanup.policy": "compact"}))
+	isCompressed := func(r kmsg.Request) bool {
+		var batch kmsg.RecordBatch
+		return batch.ReadFrom(r.(*kmsg.ProduceRequest).Topics[0].Partitions[0].Records) != nil || batch.Attributes != 0
+	}
+	c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, When: isCompressed, Err: kerr.UnsupportedForMessageFormat, Count: -1})
+	rehearse := func(compression, key string) error {
+		d := newDefinition(c.URL())
+		d.Compression, d.Key = compression, key
+		_, err := openTarget(t, d).(sink.Rehearser).Rehearse(t.Context())
+		return err
+	}
+	for _, codec := range []string{"", "gzip", "lz4", "zstd"} {
+		checkError(t, rehearse(codec, topicKey), "compression=none")
+	}
+	checkError(t, rehearse("none", noKey), "a compacted topic needs a key")
+	if must(t, rehearse("none", topicKey)); c.CountRecords(testTopic) != 0 {
+		t.Error("the test has stored a record")
+	}
+}
+
+func TestRecordHasTheTimeOfSending(t *testing.T) {
+	t.Parallel()
+	c, jobs := startCluster(t), newJobs(1)
+	jobs[0].ReceivedAt = time.Now().AddDate(0, -1, 0)
+	isOld := func(r kmsg.Request) bool {
+		var batch kmsg.RecordBatch
+		return batch.ReadFrom(r.(*kmsg.ProduceRequest).Topics[0].Partitions[0].Records) != nil || batch.FirstTimestamp == jobs[0].ReceivedAt.UnixMilli()
+	}
+	c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, When: isOld, Err: kerr.InvalidTimestamp, Count: -1})
+	d := newDefinition(c.URL())
+	checkWrite(t.Context(), t, openTarget(t, d), jobs, "S", "")
+	d.Timestamp = receivedTime
+	checkWrite(t.Context(), t, openTarget(t, d), jobs, "U", "timestamp=sent")
 }
 
 func TestLimitOfARecordIsASetting(t *testing.T) {

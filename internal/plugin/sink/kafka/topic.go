@@ -37,13 +37,12 @@ func (p *producer) findTopic(ctx context.Context) (*kmsg.MetadataResponseTopic, 
 }
 
 // testTopic checks all that a write needs, without producing a record.
-func (p *producer) testTopic(ctx context.Context) (string, error) {
+func (p *producer) testTopic(ctx context.Context, last topicTest) (string, error) {
 	topic, err := p.findTopic(ctx)
 	if err != nil {
 		return "", err
 	}
-	reportsPermissions := topic.AuthorizedOperations > 0 // Kafka does so from version 2.3 on
-	if reportsPermissions && topic.AuthorizedOperations&(1<<kmsg.ACLOperationWrite) == 0 {
+	if reportsPermissions(topic) && topic.AuthorizedOperations&(1<<kmsg.ACLOperationWrite) == 0 {
 		return "", p.explainOutage(ctx, kerr.TopicAuthorizationFailed)
 	}
 	if err := p.testLeaders(ctx, topic); err != nil {
@@ -52,11 +51,23 @@ func (p *producer) testTopic(ctx context.Context) (string, error) {
 	if _, _, err := p.client.ProducerID(ctx); err != nil {
 		return "", p.explainOutage(ctx, err)
 	}
-	text := fmt.Sprintf("The Kafka topic %q has %s, whose leaders answer.", p.KafkaTopic, plural.Count(len(topic.Partitions), "partition"))
-	if !reportsPermissions {
-		return text + " Only a message can show whether the sink may write to it.", nil
+	verified, err := last(p, ctx, topic)
+	if err != nil {
+		return "", err
 	}
-	return text + " The sink may write to it.", nil
+	return fmt.Sprintf("The Kafka topic %q has %s, whose leaders answer. %s", p.KafkaTopic, plural.Count(len(topic.Partitions), "partition"), verified), nil
+}
+
+// reportsPermissions is true from Kafka 2.3 on.
+func reportsPermissions(topic *kmsg.MetadataResponseTopic) bool {
+	return topic.AuthorizedOperations > 0
+}
+
+func (*producer) testPermission(_ context.Context, topic *kmsg.MetadataResponseTopic) (string, error) {
+	if !reportsPermissions(topic) {
+		return "Only a message can show whether the sink may write to it.", nil
+	}
+	return "The sink may write to it.", nil
 }
 
 // testLeaders connects to the addresses that the servers announce, which often differ from those in the URL.
