@@ -121,7 +121,7 @@ func TestSinkFormHasTheSettingsOfItsType(t *testing.T) {
 	for kind, want := range map[string]string{
 		sinkspec.Postgres: "url table sql ca_file timeout batch parallel skip",
 		sinkspec.HTTP:     "url secret headers body ca_file timeout parallel skip",
-		sinkspec.Kafka:    "url kafka_topic key max_record_bytes body ca_file client_cert_file client_key_file timeout batch parallel skip",
+		sinkspec.Kafka:    "url kafka_topic key max_record_bytes compression timestamp body ca_file client_cert_file client_key_file timeout batch parallel skip",
 	} {
 		var keys []string
 		for _, input := range (sinkForm{Type: kind}).Inputs() {

@@ -115,6 +115,10 @@ func FindGroupRemedy(f *pb.GroupFinding) string {
 		return remedy.JobDone
 	case groupstats.KindSinkUnavailable, groupstats.KindFailing:
 		return remedy.SinkOutage
+	case groupstats.KindSinkSlow:
+		return remedy.SlowSink
+	case groupstats.KindSinkUnordered:
+		return remedy.SinkOrder
 	case groupstats.KindHistoryShort:
 		return remedy.ShortHistory
 	case groupstats.KindRetired:

@@ -153,6 +153,8 @@ const (
 	GroupRetired         Kind = "group.retired"
 	GroupPaused          Kind = "group.paused"
 	GroupSinkUnavailable Kind = "group.sink_unavailable"
+	GroupSinkSlow        Kind = "group.sink_slow"
+	GroupSinkUnordered   Kind = "group.sink_unordered"
 	GroupFailing         Kind = "group.failing"
 	GroupHeld            Kind = "group.held"
 	GroupWaitsForNode    Kind = "group.waits_for_node"

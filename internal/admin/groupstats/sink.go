@@ -13,8 +13,15 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
 
-// KindSinkUnavailable is the kind of the finding that the target of a sink takes no jobs from at least one node.
-const KindSinkUnavailable = "sink_unavailable"
+// The kinds of findings about sinks.
+const (
+	// KindSinkUnavailable: the target takes no jobs from at least one node.
+	KindSinkUnavailable = "sink_unavailable"
+	// KindSinkSlow: jobs wait because of a quota, a limit or a slow line.
+	KindSinkSlow = "sink_slow"
+	// KindSinkUnordered: the sink has the policy prefer_local, and so does not keep the order of a topic.
+	KindSinkUnordered = "sink_unordered"
+)
 
 // States of a sink in the whole cluster, which no runner reports itself.
 const (
@@ -32,7 +39,7 @@ func (m *Monitor) describeSink(out *pb.Group, d *groupinfo.Declaration, now time
 	out.SinkType = d.Sink.Type
 	out.SinkRunners = []*pb.SinkRunner{{
 		Node: m.cfg.Node, State: string(r.State), StateSeconds: secondsSince(r.Since, now), Error: r.Error, ErrorSeconds: secondsSince(r.ErrorAt, now),
-		FailingSeconds: secondsSince(r.FailingSince, now),
+		FailingSeconds: secondsSince(r.FailingSince, now), Slowdown: r.Slowdown,
 	}}
 	if !r.SuccessAt.IsZero() {
 		out.SinkRunners[0].SuccessSeconds = new(secondsSince(r.SuccessAt, now))
@@ -45,10 +52,10 @@ func listRunners(g *pb.Group, state groupinfo.SinkState) []*pb.SinkRunner {
 	return slices.DeleteFunc(slices.Clone(g.GetSinkRunners()), func(r *pb.SinkRunner) bool { return r.GetState() != string(state) })
 }
 
-// SummarizeSink returns the state of a sink in the whole cluster, and the cause of its outage or else its last error.
+// SummarizeSink returns the state of a sink in the whole cluster, and the cause of its outage or slowdown, or else its last error.
 func SummarizeSink(g *pb.Group) (state, lastError string) {
 	down, isRunning := listRunners(g, groupinfo.SinkUnavailable), len(listRunners(g, groupinfo.SinkRunning)) > 0
-	lastError = cmp.Or(findLastFailed(down).GetError(), describePastError(findLastFailed(g.GetSinkRunners())))
+	lastError = cmp.Or(findLastFailed(down).GetError(), findSlowed(g).GetSlowdown(), describePastError(findLastFailed(g.GetSinkRunners())))
 	switch full := judgeDeadLetterLimit(g); {
 	case g.GetSettings().GetPaused():
 		return string(groupinfo.SinkPaused), lastError
@@ -129,6 +136,48 @@ func judgeSink(g *pb.Group) *pb.GroupFinding {
 	}, newStep(remedy.TestSink, g), newStep(remedy.SetSink, g, "url", ""))
 }
 
+// findSlowed returns a runner that reports a slowdown, or nil if none does or no job is left.
+func findSlowed(g *pb.Group) *pb.SinkRunner {
+	for _, r := range listRunners(g, groupinfo.SinkRunning) {
+		if r.GetSlowdown() != "" && g.GetWaiting()+g.GetInFlight() > 0 {
+			return r
+		}
+	}
+	return nil
+}
+
+// judgeSinkSpeed finds a problem unless the sink is catching up.
+func judgeSinkSpeed(g *pb.Group) *pb.GroupFinding {
+	r := findSlowed(g)
+	if r == nil {
+		return nil
+	}
+	return &pb.GroupFinding{
+		Kind: KindSinkSlow, IsProblem: g.EmptyInSeconds == nil && g.GetOldestSeconds() >= burstSeconds,
+		Text: fmt.Sprintf("The sink is behind by %s. On %s, %s.", plural.Count(g.GetWaiting()+g.GetInFlight(), "job"), r.GetNode(), r.GetSlowdown()),
+		Help: "The jobs wait and use up no attempts. Give the sink a higher limit or a faster line, or send it fewer messages.",
+	}
+}
+
+// judgeSinkOrder leaves out the policy random, with which an operator can say that the order does not matter.
+func judgeSinkOrder(g *pb.Group) *pb.GroupFinding {
+	if !isSink(g) || g.GetSettings().GetPolicy() != "prefer_local" {
+		return nil
+	}
+	return recommend(&pb.GroupFinding{
+		Kind: KindSinkUnordered, Text: "The sink may deliver the messages of a topic out of order, so its target can end with an old value.",
+		Help: "The policy by_topic keeps the order. If the order does not matter, the policy random ends this note.",
+	}, newStep(remedy.SetSink, g, "policy", "by_topic"))
+}
+
+// adviseOnSinkRate replaces the advice to add workers.
+func adviseOnSinkRate(g *pb.Group) string {
+	if g.GetSettings().GetPolicy() == "by_topic" {
+		return sinkAdvice + " Each topic has one write at a time, so a few busy topics may need policy=random, which keeps no order."
+	}
+	return sinkAdvice
+}
+
 // judgeSinkMembers is judgeMembers for a sink. During an outage the members leave the group on purpose.
 func judgeSinkMembers(g *pb.Group) *pb.GroupFinding {
 	state, lastError := SummarizeSink(g)
@@ -146,5 +195,4 @@ func judgeSinkMembers(g *pb.Group) *pb.GroupFinding {
 	return f
 }
 
-// sinkAdvice replaces the advice to add workers.
 const sinkAdvice = "If the target can take more, raise parallel or batch."

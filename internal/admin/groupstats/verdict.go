@@ -99,7 +99,7 @@ func judgeGroup(g *pb.Group, isPartial bool) []*pb.GroupFinding {
 			findings = append(findings, judgeStalled(g, m))
 		}
 	}
-	findings = append(findings, judgePublishing(g), judgeLookAhead(g))
+	findings = append(findings, judgePublishing(g), judgeLookAhead(g), judgeSinkSpeed(g))
 	for _, f := range []*pb.GroupFinding{judgeQoS0(g), judgeUnconfirmed(g)} {
 		if f.GetIsProblem() {
 			findings = append(findings, f)
@@ -108,16 +108,16 @@ func judgeGroup(g *pb.Group, isPartial bool) []*pb.GroupFinding {
 		}
 	}
 	findings = append(append(findings, judgeTrend(g), judgeRetries(g)), remarks...)
-	findings = append(findings, judgeDeadLetters(g))
+	findings = append(findings, judgeDeadLetters(g), judgeSinkOrder(g))
 	return slices.DeleteFunc(findings, func(f *pb.GroupFinding) bool { return f == nil })
 }
 
-// IsNoteworthy reports whether a finding is about work that may be undone, so that doctor mentions it even if it is not a problem.
+// IsNoteworthy reports whether a finding is about work that may be undone, late or out of order, so that doctor mentions it even if it is not a problem.
 func IsNoteworthy(g *pb.Group, f *pb.GroupFinding) bool {
 	if f.GetKind() == KindUnconfirmed { // the count never falls, but an operator can deal with the dead letters
 		return g.GetDeadLetters() > 0 || !groupspec.BuriesUnconfirmed(g.GetSettings())
 	}
-	return f.GetKind() == KindDeadLetters || f.GetKind() == KindFailing
+	return slices.Contains([]string{KindDeadLetters, KindFailing, KindSinkSlow, KindSinkUnordered}, f.GetKind())
 }
 
 func judgePause(g *pb.Group) *pb.GroupFinding {
@@ -207,7 +207,7 @@ func adviseWorkers(g *pb.Group) string {
 		return ""
 	}
 	if isSink(g) {
-		return sinkAdvice
+		return adviseOnSinkRate(g)
 	}
 	const tolerance = 0.2 // of a worker, because the rates are not exact
 	missing := math.Ceil((g.GetInRate()-g.GetOutRate())/(g.GetOutRate()/float64(working)) - tolerance)

@@ -115,7 +115,11 @@ func (a *applier) parseSink(e manifest.Sink, former *groupinfo.Declaration) (d g
 	if err := cmp.Or(targetErr, groupErr); err != nil {
 		return d, err
 	}
-	if d, err = sinkspec.Apply(sinkspec.NewDeclaration(keyOf(e.Group)), target, group); err != nil || d.Sink == former.Sink && d.Key == former.Key {
+	defaults := sinkspec.NewDeclaration(keyOf(e.Group))
+	if former.IsSink() { // the policy decides the order and the rate, so it changes only if the file names it
+		defaults.Policy = former.Policy
+	}
+	if d, err = sinkspec.Apply(defaults, target, group); err != nil || d.Sink == former.Sink && d.Key == former.Key {
 		return d, err
 	}
 	if former.Key != d.Key {

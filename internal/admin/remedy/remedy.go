@@ -44,6 +44,8 @@ const (
 	DeadLetters      = "docs/guides/work-queues.md#dead-letters"
 	JobDone          = "docs/guides/workers.md#rules-for-mqtt-workers"
 	ShortHistory     = "docs/guides/work-queues.md#how-far-a-history-reaches-back"
+	SinkOrder        = "docs/guides/sinks.md#order"
+	SlowSink         = "docs/guides/sinks.md#slow-lines-and-limits"
 	SinkOutage       = "docs/guides/sinks.md#outages"
 	Probes           = "docs/guides/operate.md#test-messages-and-clocks"
 	Settings         = "docs/guides/scripting.md#apply-a-changed-configuration-file"

@@ -35,6 +35,7 @@ const defaultMaxRecordBytes = 1_000_012
 type Text struct {
 	Type, URL, Table, SQL, Secret, Headers, Body, CAFile, Timeout, Batch, Parallel, Skip string
 	KafkaTopic, Key, MaxRecordBytes, ClientCertFile, ClientKeyFile                       string
+	Compression, Timestamp                                                               string
 }
 
 // Field describes one setting of a Text.
@@ -59,11 +60,13 @@ func (t *Text) Fields() []Field {
 		plain("kafka_topic", "kafka: topic of the records; the default is the name of the sink", &t.KafkaTopic),
 		plain("key", "kafka: key of the records; the default is topic", &t.Key, "topic", "clientid", "none"),
 		plain("max_record_bytes", "kafka: largest size of a record, such as 5MB; the default is 1000012", &t.MaxRecordBytes),
+		plain("compression", "kafka: compression of the records; the default is snappy", &t.Compression, "none", "gzip", "snappy", "lz4", "zstd"),
+		plain("timestamp", "kafka: time of the records; the default is sent", &t.Timestamp, "sent", "received"),
 		plain("body", "http, kafka: format of the requests or values", &t.Body, "payload", "json"),
 		plain("ca_file", "path, on each node, of the certificate authorities of the target", &t.CAFile),
 		plain("client_cert_file", "kafka: path, on each node, of the client certificate", &t.ClientCertFile),
 		plain("client_key_file", "kafka: path, on each node, of the key of the client certificate", &t.ClientKeyFile),
-		plain("timeout", "time limit of one write; the default is 30s", &t.Timeout),
+		plain("timeout", "time that a write may take without progress; the default is 30s", &t.Timeout),
 		plain("batch", "postgres, kafka: most jobs in one write; the default is 500", &t.Batch),
 		plain("parallel", "concurrent writes on each node; the default is 1, or 16 for http", &t.Parallel),
 		plain("skip", "topic filters to leave out, separated by commas", &t.Skip),
@@ -103,6 +106,7 @@ func (t *Text) Parse() (s *pb.SinkSettings, err error) {
 		Type: given(t.Type), Url: given(t.URL), Table: given(t.Table), Sql: given(t.SQL), Secret: given(t.Secret), Headers: given(t.Headers),
 		Body: given(t.Body), CaFile: given(t.CAFile), Batch: count("batch", t.Batch), Parallel: count("parallel", t.Parallel), Skip: given(t.Skip),
 		KafkaTopic: given(t.KafkaTopic), Key: given(t.Key), ClientCertFile: given(t.ClientCertFile), ClientKeyFile: given(t.ClientKeyFile),
+		Compression: given(t.Compression), Timestamp: given(t.Timestamp),
 	}
 	if t.MaxRecordBytes != "" {
 		size, ok := config.ParseSize(t.MaxRecordBytes)
@@ -129,6 +133,7 @@ func Format(s *pb.SinkSettings) *Text {
 		CAFile: s.GetCaFile(), Timeout: s.GetTimeout().AsDuration().String(), Skip: s.GetSkip(),
 		Batch: strconv.FormatInt(s.GetBatch(), 10), Parallel: strconv.FormatInt(s.GetParallel(), 10),
 		KafkaTopic: s.GetKafkaTopic(), Key: s.GetKey(), ClientCertFile: s.GetClientCertFile(), ClientKeyFile: s.GetClientKeyFile(),
+		Compression: s.GetCompression(), Timestamp: s.GetTimestamp(),
 	}
 	if size := s.GetMaxRecordBytes(); size != 0 {
 		t.MaxRecordBytes = strconv.FormatInt(size, 10)
@@ -146,6 +151,7 @@ func Reveal(s groupinfo.Sink) *pb.SinkSettings {
 	if s.Type == Kafka {
 		settings.KafkaTopic, settings.Key, settings.MaxRecordBytes = &s.KafkaTopic, &s.Key, new(int64(s.MaxRecordBytes))
 		settings.ClientCertFile, settings.ClientKeyFile = &s.ClientCertFile, &s.ClientKeyFile
+		settings.Compression, settings.Timestamp = &s.Compression, &s.Timestamp
 	}
 	return settings
 }
@@ -173,11 +179,11 @@ func hasScheme(address string) bool {
 	return found && !strings.ContainsAny(scheme, " =")
 }
 
-// NewDeclaration returns the default settings of a sink's group. Failed jobs wait before their next attempt, and a job stays on its
-// node if possible, because each node has a member.
+// NewDeclaration returns the default settings of a sink's group. Failed jobs wait before their next attempt, and each topic keeps its
+// order, so that the target ends with the latest value.
 func NewDeclaration(k groupinfo.Key) groupinfo.Declaration {
 	d := groupinfo.NewDeclaration(k)
-	d.RetryDelay, d.Policy = time.Second, "prefer_local"
+	d.RetryDelay, d.Policy = time.Second, "by_topic"
 	return d
 }
 
@@ -240,6 +246,8 @@ func mergeChanges(s groupinfo.Sink, changes *pb.SinkSettings) groupinfo.Sink {
 	replaceText(&s.Key, changes.Key)
 	replaceText(&s.ClientCertFile, changes.ClientCertFile)
 	replaceText(&s.ClientKeyFile, changes.ClientKeyFile)
+	replaceText(&s.Compression, changes.Compression)
+	replaceText(&s.Timestamp, changes.Timestamp)
 	replaceNumber(&s.Batch, changes.Batch)
 	replaceNumber(&s.Parallel, changes.Parallel)
 	replaceNumber(&s.MaxRecordBytes, changes.MaxRecordBytes)
@@ -291,6 +299,8 @@ func validate(s groupinfo.Sink) error {
 		{isKafka || s.MaxRecordBytes == 0, "max_record_bytes", onlyKafka},
 		{isKafka || s.ClientCertFile == "", "client_cert_file", onlyKafka},
 		{isKafka || s.ClientKeyFile == "", "client_key_file", onlyKafka},
+		{isKafka || s.Compression == "", "compression", onlyKafka},
+		{isKafka || s.Timestamp == "", "timestamp", onlyKafka},
 		{s.Skip == "" || isFilterList(s.Skip), "skip", "must be topic filters that are separated by commas, such as tele/+/LWT,tele/+/INFO1"},
 		{s.Timeout > 0 && s.Timeout%time.Millisecond == 0, "timeout", "must be a whole number of milliseconds, and not 0"},
 		{s.Batch >= 1 && s.Batch <= maxWriting, "batch", fmt.Sprintf("must be between 1 and %d", maxWriting)},

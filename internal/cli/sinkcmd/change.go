@@ -22,11 +22,11 @@ func newAdd(f *command.Factory) *cobra.Command {
 		Long: "From now on, the cluster keeps each message that matches the topic until the target has it. The\n" +
 			"command does not connect to the target, so follow it with \"sink test\".\n\n" +
 			"A postgres sink creates its table and stores each message exactly once. With sql, it runs your\n" +
-			"statement instead, with placeholders such as ${id}, ${topic} and ${payload.temperature}. An http\n" +
+			"statement once for each message, with placeholders such as ${topic} and ${payload.value}. An http\n" +
 			"sink posts each message at least once, signed as in Standard Webhooks if it has a secret. A kafka\n" +
 			"sink produces each message at least once. Its URL has the form kafka://HOST:PORT,HOST:PORT, or with\n" +
 			"TLS and a login kafkas://USER:PASSWORD@HOST:PORT?sasl=scram-sha-512.\n\n" +
-			"The other keys are those of \"group add\", except that retry-delay is 1s and policy is prefer_local\n" +
+			"The other keys are those of \"group add\", except that retry-delay is 1s and policy is by_topic\n" +
 			"by default. Without max-messages or max-bytes, only the disk limits the backlog. If a declared group\n" +
 			"has this name and topic and no members, the sink takes over its jobs.",
 		Example: "  mqadmin sink add name=orders topic=orders/# type=http url=https://example.com/in\n" +

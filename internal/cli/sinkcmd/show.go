@@ -27,7 +27,7 @@ func newShow(f *command.Factory) *cobra.Command {
 		Long: "The state is running, starting, paused, unavailable, degraded if the target is unavailable on only some\n" +
 			"nodes, failing if all attempts of the last ten seconds have failed, or stopped if a node has reached\n" +
 			"its limit of dead letters. backlog counts the jobs that the target does not have yet, and out_rate the\n" +
-			"jobs that it stores per second. error is the cause of an outage, or else the last error of any node.",
+			"jobs that it stores per second. error is the cause of an outage or a slowdown, or else the last error.",
 		Example: "  mqadmin sink show\n  mqadmin sink show name=orders --wide",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			resp, err := command.Ask(cmd.Context(), f, pb.NewSinkServiceClient, pb.SinkServiceClient.ShowSinks, &pb.ShowSinksRequest{Name: t.name})

@@ -170,7 +170,9 @@ func (o *operator) inspectGroup() (*pb.Group, error) {
 // listFindings asks the command that reports the row's kind.
 func (o *operator) listFindings() (found []advice, err error) {
 	// The group billing has no sink or shell worker, and a retired group ends with its finding.
-	ofOtherGroups := []finding.Kind{finding.GroupSinkUnavailable, finding.GroupFailing, finding.GroupRetired, finding.GroupHistoryShort}
+	ofOtherGroups := []finding.Kind{
+		finding.GroupSinkUnavailable, finding.GroupSinkSlow, finding.GroupSinkUnordered, finding.GroupFailing, finding.GroupRetired, finding.GroupHistoryShort,
+	}
 	if !o.kind.IsOfGroup() || slices.Contains(ofOtherGroups, o.kind) {
 		return o.askDoctor()
 	}

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/mqadmin/mqadmin/internal/admin/finding"
 	"github.com/mqadmin/mqadmin/internal/cli"
@@ -35,7 +36,41 @@ func listSinkRows() []row {
 			h.find().do("mqadmin sink set name=orders", func() { h.run("mqadmin sink set name=orders url=" + address + "/right") })
 			h.run("mqadmin group wait name=orders --empty")
 		}},
+		{kind: finding.GroupSinkUnordered, way: "order", runReal: func(h *host) {
+			h.addSlowSink("policy=prefer_local")
+			h.find().runCommand()
+		}},
+		{kind: finding.GroupSinkUnordered, way: "no order", runReal: func(h *host) {
+			h.addSlowSink("policy=prefer_local")
+			h.find().do("the policy random", func() { h.run("mqadmin sink set name=orders policy=random") })
+		}},
+		{kind: finding.GroupSinkSlow, runReal: func(h *host) {
+			speedUp := h.addSlowSink("timeout=4s")
+			h.run("mqadmin sink pause name=orders")
+			for range 100 {
+				h.run("mqadmin pub topic=orders message=job --qos 2")
+			}
+			h.run("mqadmin sink resume name=orders")
+			a := h.find()
+			a.expectWords("the line or the target is slow")
+			a.do("a faster line", speedUp)
+			h.run("mqadmin group wait name=orders --empty")
+		}},
 	}
+}
+
+// addSlowSink adds a sink whose web service takes a second for each message until speedUp is called.
+func (h *host) addSlowSink(setting string) (speedUp func()) {
+	isFast := make(chan struct{})
+	service := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+		select {
+		case <-isFast:
+		case <-time.After(time.Second):
+		}
+	}))
+	h.t.Cleanup(service.Close)
+	h.run("mqadmin sink add name=orders topic=orders type=http url=" + service.URL + " " + setting)
+	return func() { close(isFast) }
 }
 
 // addBrokenSink adds a sink with one job. Until repair is called, its web service hangs up unless the path is /right.

@@ -26,7 +26,7 @@ func (c *Cluster) measureKafka(ctx context.Context) error { return c.usePostgres
 
 func (c *Cluster) compareKafka(ctx context.Context, db *pgx.Conn) error {
 	b := sinkBacklog{rows: c.Sizes.Rows / 30, devices: 1000, payloadSize: 1 << 10}
-	var rates, orderedRates, ofPostgres, ofPlain []float64
+	var rates, unorderedRates, ofPostgres, ofPlain []float64
 	for range c.Sizes.Rounds {
 		postgres, err := c.runSink(ctx, db, b)
 		if err != nil {
@@ -36,7 +36,7 @@ func (c *Cluster) compareKafka(ctx context.Context, db *pgx.Conn) error {
 		if err != nil {
 			return err
 		}
-		ordered, err := c.runKafkaSink(ctx, b, "policy=by_topic")
+		unordered, err := c.runKafkaSink(ctx, b, "policy=prefer_local")
 		if err != nil {
 			return err
 		}
@@ -44,8 +44,8 @@ func (c *Cluster) compareKafka(ctx context.Context, db *pgx.Conn) error {
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(c.Log, "  Kafka sink: %.0f records/s, with by_topic %.0f; plain franz-go: %.0f\n", rate, ordered, plain)
-		rates, orderedRates = append(rates, rate), append(orderedRates, ordered)
+		fmt.Fprintf(c.Log, "  Kafka sink: %.0f records/s, without order %.0f; plain franz-go: %.0f\n", rate, unordered, plain)
+		rates, unorderedRates = append(rates, rate), append(unorderedRates, unordered)
 		ofPostgres, ofPlain = append(ofPostgres, rate/postgres.perSecond), append(ofPlain, rate/plain)
 	}
 	median := func(values []float64) float64 {
@@ -53,7 +53,7 @@ func (c *Cluster) compareKafka(ctx context.Context, db *pgx.Conn) error {
 		return middle
 	}
 	c.note("Kafka sink, records of 1 KB per second", fmt.Sprintf("%.0f", median(rates)))
-	c.note("Kafka sink with by_topic and 1,000 topics, records per second", fmt.Sprintf("%.0f", median(orderedRates)))
+	c.note("Kafka sink with prefer_local, records per second", fmt.Sprintf("%.0f", median(unorderedRates)))
 	c.atLeast("Kafka sink, records per second, of the PostgreSQL sink's", median(ofPostgres), 0.5, "%.2f ×")
 	c.note("Kafka sink, records per second, of a plain franz-go program's", fmt.Sprintf("%.2f ×", median(ofPlain)))
 	return nil
@@ -110,6 +110,7 @@ func producePlainly(ctx context.Context, b sinkBacklog) (float64, error) {
 			{Key: "mqtt-topic", Value: topic},
 			{Key: "mqtt-client-id", Value: []byte("sensor")},
 			{Key: "mqtt-qos", Value: []byte("1")},
+			{Key: "mqtt-received-at", Value: time.Now().UTC().AppendFormat(nil, time.RFC3339Nano)},
 		}}
 	}
 	began := time.Now()
