@@ -15,11 +15,13 @@ LINT    := $$($(GO) tool -n -modfile=scripts/tools/lint.mod golangci-lint)
 export CGO_ENABLED := 0
 # The linker would remove the debugging information, so the compiler need not write it.
 export GOFLAGS += -trimpath -tags=grpcnotrace -gcflags=all=-dwarf=false
+# The tests start Apache Kafka from this folder.
+export KAFKA_JARS ?= $(CURDIR)/bin/kafka
 # The time budget of make chaos and make soak.
 MINUTES ?= 20
 
 .DEFAULT_GOAL := help
-.PHONY: help build demo test faults core simulations clusters commands console plugins sinks interop deploy tools test-slow
+.PHONY: help build demo test faults core simulations clusters commands console plugins sinks kafka interop deploy tools test-slow
 .PHONY: bench-count bench-growth
 .PHONY: race lint fmt proto generated released pictures man cross cross-tests fuzz nightly bench latency microbench chaos soak replay shrink sabotage check clean packages image release install
 
@@ -63,6 +65,10 @@ plugins: ## Test logins, Lua and bridges against real servers
 
 sinks: ## Test the sinks against their targets
 	$(TEST_AREA)
+
+sinks test-slow chaos: kafka
+kafka: # Maven keeps the jars, so only the first call needs the network
+	@! command -v mvn >/dev/null || mvn --quiet --file internal/test/kafkatest/testdata/apache.xml dependency:copy-dependencies -DoutputDirectory='$(KAFKA_JARS)'
 
 interop: ## Test conformance, client libraries, workers, migration and the Go packages
 	$(TEST_AREA)
@@ -164,7 +170,7 @@ chaos: ## Restart and kill nodes, cut links and fail disks under load for MINUTE
 	$(GO) test -count=1 -v -parallel 1 -timeout $$(($(MINUTES) + 30))m ./internal/test/chaos -budget $(MINUTES)m -restarts $(or $(RESTARTS),20) \
 		-kills $(or $(KILLS),50) -runs $(or $(RUNS),20) -subscribes $(or $(SUBSCRIBES),$$(($(MINUTES) * 100))) \
 		-steady 15s -backlog 5000000 -cut 1m -lab-runs $(or $(LAB_RUNS),3) -old-bin '$(OLD_BIN)' -refused-bin '$(REFUSED_BIN)' -write
-	$(GO) test -count=1 -v -timeout 30m ./internal/test/chaos -run SinksThroughFaults -full-sinks
+	$(GO) test -count=1 -v -timeout 30m ./internal/test/chaos -run 'SinksThroughFaults|SinksToRealServers' -full-sinks
 	$(GO) test -count=1 -v -timeout 30m ./internal/test/chaos -run KafkaThroughFaults -full-kafka
 	$(GO) test -count=1 -v -timeout 30m ./internal/test/chaos -run Witness -lab-runs 1 -witness .
 	$(GO) test -count=1 -v -timeout 30m -parallel 4 ./internal/test/chaos -run PowerCuts -power-cuts

@@ -29,8 +29,6 @@ const (
 type kafkaRun struct {
 	*sinkRun
 	kafka *kafkatest.Cluster
-	// silent is the number of devices that have stopped sending.
-	silent int
 }
 
 // TestSystemKafkaThroughFaults publishes at QoS 2 while Kafka goes down, its partitions get other leaders, and a node is killed.
@@ -87,8 +85,11 @@ func TestSystemKafkaThroughFaults(t *testing.T) {
 	}
 	r.awaitAcks(ctx, messages)
 	r.stopSending()
-	r.checkRecords(ctx, plainSink)
-	r.checkOrder(r.checkRecords(ctx, orderedSink))
+	plain, ordered := r.checkRecords(ctx, r.kafka, plainSink), r.checkRecords(ctx, r.kafka, orderedSink)
+	r.checkOrder(ordered)
+	if min(len(plain), len(ordered)) <= r.countAcked() {
+		t.Error("the run has caused no repeat")
+	}
 }
 
 func startKafkaRun(t *testing.T) *kafkaRun {
@@ -97,13 +98,13 @@ func startKafkaRun(t *testing.T) *kafkaRun {
 	r.traffic = newRing(ctx, t, chooseSeed(t), 2, clustertest.PairTuning()...).traffic(false)
 	r.awaitCopies(ctx)
 	add := []string{"sink", "add", "topic=" + r.root + "/#", "type=kafka", "url=" + r.kafka.URL()}
-	mustRun(ctx, t, r.nodes[0], append(add, "name="+plainSink)...)
-	mustRun(ctx, t, r.nodes[0], append(add, "name="+orderedSink, "policy=by_topic")...)
+	mustRun(ctx, t, r.nodes[0], append(add, "name="+plainSink, "policy=prefer_local")...)
+	mustRun(ctx, t, r.nodes[0], append(add, "name="+orderedSink)...)
 	return r
 }
 
 // announceFault stops a tenth of the devices, because their later values would hide a wrong last value.
-func (r *kafkaRun) announceFault(fault string) {
+func (r *sinkRun) announceFault(fault string) {
 	r.h.add("FAULT: %s", fault)
 	r.t.Logf("after %d messages: %s", r.countAcked(), fault)
 	for range len(r.pubs) / 10 {
@@ -112,7 +113,7 @@ func (r *kafkaRun) announceFault(fault string) {
 	}
 }
 
-func (r *kafkaRun) awaitAcks(ctx context.Context, count int) {
+func (r *sinkRun) awaitAcks(ctx context.Context, count int) {
 	for r.countAcked() < count {
 		r.awaitMoreAcks(ctx)
 	}
@@ -143,12 +144,17 @@ func (r *kafkaRun) awaitRecords(ctx context.Context) {
 	}
 }
 
+// topicReader is a real or a fake Kafka cluster.
+type topicReader interface {
+	ReadTopic(t testing.TB, topic string) []kafkatest.Record
+}
+
 // checkRecords expects each acknowledged message in a topic under exactly one ID, which no other message has.
-func (r *kafkaRun) checkRecords(ctx context.Context, topic string) []kafkatest.Record {
+func (r *sinkRun) checkRecords(ctx context.Context, kafka topicReader, topic string) []kafkatest.Record {
 	if g := r.awaitEmpty(ctx, topic); g.GetDeadLetters() > 0 {
 		r.t.Errorf("the sink %s has dead letters: %v", topic, g)
 	}
-	records := r.kafka.ReadTopic(r.t, topic)
+	records := kafka.ReadTopic(r.t, topic)
 	payloads, idCounts := map[string]string{}, map[string]int{}
 	for _, record := range records {
 		id := record.FindHeader("mqtt-id")
@@ -161,15 +167,12 @@ func (r *kafkaRun) checkRecords(ctx context.Context, topic string) []kafkatest.R
 		}
 	}
 	r.checkOnce("the IDs in the topic "+topic, idCounts, func(string) bool { return true })
-	repeats := len(records) - len(payloads)
-	if r.t.Logf("the topic %s has %d records that repeat an ID", topic, repeats); repeats == 0 {
-		r.t.Error("the run has caused no repeat")
-	}
+	r.t.Logf("the topic %s has %d records that repeat an ID", topic, len(records)-len(payloads))
 	return records
 }
 
 // checkOrder expects that the values of a key never skip one, also after a repeat has gone back, and that they end with the last one.
-func (r *kafkaRun) checkOrder(records []kafkatest.Record) {
+func (r *sinkRun) checkOrder(records []kafkatest.Record) {
 	values := map[string][]string{}
 	for _, record := range records {
 		values[*record.Key] = append(values[*record.Key], *record.Payload)

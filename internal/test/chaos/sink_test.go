@@ -26,6 +26,8 @@ type sinkRun struct {
 	sinks    []string
 	// crashes has the times at which a node was killed.
 	crashes []time.Time
+	// silent is the number of devices that have stopped sending.
+	silent int
 }
 
 // TestSystemSinksThroughFaults publishes at QoS 1 and 2 while the targets go down, each node restarts, and one is killed.

@@ -1,4 +1,4 @@
-// Package kafkatest runs franz-go's kfake as a Kafka cluster in the test's process, and reads its topics with kcat. That program shares
+// Package kafkatest runs Apache Kafka, or franz-go's kfake in the test's process, and reads their topics with kcat. That program shares
 // no code with franz-go, so a mistake in that library's encoding cannot cancel out.
 package kafkatest
 

@@ -37,10 +37,15 @@ func RequireKcat(t testing.TB) {
 }
 
 // ReadTopic returns all records of a topic. Those of each partition are in their order.
-func (c *Cluster) ReadTopic(t testing.TB, topic string) (records []Record) {
+func (c *Cluster) ReadTopic(t testing.TB, topic string) []Record {
+	t.Helper()
+	return readTopic(t, c.Seeds(), topic)
+}
+
+func readTopic(t testing.TB, seeds, topic string) (records []Record) {
 	t.Helper()
 	var errorOutput bytes.Buffer
-	cmd := exec.CommandContext(t.Context(), "kcat", "-F", "/dev/null", "-b", c.Seeds(), "-C", "-t", topic, "-o", "beginning", "-e", "-q", "-J",
+	cmd := exec.CommandContext(t.Context(), "kcat", "-F", "/dev/null", "-b", seeds, "-C", "-t", topic, "-o", "beginning", "-e", "-q", "-J",
 		"-X", "check.crcs=true", "-X", "fetch.wait.max.ms=10")
 	cmd.Stderr = &errorOutput
 	output, err := cmd.Output()
