@@ -39,7 +39,7 @@ func findGroupProblems(ctx context.Context, conn grpc.ClientConnInterface) (prob
 }
 
 // namedGroups is the number of groups that are named for one kind of problem.
-const namedGroups = 5
+const namedGroups = 20
 
 // sumEqualProblems keeps the first groups with each kind and severity of problem, and replaces the others by one problem that counts them.
 func sumEqualProblems(sorted []Problem) (summed []Problem) {

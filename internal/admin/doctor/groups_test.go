@@ -12,8 +12,8 @@ import (
 
 func TestEqualProblemsOfGroupsAreSummedUp(t *testing.T) {
 	for count, last := range map[int]string{
-		namedGroups + 1: "Group $share/g6/#: No member is connected",
-		10_000:          "9,995 more groups are in a similar state. One of them is $share/g6/#: No member is connected",
+		namedGroups + 1: "Group $share/g21/#: No member is connected",
+		10_000:          "9,980 more groups are in a similar state. One of them is $share/g21/#: No member is connected",
 	} {
 		var problems []Problem
 		for i := count; i > 0; i-- {
