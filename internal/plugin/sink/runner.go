@@ -7,6 +7,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/backoff"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/plugin/worker"
 )
@@ -24,9 +25,10 @@ type runner struct {
 	set        *Set
 	key        groupinfo.Key
 	definition groupinfo.Sink
-	keepsOrder bool // see groupinfo.Declaration.BatchesInOrder
-	status     *status
-	log        *slog.Logger
+	// isByTopic is the policy of the group, and batchesInOrder is groupinfo.Declaration.BatchesInOrder.
+	isByTopic, batchesInOrder bool
+	status                    *status
+	log                       *slog.Logger
 	// cancel ends the runner after its present writes, and abort also interrupts those.
 	cancel, abort context.CancelFunc
 	done          chan struct{}
@@ -41,7 +43,8 @@ type runner struct {
 func startRunner(set *Set, d *groupinfo.Declaration, st *status) *runner {
 	r := &runner{set: set, key: d.Key, definition: d.Sink, status: st, log: set.cfg.Log.With("sink", d.Name), done: make(chan struct{})}
 	r.pacer, r.size = worker.NewPacer(d.Sink.Parallel), newWriteSize(d.Sink.Timeout)
-	if r.keepsOrder = d.BatchesInOrder(); r.keepsOrder {
+	r.isByTopic, r.batchesInOrder = isByTopic(d), d.BatchesInOrder()
+	if r.batchesInOrder {
 		r.pacer.KeepOrder()
 	}
 	writes, abort := context.WithCancel(context.Background())
@@ -54,6 +57,8 @@ func startRunner(set *Set, d *groupinfo.Declaration, st *status) *runner {
 	}()
 	return r
 }
+
+func isByTopic(d *groupinfo.Declaration) bool { return d.Policy == string(dispatch.ByTopic) }
 
 // stop waits for the end of the runner, and interrupts its writes when ctx ends.
 func (r *runner) stop(ctx context.Context) {
@@ -122,7 +127,7 @@ func (r *runner) window() int {
 // joinGroup returns nil if ctx ends first.
 func (r *runner) joinGroup(ctx context.Context) Member {
 	for failures := 1; ; failures++ {
-		member, err := r.set.cfg.Join(ctx, worker.Options{Group: r.key, Name: memberPrefix + r.key.Name, Window: r.window(), KeepsOrder: r.keepsOrder})
+		member, err := r.set.cfg.Join(ctx, worker.Options{Group: r.key, Name: memberPrefix + r.key.Name, Window: r.window(), KeepsOrder: r.batchesInOrder})
 		if err == nil {
 			r.setStateUnlessDown(groupinfo.SinkRunning)
 			return member

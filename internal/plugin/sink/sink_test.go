@@ -63,6 +63,24 @@ func TestNewSettingsNeedAFinalizedCluster(t *testing.T) {
 	}
 }
 
+func TestTargetKeepsTheOrderWithAnyBatch(t *testing.T) {
+	for _, batch := range []int{1, 500} {
+		synctest.Test(t, func(t *testing.T) {
+			g := newGroup(batch, 1)
+			g.declaration.Policy = "by_topic"
+			g.addJobs(3, nil)
+			startNode(t, g, fakeTarget{answer: func(ctx context.Context, _ []Job) Outcome {
+				if !FindControl(ctx).KeepsOrder {
+					t.Errorf("with batch=%d, the target may give up the order", batch)
+				}
+				return Outcome{Verdict: Stored}
+			}})
+			time.Sleep(time.Second)
+			expectEnds(t, g, ends{"completed": 3})
+		})
+	}
+}
+
 func TestVerdictsEndTheirJobs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(1, 1)
