@@ -14,7 +14,7 @@ import (
 
 // foreign has the code spans that look like our commands, flags or settings, but belong to other
 // programs or are quoted output.
-var foreign = []string{"--config-file", "--config-val", "broker serves", "epoll_wait", "on_message", "script hook", "too_complex"}
+var foreign = []string{"--config-file", "--config-val", "broker serves", "epoll_pwait", "epoll_wait", "on_message", "script hook", "too_complex"}
 
 func TestPagesMentionOnlyWhatExists(t *testing.T) {
 	c := newChecker(t)
