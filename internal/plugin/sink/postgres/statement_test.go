@@ -45,12 +45,12 @@ func TestSystemPlaceholders(t *testing.T) {
 		{"jsonb", "${payload.room}", payload, `{"values": [1.5, {"x": "y"}]}`},
 		{"integer", "${payload.1}", "[4, 5]", "5"},
 	} {
-		db.Query(t, "DROP TABLE IF EXISTS t; CREATE TABLE t (v "+c.columnType+")")
+		db.Query(t, "DROP TABLE IF EXISTS t, mqadmin_sink_ids; CREATE TABLE t (v "+c.columnType+")")
 		target := openTarget(t, db, groupinfo.Sink{SQL: "INSERT INTO t VALUES (" + c.expression + ") RETURNING v"})
 		if c.columnType == "blob" { // it refuses the NULL with which Test plans the statement
 			checkTest(t, target, "The statement is valid")
 		}
-		checkWrite(t.Context(), t, target, newOtherJobs(c.payload), "S", "")
+		checkWrite(t.Context(), t, target, newJobs(c.payload), "S", "")
 		checkRows(t, db, "SELECT v FROM t -- "+c.expression, c.want)
 		target.Close()
 	}
