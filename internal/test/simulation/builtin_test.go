@@ -52,7 +52,7 @@ func (q *workQueue) expectAgain(m *worker.Member, first *worker.Job, attempt int
 	q.T.Helper()
 	got, want := q.expectJobs(m, 1)[0], *first
 	want.Attempt = attempt
-	if diff := cmp.Diff(&want, got, cmpopts.EquateComparable(message.Sender{})); diff != "" {
+	if diff := cmp.Diff(&want, got, cmpopts.EquateComparable(message.Sender{}), cmpopts.IgnoreUnexported(worker.Job{})); diff != "" {
 		q.T.Errorf("the job has changed (-want +got):\n%s", diff)
 	}
 	return got
