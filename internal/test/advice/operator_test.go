@@ -160,6 +160,10 @@ func (o *operator) inspectGroup() (*pb.Group, error) {
 	if o.kind == finding.GroupHistory {
 		name = "history"
 	}
+	return o.inspectNamedGroup(name)
+}
+
+func (o *operator) inspectNamedGroup(name string) (*pb.Group, error) {
 	r, resp := o.try("mqadmin group inspect --format api name="+name), &pb.InspectGroupResponse{}
 	if err := protojson.Unmarshal([]byte(r.stdout), resp); err != nil || resp.GetGroup() == nil {
 		return nil, fmt.Errorf("group inspect: %+v", r)
@@ -170,13 +174,15 @@ func (o *operator) inspectGroup() (*pb.Group, error) {
 // listFindings asks the command that reports the row's kind.
 func (o *operator) listFindings() (found []advice, err error) {
 	// The group billing has no sink or shell worker, and a retired group ends with its finding.
-	ofOtherGroups := []finding.Kind{
-		finding.GroupSinkUnavailable, finding.GroupSinkSlow, finding.GroupSinkUnordered, finding.GroupFailing, finding.GroupRetired, finding.GroupHistoryShort,
-	}
+	ofOtherGroups := []finding.Kind{finding.GroupSinkUnavailable, finding.GroupFailing, finding.GroupRetired, finding.GroupHistoryShort}
 	if !o.kind.IsOfGroup() || slices.Contains(ofOtherGroups, o.kind) {
 		return o.askDoctor()
 	}
-	g, err := o.inspectGroup()
+	inspect := o.inspectGroup
+	if o.kind == finding.GroupSinkSlow || o.kind == finding.GroupSinkUnordered { // doctor has them as notes
+		inspect = func() (*pb.Group, error) { return o.inspectNamedGroup("orders") }
+	}
+	g, err := inspect()
 	for _, f := range g.GetVerdict() {
 		found = append(found, advice{o, finding.OfGroup(f.GetKind()), f.GetText(), remedy.JoinAdvice(f), f.GetCommand()})
 	}
