@@ -7,15 +7,11 @@ import (
 	"net"
 	"os"
 	"strings"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/sniff"
 )
 
 // This file finds the likely cause of a connection that has failed before MQTT.
-
-// The first bytes of the protocols that clients send to the wrong port.
-const (
-	firstOfMQTT = 0x10
-	firstOfTLS  = 0x16
-)
 
 // distrustAdvice follows the errors after which the client has probably rejected the listener's certificate.
 const distrustAdvice = "give the client the CA of the certificate, and let it connect to a name or address that the certificate contains"
@@ -34,11 +30,12 @@ func (e *entry) explainHandshake(tc *tls.Conn, err error) error {
 		return fmt.Errorf("TLS handshake: %s: %w", describeCertificate(bad.UnverifiedCertificates[0]), bad.Err)
 	}
 	if record, ok := errors.AsType[tls.RecordHeaderError](err); ok && record.Conn != nil { // Conn is set for the first record
-		if record.RecordHeader[0] == firstOfMQTT {
+		switch sniff.Detect(record.RecordHeader[:]) {
+		case sniff.MQTT:
 			return errPlainMQTT
-		}
-		if strings.HasPrefix(string(record.RecordHeader[:]), "GET ") {
+		case sniff.HTTP:
 			return errPlainHTTP
+		default:
 		}
 	}
 	switch {
@@ -69,13 +66,15 @@ func isAlert(err error, side, text string) bool {
 // checkFirstByte returns an error if a client of a plain ws or http listener speaks another protocol. Without it, net/http would
 // wait for the end of a line, and the client for an answer.
 func (e *entry) checkFirstByte(first byte) error {
-	switch {
-	case e.secrets != nil || e.cfg.ProxyProtocol: // those layers explain their own errors
+	if e.secrets != nil || e.cfg.ProxyProtocol { // those layers explain their own errors
 		return nil
-	case first == firstOfMQTT:
-		return errNotWeb
-	case first == firstOfTLS:
-		return errTLSToWeb
 	}
-	return nil
+	switch sniff.Detect([]byte{first}) {
+	case sniff.MQTT:
+		return errNotWeb
+	case sniff.TLS:
+		return errTLSToWeb
+	default:
+		return nil
+	}
 }

@@ -1,7 +1,6 @@
 package session
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
 	"log/slog"
@@ -11,6 +10,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/sniff"
 	"github.com/mqadmin/mqadmin/internal/observe/event"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 )
@@ -79,15 +79,16 @@ func (c *conn) reportSilentClose(e *closeReason) {
 
 // explainFirstBytes returns the likely cause if a client has sent something other than MQTT, or "".
 func explainFirstBytes(b []byte) string {
-	switch {
-	case bytes.HasPrefix(b, []byte{0x16, 0x03}):
+	switch sniff.Detect(b) {
+	case sniff.TLS:
 		return "the client speaks TLS, but this listener expects plain MQTT; use the port of an ssl listener"
-	case bytes.HasPrefix(b, []byte("GET ")):
+	case sniff.HTTP:
 		return "the client speaks HTTP or WebSocket, but this listener expects plain MQTT; use the port of a ws, wss or http listener"
-	case bytes.HasPrefix(b, []byte("PROXY ")), bytes.HasPrefix(b, []byte("\r\n\r\n\x00\r\nQUIT")):
+	case sniff.Proxy:
 		return "a proxy has sent a PROXY header, but proxy_protocol is off for this listener"
+	default:
+		return ""
 	}
-	return ""
 }
 
 // describe returns the reason in words for an operator.
