@@ -9,6 +9,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/engine/listener"
+	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
@@ -67,7 +68,7 @@ func (b *Broker) finishInline(ctx context.Context, limit time.Duration) {
 	}
 	finishing, cancel := context.WithTimeout(ctx, b.finishTimeout())
 	defer cancel()
-	b.sessions.FinishClients(finishing, shutdownReason)
+	b.sessions.Finish(finishing, session.ClientConns, shutdownReason, "")
 	handling, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	b.extension.CloseSubscriptions(handling)

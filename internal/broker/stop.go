@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/replica"
+	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
@@ -59,7 +60,7 @@ func (b *Broker) finishTimeout() time.Duration { return b.cfg.Duration("shutdown
 func (b *Broker) finishExchanges(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, b.finishTimeout())
 	defer cancel()
-	b.sessions.Finish(ctx, shutdownReason)
+	b.sessions.Finish(ctx, session.WholeNode, shutdownReason, "")
 }
 
 // sealStore brings the links to rest and seals the store. The waits before the seal each get the time limit, so that

@@ -69,8 +69,8 @@ type Listeners interface {
 
 // Sessions closes the connections of this node. Implemented by session.Manager.
 type Sessions interface {
-	// FinishAll closes each connection when it has finished its open exchanges.
-	FinishAll(reason packet.Reason, serverReference string)
+	// Finish closes each connection when it has finished its open exchanges.
+	Finish(ctx context.Context, scope session.Scope, reason packet.Reason, serverReference string)
 	// CloseAll closes all connections at once, and waits for their end.
 	CloseAll(ctx context.Context, reason packet.Reason, serverReference string) error
 	Connections() int

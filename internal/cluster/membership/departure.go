@@ -9,6 +9,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/local"
+	"github.com/mqadmin/mqadmin/internal/engine/session"
 )
 
 // departure is the leave of this node itself.
@@ -108,7 +109,7 @@ func (d *departure) awaitLastWrite(ctx context.Context, timeout time.Duration) e
 func (d *departure) closeConnections(ctx context.Context, interval, timeout time.Duration, progress func(*pb.LeaveProgress)) error {
 	done := make(chan error, 1)
 	go func() {
-		d.cfg.Sessions.FinishAll(useAnotherServer, serverReference(d.node))
+		d.cfg.Sessions.Finish(context.Background(), session.AllConns, useAnotherServer, serverReference(d.node))
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		err := d.cfg.Sessions.CloseAll(ctx, useAnotherServer, serverReference(d.node)) // the broker may have opened some of its own meanwhile

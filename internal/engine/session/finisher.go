@@ -110,26 +110,27 @@ func (f *Finisher) advance(isLate bool) bool {
 	return f.isComplete && len(f.left) == 0
 }
 
-// Finish is the first step of a planned stop. It refuses new connections, and finishes the others until ctx ends. Shutdown has to follow.
-func (m *Manager) Finish(ctx context.Context, reason packet.Reason) {
-	f := m.beginFinish(ctx, reason, "")
-	m.cfg.Queues.StopSending()
-	m.refuseConns()
-	f.add(m.listConns(isAnyConn)...)
-	f.Wait()
-}
+// Scope selects the connections that Finish ends.
+type Scope int
 
-// FinishClients finishes all connections except for those within the process, until ctx ends. Meanwhile the listeners must be closed.
-func (m *Manager) FinishClients(ctx context.Context, reason packet.Reason) {
-	f := m.beginFinish(ctx, reason, "")
-	f.add(m.listConns(func(c *conn) bool { return c.listener.Internal == nil })...)
-	f.Wait()
-}
+const (
+	// ClientConns are all connections except for those within the process.
+	ClientConns Scope = iota
+	// AllConns include those within the process.
+	AllConns
+	// WholeNode is AllConns at a planned stop. The queues also stop sending, and new connections are refused. Shutdown has to follow.
+	WholeNode
+)
 
-// FinishAll finishes all connections. Meanwhile the listeners must be closed.
-func (m *Manager) FinishAll(reason packet.Reason, serverReference string) {
-	f := m.BeginFinish(reason, serverReference)
-	f.add(m.listConns(isAnyConn)...)
+// Finish finishes the connections of a scope, and waits for their end. When ctx ends, it no longer waits for open exchanges. Except for
+// WholeNode, the listeners must be closed meanwhile. serverReference is as for BeginFinish.
+func (m *Manager) Finish(ctx context.Context, scope Scope, reason packet.Reason, serverReference string) {
+	f := m.beginFinish(ctx, reason, serverReference)
+	if scope == WholeNode {
+		m.cfg.Queues.StopSending()
+		m.refuseConns()
+	}
+	f.add(m.listConns(func(c *conn) bool { return scope != ClientConns || c.listener.Internal == nil })...)
 	f.Wait()
 }
 

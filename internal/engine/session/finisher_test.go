@@ -16,8 +16,8 @@ var plannedEnds = map[string]struct {
 	end    func(*node)
 	reason packet.Reason
 }{
-	"stop":     {func(n *node) { n.m.Finish(n.t.Context(), packet.ServerShuttingDown) }, packet.ServerShuttingDown},
-	"leave":    {func(n *node) { n.m.FinishAll(packet.UseAnotherServer, "") }, packet.UseAnotherServer},
+	"stop":     {func(n *node) { n.m.Finish(n.t.Context(), WholeNode, packet.ServerShuttingDown, "") }, packet.ServerShuttingDown},
+	"leave":    {func(n *node) { n.m.Finish(n.t.Context(), AllConns, packet.UseAnotherServer, "") }, packet.UseAnotherServer},
 	"listener": {func(n *node) { n.m.FinishListener(n.info.Listener) }, packet.AdministrativeAction},
 	"drain":    {drainClient, packet.UseAnotherServer},
 }

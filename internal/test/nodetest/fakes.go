@@ -53,8 +53,8 @@ func (f *Sessions) Reason(id message.SessionID) packet.Reason {
 // Each finds no session.
 func (f *Sessions) Each(func(session.Info) bool) {}
 
-// FinishAll returns at once.
-func (f *Sessions) FinishAll(packet.Reason, string) {}
+// Finish returns at once.
+func (f *Sessions) Finish(context.Context, session.Scope, packet.Reason, string) {}
 
 // CloseAll returns at once.
 func (f *Sessions) CloseAll(context.Context, packet.Reason, string) error { return nil }
