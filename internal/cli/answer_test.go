@@ -140,6 +140,7 @@ func TestEveryCommandIsDecidedForHTTP(t *testing.T) {
 	local = append(local, "console", "doctor", "pub", "sub")                                   // they are in the REST API instead
 	local = append(local, "backup", "restore")                                                 // they use files
 	local = append(local, "group work")                                                        // it runs programs
+	local = append(local, "cluster check-upgrade")                                             // it belongs to a newer release than the broker
 	var visit func(*cobra.Command)
 	visit = func(cmd *cobra.Command) {
 		for _, sub := range cmd.Commands() {

@@ -79,6 +79,7 @@ func addCommands(f *command.Factory, root *cobra.Command) {
 
 func newCluster(f *command.Factory) *cobra.Command {
 	cluster := clustercmd.New(f)
+	cluster.AddCommand(doctorcmd.NewUpgradeCheck(f))
 	for _, verb := range usercmd.NewManifestVerbs(f) {
 		cluster.AddCommand(command.Respell(verb, verb.Name(), "cluster "+verb.Name()))
 	}

@@ -1,4 +1,4 @@
-// Package doctorcmd implements the command that checks the health of a cluster.
+// Package doctorcmd implements the commands that check a cluster: its health, and how an upgrade affects it.
 package doctorcmd
 
 import (

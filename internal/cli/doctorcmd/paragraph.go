@@ -16,7 +16,7 @@ import (
 func printParagraphs(f *command.Factory, problems []*pb.Problem) error {
 	var b strings.Builder
 	for _, p := range problems {
-		writeParagraph(&b, f, severityOf(p), p)
+		writeParagraph(&b, f, f.Room(), severityOf(p), p)
 	}
 	_, err := io.WriteString(f.IO.Out, b.String())
 	return err
@@ -29,19 +29,22 @@ func printNotes(f *command.Factory, notes []*pb.Problem) error {
 	}
 	var b strings.Builder
 	for _, p := range notes {
-		writeParagraph(&b, f, "note", p)
+		writeParagraph(&b, f, f.Room(), "note", p)
 	}
 	_, err := io.WriteString(f.IO.Out, b.String())
 	return err
 }
 
-func writeParagraph(w io.Writer, f *command.Factory, severity string, p *pb.Problem) {
+// writeParagraph prints the details between the problem and its advice.
+func writeParagraph(w io.Writer, f *command.Factory, room int, severity string, p *pb.Problem, details ...string) {
 	const indent = "  "
-	room, label := f.Room(), severity+":"
+	label := severity + ":"
 	title := output.WrapMessage(label+" "+output.Escape(p.GetText()), room)
 	fmt.Fprintln(w, f.Highlight(label, p.GetCritical())+strings.TrimPrefix(title, label))
-	if advice := remedy.ReadExplanation(p); advice != "" {
-		fmt.Fprintln(w, output.Fill(indent, output.Escape(advice), indent, room))
+	for _, text := range append(details, remedy.ReadExplanation(p)) {
+		if text != "" {
+			fmt.Fprintln(w, output.Fill(indent, output.Escape(text), indent, room))
+		}
 	}
 	if lines := remedy.ListCommands(p); lines != nil {
 		fmt.Fprintln(w)

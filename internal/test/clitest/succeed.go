@@ -16,6 +16,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/api/client"
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/version"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 )
 
@@ -79,7 +80,7 @@ func newSuccess(response protoreflect.MessageDescriptor) proto.Message {
 func listFilledResponses() []proto.Message {
 	var voters []*pb.Member
 	for _, name := range []string{"a", "b", "c"} {
-		voters = append(voters, &pb.Member{Node: name, Running: true, Role: pb.MemberRole_MEMBER_ROLE_VOTER, Applied: new(uint64(1))})
+		voters = append(voters, &pb.Member{Node: name, Running: true, Role: pb.MemberRole_MEMBER_ROLE_VOTER, Applied: new(uint64(1)), Version: version.String()})
 	}
 	metrics := []*pb.Metric{{Name: "mqtt_publish_received"}, {Name: "mqtt_publish_sent"}, {Name: "queue_message_drop"}}
 	changed := []*pb.NodeSettingsChanged{{Node: "n"}}

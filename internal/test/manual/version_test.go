@@ -29,11 +29,15 @@ func TestChangelogNamesEachRelease(t *testing.T) {
 	title := regexp.MustCompile(`^\d+\.\d+\.\d+ \((?:unreleased|\d{4}-\d\d-\d\d)\)\n`)
 	for i, section := range sections {
 		name, _, _ := strings.Cut(section, "\n")
-		summary, _, _ := strings.Cut(section, "\n### ")
+		opening, _, _ := strings.Cut(section, "\n### ")
+		summary := opening
+		if _, rest, ok := strings.Cut(section, "\n### Summary\n"); ok { // the changed defaults come first
+			summary, _, _ = strings.Cut(rest, "\n### ")
+		}
 		if points := strings.Count(summary, "\n- "); !title.MatchString(section) || points < 3 || points > 7 {
 			t.Errorf("%s: want a number, a date and a summary of about five points; it has %d", name, points)
 		}
-		if i > 0 && !releaseCommit.MatchString(summary) {
+		if i > 0 && !releaseCommit.MatchString(opening) {
 			t.Errorf("%s does not give its commit", name)
 		}
 	}
