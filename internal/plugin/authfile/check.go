@@ -21,6 +21,12 @@ const unknownUser = "unknown user"
 // ErrGone is returned for a client that has hung up before its password was checked.
 var ErrGone = errors.New("the client has disconnected")
 
+// RefuseUnchecked returns the answer to a client that has not waited for its password check. It is not "not authorized", because the
+// metrics and events would then report a denial for a password that may be right.
+func RefuseUnchecked() hook.Result {
+	return hook.Deny(packet.ServerBusy, "").Because("the client disconnected before its password was checked")
+}
+
 // Checks makes the slow hashes of passwords that clients log in with. At most some run at
 // once, so that a flood of CONNECTs leaves cores to the clients that are connected, and
 // addresses take turns.
@@ -159,7 +165,7 @@ func (p *Passwd) refusal(err error, cause string) hook.Result {
 	case errors.Is(err, ErrBusy):
 		return hook.Deny(packet.ServerBusy, "").Because("too many password checks are pending for this address or user")
 	}
-	return hook.Deny(0, "").Because("the client disconnected before its password was checked")
+	return RefuseUnchecked()
 }
 
 // AuthOnStranger refuses an unknown user name like a wrong password and after the same time, so

@@ -75,8 +75,8 @@ func TestLoginFlood(t *testing.T) {
 		victim := ask(t.Context(), p, from("192.0.2.3", "victim", "right"))
 		synctest.Wait()
 		leave()
-		if res := <-given; res.Allowed() {
-			t.Error("a client that gave up was let in")
+		if res := <-given; res.Allowed() || res.Reason != packet.ServerBusy {
+			t.Errorf("a client that gave up was let in or denied: %+v", res)
 		}
 		// Two turns, one for each address: the flood's first and the victim's.
 		if len(p.turns.waiting) != 2 || p.turns.waiting[1].address != netip.MustParseAddr("192.0.2.3") {

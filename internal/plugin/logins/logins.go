@@ -185,7 +185,7 @@ func (l *Logins) login(ctx context.Context, s *state, r *hook.Register) (_ hook.
 		case errors.Is(err, authfile.ErrBusy):
 			return hook.Deny(packet.ServerBusy, "").Because("too many password checks are pending for this address or user"), nil
 		case ctx.Err() != nil || errors.Is(err, authfile.ErrGone):
-			return hook.Deny(0, "").Because("the client disconnected before its password was checked"), nil //nolint:nilerr // that is the error
+			return authfile.RefuseUnchecked(), nil //nolint:nilerr // that is the error
 		case err != nil:
 			return hook.Result{}, src.explain(err)
 		case found == nil:

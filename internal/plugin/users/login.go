@@ -141,7 +141,7 @@ func (p *Plugin) refuse(err error, cause string) hook.Result {
 	case errors.Is(err, authfile.ErrBusy):
 		return hook.Deny(packet.ServerBusy, "").Because("too many password checks are in progress for this address or user")
 	}
-	return hook.Deny(0, "").Because("the client disconnected before its password was checked")
+	return authfile.RefuseUnchecked()
 }
 
 // refuseStale returns an answer after which clients try again, possibly on another node.

@@ -141,6 +141,17 @@ func TestLogin(t *testing.T) {
 	})
 }
 
+func TestAbandonedLoginIsNoDenial(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t, false)
+		n.setUser(t, "ann", "one")
+		r := &hook.Register{Client: client("ann"), Password: []byte("one"), HasPassword: true, Gone: func() bool { return true }}
+		if res := n.chain.AuthOnRegister(t.Context(), r, false); res.Reason != packet.ServerBusy {
+			t.Errorf("got %+v", res)
+		}
+	})
+}
+
 func TestDeletionReachesALoginInProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, false)
