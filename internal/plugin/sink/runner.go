@@ -7,7 +7,6 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/backoff"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
-	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/plugin/worker"
 )
@@ -25,8 +24,8 @@ type runner struct {
 	set        *Set
 	key        groupinfo.Key
 	definition groupinfo.Sink
-	// isByTopic is the policy of the group, and batchesInOrder is groupinfo.Declaration.BatchesInOrder.
-	isByTopic, batchesInOrder bool
+	// isOrdered and batchesInOrder are the results of IsOrderedSink and BatchesInOrder for the declaration.
+	isOrdered, batchesInOrder bool
 	status                    *status
 	log                       *slog.Logger
 	// cancel ends the runner after its present writes, and abort also interrupts those.
@@ -43,7 +42,7 @@ type runner struct {
 func startRunner(set *Set, d *groupinfo.Declaration, st *status) *runner {
 	r := &runner{set: set, key: d.Key, definition: d.Sink, status: st, log: set.cfg.Log.With("sink", d.Name), done: make(chan struct{})}
 	r.pacer, r.size = worker.NewPacer(d.Sink.Parallel), newWriteSize(d.Sink.Timeout)
-	r.isByTopic, r.batchesInOrder = isByTopic(d), d.BatchesInOrder()
+	r.isOrdered, r.batchesInOrder = d.IsOrderedSink(), d.BatchesInOrder()
 	if r.batchesInOrder {
 		r.pacer.KeepOrder()
 	}
@@ -57,8 +56,6 @@ func startRunner(set *Set, d *groupinfo.Declaration, st *status) *runner {
 	}()
 	return r
 }
-
-func isByTopic(d *groupinfo.Declaration) bool { return d.Policy == string(dispatch.ByTopic) }
 
 // stop waits for the end of the runner, and interrupts its writes when ctx ends.
 func (r *runner) stop(ctx context.Context) {

@@ -107,7 +107,7 @@ func (s *Set) followDeclarations(ctx context.Context) {
 	defer cancel()
 	s.stopRunners(grace, func(r *runner) bool {
 		d := sinks[r.key]
-		return d == nil || d.Paused || d.Sink != r.definition || isByTopic(d) != r.isByTopic
+		return d == nil || d.Paused || d.Sink != r.definition || d.IsOrderedSink() != r.isOrdered
 	})
 	s.removeStatuses(sinks)
 	for key, d := range sinks {

@@ -131,7 +131,7 @@ func (s *shift) startWrites(writes context.Context) <-chan time.Time {
 		s.calls++
 		s.status.writes.Inc()
 		s.pacer.Watch(a)
-		control := &Control{KeepsOrder: s.isByTopic, MayForget: s.calm.isLong(), Interrupted: writes.Done()}
+		control := &Control{KeepsOrder: s.isOrdered, MayForget: s.calm.isLong(), Interrupted: writes.Done()}
 		go func() { s.results <- s.writeJobs(writes, a, control) }()
 	}
 	return nil

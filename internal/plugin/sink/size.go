@@ -12,9 +12,9 @@ import (
 const (
 	// maxWriteBytes limits one write, unless it has a single job.
 	maxWriteBytes = 8 << 20
-	// calmTime is the time after a reduction in which the limit does not grow. Without it, a target with a fixed limit would refuse every
+	// growthPause is the time after a reduction in which the limit does not grow. Without it, a target with a fixed limit would refuse every
 	// sixth write.
-	calmTime = 15 * time.Second
+	growthPause = 15 * time.Second
 	// Each full and quick write raises the limit by one part in growthShare.
 	growthShare = 8
 	// A write is quick if it takes less than one part in quickShare of the timeout.
@@ -46,7 +46,7 @@ func (s *writeSize) recordWrite(a *worker.Attempt, outcomes []Outcome, took time
 			s.halve(a)
 		}
 		return describeSlowWrite(a, took)
-	case a.IsFull && time.Since(s.reducedAt) >= calmTime:
+	case a.IsFull && time.Since(s.reducedAt) >= growthPause:
 		s.bytes = min(s.bytes+s.bytes/growthShare+1, maxWriteBytes)
 	}
 	return ""

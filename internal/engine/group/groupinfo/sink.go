@@ -49,9 +49,10 @@ func (d *Declaration) IsSink() bool { return d != nil && d.Sink.Type != "" }
 
 // BatchesInOrder reports whether a sink writes several jobs of a topic at once, and has to keep their order itself. It then returns
 // the later jobs of a topic together with one that fails, so the group need not wait for each result.
-func (d *Declaration) BatchesInOrder() bool {
-	return d.IsSink() && d.Sink.Batch > 1 && d.Policy == "by_topic"
-}
+func (d *Declaration) BatchesInOrder() bool { return d.IsOrderedSink() && d.Sink.Batch > 1 }
+
+// IsOrderedSink reports whether the group is a sink that keeps the order of each topic. d may be nil.
+func (d *Declaration) IsOrderedSink() bool { return d.IsSink() && d.Policy == "by_topic" }
 
 // Skips reports whether the group leaves out a topic that matches its filter. d may be nil.
 func (d *Declaration) Skips(name string) bool {
