@@ -36,6 +36,15 @@ func (c *connection) exec(ctx context.Context, sql string) error {
 	return c.conn.Exec(ctx, sql).Close()
 }
 
+// createTable runs a CREATE TABLE statement. It is no error if another node has been faster, but that aborts an open transaction.
+func (c *connection) createTable(ctx context.Context, sql string) (isNew bool, err error) {
+	err = c.exec(ctx, sql)
+	if hasCode(err, uniqueViolation, duplicateTable, duplicateObject) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
 // selectRows runs a query with one parameter.
 func (c *connection) selectRows(ctx context.Context, sql, argument string) ([][][]byte, error) {
 	result := c.conn.ExecParams(ctx, sql, [][]byte{[]byte(argument)}, nil, nil, nil).Read()

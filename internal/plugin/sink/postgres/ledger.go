@@ -45,21 +45,11 @@ func (*ledger) prepareTable(ctx context.Context, c *connection) error {
 	case "f":
 		return fmt.Errorf("%w: run %s", errLedger, grant)
 	}
-	inTransaction := c.conn.TxStatus() != 'I'
-	if inTransaction { // a trial has to survive the failure below
-		if err := c.exec(ctx, "SAVEPOINT ledger"); err != nil {
-			return err
-		}
-	}
-	switch err := c.exec(ctx, createLedger); {
-	case hasCode(err, permissionDenied, unknownSchema):
+	_, err = c.createTable(ctx, createLedger)
+	if hasCode(err, permissionDenied, unknownSchema) {
 		return fmt.Errorf("%w, and may not create it: run %s; %s", errLedger, createLedger, grant)
-	case !hasCode(err, uniqueViolation, duplicateTable, duplicateObject): // these mean that another node was faster
-		return err
-	case inTransaction:
-		return c.exec(ctx, "ROLLBACK TO ledger")
 	}
-	return nil
+	return err
 }
 
 // findLedgerID returns "" for a job that cannot be told from its original, and therefore has to run each time.

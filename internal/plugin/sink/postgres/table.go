@@ -93,17 +93,17 @@ func (t *table) createIfMissing(ctx context.Context, c *connection) (isNew bool,
 	if err != nil || len(rows) > 0 {
 		return false, err
 	}
-	err = c.exec(ctx, "CREATE TABLE IF NOT EXISTS "+t.name+` (
+	isNew, err = c.createTable(ctx, "CREATE TABLE IF NOT EXISTS "+t.name+` (
 		id text COLLATE "C" PRIMARY KEY,
 		received_at timestamptz NOT NULL,
 		topic text NOT NULL,
 		qos smallint NOT NULL,
 		client_id text NOT NULL,
 		payload bytea NOT NULL)`)
-	if err != nil && !hasCode(err, uniqueViolation, duplicateTable, duplicateObject) { // these mean that another node was faster
+	if err != nil {
 		return false, fmt.Errorf("creating the table %s: %w", t.name, err)
 	}
-	return true, nil
+	return isNew, nil
 }
 
 // describeInsert refuses a table of the user's making in which a message would not be stored exactly once.

@@ -65,14 +65,7 @@ func (t *target) runTrial(ctx context.Context, try trial) (string, error) {
 	if err := c.exec(ctx, "BEGIN; "+t.limitIdleTime()); err != nil {
 		return "", explain(err)
 	}
-	var verified string
-	if t.table == nil {
-		if err = t.ledger.prepareTable(ctx, c); err == nil {
-			verified, err = try(c, q, false)
-		}
-	} else {
-		verified, err = t.tryTable(ctx, c, try)
-	}
+	verified, err := t.prepareAndTry(ctx, c, q, try)
 	// If the connection closed within a transaction, a pooler would have to discard its own connection to the server.
 	if err := cmp.Or(err, c.exec(ctx, "ROLLBACK")); err != nil {
 		return "", explain(err)
@@ -80,20 +73,26 @@ func (t *target) runTrial(ctx context.Context, try trial) (string, error) {
 	return "Connected to PostgreSQL " + c.version() + ". " + verified, nil
 }
 
-func (t *target) tryTable(ctx context.Context, c *connection, try trial) (string, error) {
-	isNew, err := t.table.createIfMissing(ctx, c)
+// prepareAndTry creates the sink's table or ledger within the transaction, and runs the trial. q is nil for a sink with a table.
+func (t *target) prepareAndTry(ctx context.Context, c *connection, q *query, try trial) (_ string, err error) {
+	isNew := false
+	if t.table == nil {
+		err = t.ledger.prepareTable(ctx, c)
+	} else {
+		isNew, err = t.table.createIfMissing(ctx, c)
+	}
 	if err != nil {
 		return "", err
 	}
 	if isAborted := c.conn.TxStatus() == 'E'; isAborted { // another node has created the table meanwhile
-		isNew = false
 		if err := c.exec(ctx, "ROLLBACK; BEGIN; "+t.limitIdleTime()); err != nil {
 			return "", err
 		}
 	}
-	q, err := t.table.describeInsert(ctx, c, t.statement)
-	if err != nil {
-		return "", err
+	if t.table != nil {
+		if q, err = t.table.describeInsert(ctx, c, t.statement); err != nil {
+			return "", err
+		}
 	}
 	return try(c, q, isNew)
 }
