@@ -14,6 +14,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
 	"github.com/mqadmin/mqadmin/internal/admin/impact"
 	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/cluster/groupsetting"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
 
@@ -84,7 +85,7 @@ func (v groupService) previewHistoryChange(ctx context.Context, former, d *group
 	g, _, _ := v.readFigures(ctx, d.Key)
 	if d.History < former.History && g.GetOldestSeconds() > d.History.Seconds() {
 		loss = v.countOverdue(ctx, d.Key, d.History)
-		loss.Warnings = append(loss.Warnings, fmt.Sprintf("the history %.200q loses its messages that are older than %s", d.Key, groupspec.FormatDays(d.History)))
+		loss.Warnings = append(loss.Warnings, fmt.Sprintf("the history %.200q loses its messages that are older than %s", d.Key, groupsetting.FormatDays(d.History)))
 	}
 	exceeds := func(size, limit int64) bool { return limit > 0 && size > limit }
 	if slices.ContainsFunc(g.GetPartitions(), func(p *pb.GroupPartition) bool {

@@ -4,14 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"math/big"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/sizetext"
 	"github.com/mqadmin/mqadmin/internal/base/timetext"
 )
 
@@ -121,24 +120,13 @@ func (s *Setting) parseFlag(text string) (any, error) {
 	return nil, s.expected()
 }
 
-// parseBytes reads an integer with KB, MB or GB (all upper or all lower
-// case), binary multiples.
-// sizeForm matches a size as VerneMQ's settings have it, and as the console prints it.
-var sizeForm = regexp.MustCompile(`^(\d+(?:\.\d+)?) ?(|B|[KMGT]i?B|[kmgt]b)$`)
-
+// parseBytes reads a size such as 512 or 10MB.
 func (s *Setting) parseBytes(text string) (any, error) {
-	parts := sizeForm.FindStringSubmatch(text)
-	if parts == nil {
+	size, ok := sizetext.Parse(text)
+	if !ok {
 		return nil, s.expected()
 	}
-	power := 1 + strings.IndexByte("KMGT", strings.ToUpper(parts[2] + "B")[0])
-	size, _ := new(big.Rat).SetString(parts[1]) // sizeForm has checked it
-	size.Mul(size, big.NewRat(1<<(10*power), 1))
-	whole := new(big.Int).Quo(size.Num(), size.Denom())
-	if !whole.IsInt64() || power == 0 && !size.IsInt() {
-		return nil, s.expected()
-	}
-	return whole.Int64(), nil
+	return size, nil
 }
 
 // parseDuration reads a number of the setting's unit, or a duration.

@@ -9,6 +9,7 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/display"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
+	"github.com/mqadmin/mqadmin/internal/cluster/groupsetting"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
 
@@ -19,6 +20,7 @@ const suggestedHistory = "7d"
 type declarationPage struct {
 	Name, Topic, Mountpoint string
 	IsDeclared              bool
+	scope                   groupsetting.Scope
 	// suggested has the values in the form, and former those that need not be sent.
 	suggested, former groupspec.Text
 }
@@ -30,20 +32,13 @@ type settingInput struct {
 }
 
 // IsHistory reports whether the form is that of a history.
-func (p *declarationPage) IsHistory() bool { return p.suggested.History != "" }
-
-func (p *declarationPage) hasInput(key string) bool {
-	if p.IsHistory() {
-		return groupspec.AppliesToHistory(key)
-	}
-	return key != "history"
-}
+func (p *declarationPage) IsHistory() bool { return p.scope == groupsetting.Histories }
 
 // Inputs returns the settings in the order of the form.
 func (p *declarationPage) Inputs() (inputs []settingInput) {
 	former := p.former.Fields()
 	for i, f := range p.suggested.Fields() {
-		if !p.hasInput(f.Key) {
+		if !f.Scope.Has(p.scope) {
 			continue
 		}
 		input := settingInput{Key: f.Key, Usage: sentence(f.Usage), Value: *f.Value, Former: *former[i].Value}
@@ -79,9 +74,10 @@ func (s *Console) declaration(r *request) error {
 		}
 	}
 	p.former = *groupspec.FormatAll(settings)
-	p.suggested = p.former
+	p.suggested, p.scope = p.former, groupspec.FindScope(settings)
 	if q.Has("history") && !p.IsDeclared {
-		p.suggested.History = suggestedHistory
+		p.scope = groupsetting.Histories
+		p.suggested.Set("history", suggestedHistory)
 	}
 	title := "Declare a group"
 	if p.IsDeclared {

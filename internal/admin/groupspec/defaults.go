@@ -30,8 +30,4 @@ func FillDefaults(d *groupinfo.Declaration, given *pb.GroupSettings, former *gro
 }
 
 // FormatForManifest is Format with the settings that FillDefaults would otherwise turn on in another cluster.
-func FormatForManifest(s *pb.GroupSettings) *Text {
-	t, all := Format(s), FormatAll(s)
-	t.RetryDelay, t.Unconfirmed = all.RetryDelay, all.Unconfirmed
-	return t
-}
+func FormatForManifest(s *pb.GroupSettings) *Text { return Format(s, "retry_delay", "unconfirmed") }

@@ -10,22 +10,32 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
 
+// newText returns the settings that are given as key=value.
+func newText(settings ...string) *Text {
+	t := &Text{}
+	for _, s := range settings {
+		key, value, _ := strings.Cut(s, "=")
+		t.Set(key, value)
+	}
+	return t
+}
+
 func TestRetrySettings(t *testing.T) {
 	const defaults = "overflow refuse, delivery_limit 20"
 	d := groupinfo.NewDeclaration(groupinfo.Key{Name: "g", Filter: "jobs"})
 	for _, step := range []struct {
-		change Text
+		change *Text
 		want   string // the settings, or the error
 	}{
-		{Text{OnReject: "dead", Unconfirmed: "complete"}, defaults},
-		{Text{RetryDelay: "1.5s", MaxRetryDelay: "1m"}, defaults + ", retry_delay 1.5s, max_retry_delay 1m0s"},
-		{Text{RetryDelay: "2s", OnReject: "retry"}, defaults + ", retry_delay 2s, max_retry_delay 1m0s, on_reject retry"},
-		{Text{RetryDelay: "2m"}, "max_retry_delay must not be shorter than the retry delay"},
-		{Text{RetryDelay: "1us"}, "retry_delay must be a whole number of milliseconds, or 0"},
-		{Text{RetryDelay: "-1s"}, "retry_delay must be a duration such as 30s or 7d, or 0"},
-		{Text{OnReject: "complete"}, "on_reject must be dead or retry"},
-		{Text{Unconfirmed: "retry"}, "unconfirmed must be complete or dead"},
-		{Text{RetryDelay: "0", MaxRetryDelay: "0", Unconfirmed: "dead"}, defaults + ", on_reject retry, unconfirmed dead"},
+		{newText("on_reject=dead", "unconfirmed=complete"), defaults},
+		{newText("retry_delay=1.5s", "max_retry_delay=1m"), defaults + ", retry_delay 1.5s, max_retry_delay 1m0s"},
+		{newText("retry_delay=2s", "on_reject=retry"), defaults + ", retry_delay 2s, max_retry_delay 1m0s, on_reject retry"},
+		{newText("retry_delay=2m"), "max_retry_delay must not be shorter than the retry delay"},
+		{newText("retry_delay=1us"), "retry_delay must be a whole number of milliseconds, or 0"},
+		{newText("retry_delay=-1s"), "retry_delay must be a duration such as 30s or 7d, or 0"},
+		{newText("on_reject=complete"), "on_reject must be dead or retry"},
+		{newText("unconfirmed=retry"), "unconfirmed must be complete or dead"},
+		{newText("retry_delay=0", "max_retry_delay=0", "unconfirmed=dead"), defaults + ", on_reject retry, unconfirmed dead"},
 	} {
 		var next groupinfo.Declaration
 		var got string
@@ -39,7 +49,7 @@ func TestRetrySettings(t *testing.T) {
 			d, got = next, Format(ToProto(&next)).String()
 		}
 		if got != step.want {
-			t.Errorf("%s: got %q, want %q", &step.change, got, step.want)
+			t.Errorf("%s: got %q, want %q", step.change, got, step.want)
 		}
 	}
 }

@@ -1,29 +1,32 @@
 package groupspec
 
 import (
-	"cmp"
-	"strconv"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cluster/groupsetting"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
 
-// AppliesToHistory reports whether a history has the setting with a key.
-func AppliesToHistory(key string) bool {
-	return key == "history" || key == "max_messages" || key == "max_bytes"
+// FindScope returns the kind of group whose settings are shown. A sink shows the same ones as a group of workers.
+func FindScope(s *pb.GroupSettings) groupsetting.Scope {
+	if s.GetHistory() != nil {
+		return groupsetting.Histories
+	}
+	return groupsetting.Workers
 }
 
 // applyToHistory is Apply for a declaration that is or becomes a history. It accepts the other settings with the values that ToProto
 // reports for them, so that a program can send back the settings that it has read.
 func applyToHistory(former groupinfo.Declaration, changes *pb.GroupSettings) (groupinfo.Declaration, error) {
-	s := ToProto(&former)
-	proto.Merge(s, changes)
-	d := groupinfo.NewHistory(former.Key, cmp.Or(changes.GetHistory(), s.GetHistory()).AsDuration())
-	d.MaxMessages, d.MaxBytes = s.GetMaxMessages(), s.GetMaxBytes()
+	d := groupinfo.NewHistory(former.Key, 0)
 	d.Sink, d.Retirement = former.Sink, former.Retirement
+	isOfHistory := func(s groupsetting.Setting) bool { return s.Scope.Has(groupsetting.Histories) }
+	for _, settings := range []*pb.GroupSettings{ToProto(&former), changes} {
+		if err := mergeSettings(&d, settings, isOfHistory); err != nil {
+			return d, err
+		}
+	}
 	if d.History < time.Second {
 		return d, &groupinfo.FieldError{Field: "history", Rule: `must be at least one second; to end a history, use "group delete"`}
 	}
@@ -34,13 +37,4 @@ func applyToHistory(former groupinfo.Declaration, changes *pb.GroupSettings) (gr
 		}
 	}
 	return d, d.Validate()
-}
-
-// FormatDays formats a duration, in days if it has no remainder.
-func FormatDays(d time.Duration) string {
-	const day = 24 * time.Hour
-	if d%day == 0 {
-		return strconv.FormatInt(int64(d/day), 10) + "d"
-	}
-	return d.String()
 }

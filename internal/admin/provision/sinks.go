@@ -16,16 +16,18 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
 
+// formatGroupOfSink includes the keys whose absence would stand for the default of a sink, which is not that of a group.
+func formatGroupOfSink(s *pb.GroupSettings) *groupspec.Text {
+	return groupspec.Format(s, "retry_delay", "policy")
+}
+
 // exportSinks also returns the fields that have secrets.
 func exportSinks(v *state.View, omitSecrets bool) (out []manifest.Sink, secrets []string) {
 	for _, d := range v.Declarations() {
 		if !d.IsSink() {
 			continue
 		}
-		e := manifest.Sink{Group: exportGroup(d, groupspec.Format), Target: *sinkspec.Format(sinkspec.Reveal(d.Sink))}
-		// A missing key would stand for the default of a sink, which is not that of a group.
-		all := groupspec.FormatAll(groupspec.ToProto(d))
-		e.Settings.RetryDelay, e.Settings.Policy = all.RetryDelay, all.Policy
+		e := manifest.Sink{Group: exportGroup(d, formatGroupOfSink), Target: *sinkspec.Format(sinkspec.Reveal(d.Sink))}
 		shown := sinkspec.Format(sinkspec.Describe(d.Sink)).Fields()
 		for i, f := range e.Target.Fields() {
 			if *f.Value == *shown[i].Value {

@@ -15,8 +15,9 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
 	"github.com/mqadmin/mqadmin/internal/base/redact"
+	"github.com/mqadmin/mqadmin/internal/base/sizetext"
 	"github.com/mqadmin/mqadmin/internal/base/timetext"
-	"github.com/mqadmin/mqadmin/internal/config"
+	"github.com/mqadmin/mqadmin/internal/cluster/groupsetting"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
@@ -96,7 +97,7 @@ func (t *Text) Parse() (s *pb.SinkSettings, err error) {
 		if text == "" {
 			return nil
 		}
-		n, ok := groupspec.ParseCount(text)
+		n, ok := groupsetting.ParseCount(text)
 		if !ok {
 			err = &groupinfo.FieldError{Field: key, Rule: "must be a whole number"}
 		}
@@ -109,7 +110,7 @@ func (t *Text) Parse() (s *pb.SinkSettings, err error) {
 		Compression: given(t.Compression), Timestamp: given(t.Timestamp),
 	}
 	if t.MaxRecordBytes != "" {
-		size, ok := config.ParseSize(t.MaxRecordBytes)
+		size, ok := sizetext.Parse(t.MaxRecordBytes)
 		if !ok {
 			return nil, &groupinfo.FieldError{Field: "max_record_bytes", Rule: "must be a size such as 5MB"}
 		}

@@ -14,9 +14,9 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/mqadmin/mqadmin/internal/base/clienttls"
+	"github.com/mqadmin/mqadmin/internal/base/sizetext"
 	"github.com/mqadmin/mqadmin/internal/base/textfile"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
-	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/mqtt/loadgen"
 )
 
@@ -114,7 +114,7 @@ func (o *options) buildConfig(f *command.Factory, fs *pflag.FlagSet) (cfg loadge
 	if err := o.checkRanges(fs); err != nil {
 		return cfg, err
 	}
-	size, ok := config.ParseSize(o.size)
+	size, ok := sizetext.Parse(o.size)
 	if !ok || size < loadgen.MinPayload || size > maxSize {
 		return cfg, command.Usage("--size %q: expected a size from 64 to 1MB, such as 256 or 16KB", o.size)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/textfile"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
+	"github.com/mqadmin/mqadmin/internal/cluster/groupsetting"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
 
@@ -61,10 +62,7 @@ func (s *settings) listArgs() (args []kv.Arg) {
 		}
 	}
 	for _, field := range s.group.Fields() {
-		switch field.Value {
-		case &s.group.AckTimeout, &s.group.OnReject, &s.group.Unconfirmed, &s.group.UnconfirmedOverflow: // they concern only MQTT clients
-		case &s.group.History:
-		default:
+		if field.Scope.Has(groupsetting.Sinks) {
 			add(field)
 		}
 	}

@@ -1,0 +1,37 @@
+// Package sizetext reads and writes sizes such as 512 or 10MB, in which each unit is 1024 times the previous one.
+package sizetext
+
+import (
+	"math/big"
+	"regexp"
+	"strconv"
+	"strings"
+)
+
+// form matches a size as VerneMQ's settings have it, and as the console prints it.
+var form = regexp.MustCompile(`^(\d+(?:\.\d+)?) ?(|B|[KMGT]i?B|[kmgt]b)$`)
+
+// Parse returns the number of bytes, and whether the text is a size.
+func Parse(text string) (int64, bool) {
+	parts := form.FindStringSubmatch(text)
+	if parts == nil {
+		return 0, false
+	}
+	power := 1 + strings.IndexByte("KMGT", strings.ToUpper(parts[2] + "B")[0])
+	size, _ := new(big.Rat).SetString(parts[1]) // form has checked it
+	size.Mul(size, big.NewRat(1<<(10*power), 1))
+	whole := new(big.Int).Quo(size.Num(), size.Denom())
+	if !whole.IsInt64() || power == 0 && !size.IsInt() {
+		return 0, false
+	}
+	return whole.Int64(), true
+}
+
+// Format returns a size in the largest unit up to GB that leaves no remainder.
+func Format(bytes int64) string {
+	units := []string{"", "KB", "MB", "GB"}
+	for bytes > 0 && bytes%1024 == 0 && len(units) > 1 {
+		bytes, units = bytes/1024, units[1:]
+	}
+	return strconv.FormatInt(bytes, 10) + units[0]
+}
