@@ -11,6 +11,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/redact"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/test/databasetest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 const columns = "received_at timestamptz, topic text, qos smallint, client_id text, payload bytea"
@@ -50,6 +51,37 @@ func TestSystemNodesCreateOneTable(t *testing.T) {
 		}
 		nodes.Wait()
 		checkRows(t, db, "SELECT count(*) FROM "+table, "2")
+	}
+}
+
+func TestSystemTrialSurvivesAFasterNode(t *testing.T) {
+	for _, c := range []struct {
+		definition   groupinfo.Sink
+		create, want string
+	}{
+		{groupinfo.Sink{Table: "t"}, "CREATE TABLE t (id text PRIMARY KEY, " + columns + ")", "may insert"},
+		{groupinfo.Sink{SQL: addPayment}, createLedger, "The statement is valid."},
+	} {
+		db := emptyDatabase(t)
+		db.Query(t, createAccount)
+		tested := openTarget(t, db, c.definition)
+		faster, err := tested.(*target).server.connect(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(faster.close)
+		if err := faster.exec(t.Context(), "BEGIN; "+c.create); err != nil {
+			t.Fatal(err)
+		}
+		var trial sync.WaitGroup
+		trial.Go(func() { checkTest(t, tested, c.want) })
+		poll.Until(t, "the trial waits for the other transaction", func() bool {
+			return db.Query(t, "SELECT count(*) FROM pg_locks WHERE NOT granted")[0] != "0"
+		})
+		if err := faster.exec(t.Context(), "COMMIT"); err != nil {
+			t.Error(err)
+		}
+		trial.Wait()
 	}
 }
 
