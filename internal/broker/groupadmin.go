@@ -11,7 +11,7 @@ import (
 func (b *Broker) newGroupMonitor() *groupstats.Monitor {
 	return groupstats.NewMonitor(groupstats.Config{
 		Node: b.name, Reports: b.groups.SelectReports, Metrics: b.metrics, ReportSink: b.sinks.Report,
-		Declarations: b.meta.Declarations, FindDeclaration: b.declarations().Find,
+		Declarations: b.meta.DeclarationsFrom, FindDeclaration: b.declarations().Find,
 		ListWaits:    b.listWaits,
 		FindFailure:  b.workers.FindFailure,
 		MaxMonitored: func() int { return b.live.Config().Int("max_monitored_groups") },

@@ -1,6 +1,7 @@
 package groupstats
 
 import (
+	"iter"
 	"maps"
 	"slices"
 	"testing"
@@ -26,7 +27,9 @@ func startMonitor(t *testing.T, registry *metrics.Registry, report func(seconds 
 		FindDeclaration: func(k groupinfo.Key) *groupinfo.Declaration {
 			return map[groupinfo.Key]*groupinfo.Declaration{declared.Key: &declared}[k]
 		},
-		Declarations: func() []*groupinfo.Declaration { return []*groupinfo.Declaration{&declared} },
+		Declarations: func(groupinfo.Key) iter.Seq[*groupinfo.Declaration] {
+			return slices.Values([]*groupinfo.Declaration{&declared})
+		},
 	})
 	go m.Run(t.Context())
 	return m

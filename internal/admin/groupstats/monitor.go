@@ -5,6 +5,7 @@ package groupstats
 
 import (
 	"context"
+	"iter"
 	"math"
 	"slices"
 	"sync"
@@ -31,8 +32,8 @@ type Config struct {
 	Node string
 	// Reports may exceed the limit of the scope.
 	Reports func(groupinfo.Scope) []groupinfo.Report
-	// Declarations returns a new list, ordered by key.
-	Declarations    func() []*groupinfo.Declaration
+	// Declarations yields the declarations in the order of their keys, from a key on.
+	Declarations    func(first groupinfo.Key) iter.Seq[*groupinfo.Declaration]
 	FindDeclaration func(groupinfo.Key) *groupinfo.Declaration
 	// MaxMonitored returns the number of groups that may have their own metrics and history.
 	MaxMonitored func() int
@@ -109,9 +110,7 @@ func (m *Monitor) listDeclarations(scope groupinfo.Scope) map[groupinfo.Key]*gro
 		}
 		return declared
 	}
-	all := m.cfg.Declarations()
-	first, _ := slices.BinarySearchFunc(all, scope.From, (*groupinfo.Declaration).Compare)
-	for _, d := range all[first:] {
+	for d := range m.cfg.Declarations(scope.From) {
 		if scope.Limit > 0 && len(declared) == scope.Limit {
 			break
 		}

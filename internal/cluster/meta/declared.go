@@ -2,6 +2,7 @@ package meta
 
 import (
 	"context"
+	"iter"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
@@ -47,3 +48,8 @@ func (s *Store) ChangeGroups(ctx context.Context, put, drop []*groupinfo.Declara
 
 // Declarations returns the declared groups, ordered by key. The caller must not change them.
 func (s *Store) Declarations() []*groupinfo.Declaration { return s.View().Declarations() }
+
+// DeclarationsFrom yields the Declarations from a key on, without reading the others.
+func (s *Store) DeclarationsFrom(first groupinfo.Key) iter.Seq[*groupinfo.Declaration] {
+	return s.View().DeclarationsFrom(first)
+}

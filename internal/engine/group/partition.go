@@ -82,6 +82,7 @@ func (m *Manager) findPartition(k Key) *partition {
 	if p == nil {
 		p = &partition{m: m, key: k, adopted: map[message.NodeID]tallies{}, countersName: nameOf(prefixCounters, k), pool: dispatch.Pool{Self: m.cfg.Self}}
 		m.partitions[k] = p
+		m.orderedKeys.Set(k)
 	}
 	m.recent = p
 	return p
@@ -226,6 +227,7 @@ func (p *partition) tick(tx *txn.Tx) {
 	p.segments = slices.DeleteFunc(p.segments, func(s *segment) bool { return s.dropIfUnused(tx) })
 	if p.forgetIfEnded(tx) && len(p.segments) == 0 && p.topics.IsEmpty() {
 		delete(p.m.partitions, p.key)
+		p.m.orderedKeys.Delete(p.key)
 		p.m.recent = nil
 		return
 	}

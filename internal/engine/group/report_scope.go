@@ -8,7 +8,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 )
 
-// This file finds the groups that a report is about. It looks one group up, and for a page it only compares the keys of the others.
+// This file finds the groups that a report is about. It looks one group up, and takes a page from lists that are in order.
 
 // reportScope is a scope whose groups may already be known.
 type reportScope struct {
@@ -23,7 +23,7 @@ func (m *Manager) narrowScope(scope reportScope, count int) (_ reportScope, isCu
 	first := firstKeys{count: count, keys: []Key{}}
 	m.addJoinedGroups(scope, &first)
 	m.cfg.Txns.Do(func(*txn.Tx) {
-		m.eachPartition(scope, func(p *partition) { first.add(p.key) })
+		m.orderedKeys.Ascend(scope.From, func(k Key) bool { return first.addInOrder(scope, k) })
 	})
 	isCut = first.trim()
 	return reportScope{groupinfo.Scope{IsSelected: func(k Key) bool { return first.mayHave(k) && scope.Has(k) }}, first.keys}, isCut
@@ -62,11 +62,8 @@ func (m *Manager) addJoinedGroups(scope reportScope, first *firstKeys) {
 	}
 	i, _ := slices.BinarySearchFunc(joined.keys, scope.From, Key.Compare)
 	for _, k := range joined.keys[i:] {
-		if !first.mayHave(k) {
+		if !first.addInOrder(scope, k) {
 			return
-		}
-		if scope.Has(k) {
-			first.add(k)
 		}
 	}
 }
@@ -88,6 +85,14 @@ func (f *firstKeys) add(k Key) {
 	if len(f.keys) >= 2*f.count {
 		f.trim()
 	}
+}
+
+// addInOrder adds a key of an ascending list if it is in the scope, and reports whether the next one may be needed.
+func (f *firstKeys) addInOrder(scope reportScope, k Key) bool {
+	if scope.Has(k) {
+		f.add(k)
+	}
+	return f.mayHave(k)
 }
 
 // trim reports whether there are count different keys.
