@@ -65,7 +65,7 @@ func listCollections() []collection {
 			{kind: changes, line: "retain delete-expired --yes"},
 			{kind: changes, line: "retain delete topic=state/{site}/# --yes --must-change"},
 		}},
-		{"groups", 250, "groups", fillGroups, listGroupOperations()},
+		{"groups", 250, "groups", onDisk(fillGroups), listGroupOperations()},
 		{"backlog", 1500, "jobs", onDisk(fillBacklog), listBacklogOperations()},
 		{"history", 1500, "messages", onDisk(fillHistory), []operation{
 			{kind: listsAll, line: "group read name=history --no-limit --format jsonl", page: "group?name=history"},
