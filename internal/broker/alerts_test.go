@@ -297,7 +297,7 @@ func (l *alertLab) awaitMetric(name string) {
 
 func (l *alertLab) stopAndWait(b *Broker) {
 	address := addressOf(l.t, b, "listener.http.default")
-	b.stop.Do(func() { close(b.stopped) })
+	b.runState.requestStop()
 	poll.Until(l.t, "the stop", func() bool {
 		conn, err := net.Dial("tcp", address)
 		return err != nil || conn.Close() != nil

@@ -86,7 +86,7 @@ func (b *Broker) node() adapter.Node {
 	return adapter.Node{
 		Readiness: b.readiness(), Name: b.name, Started: b.started, Metrics: b.metrics, Queues: b.queues, Sessions: b.sessions,
 		Meta: b.meta, Router: b.router, Autonomy: b.describeAutonomy, SpooledBytes: b.outboxes.Size,
-		End: func() { b.stop.Do(func() { close(b.stopped) }) }, NameAwaitedHolder: func() string { return b.cluster.Failover.NameAwaitedHolder() },
+		End: b.runState.requestStop, NameAwaitedHolder: func() string { return b.cluster.Failover.NameAwaitedHolder() },
 
 		Budget: b.budget, SizeWitness: b.sizeWitness, Clock: b.clock, ListWaits: b.listWaits,
 	}

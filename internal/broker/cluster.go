@@ -26,8 +26,8 @@ func (s liveSettings) HasChosenReassignAfter() bool {
 // clusterProcess implements membership.Process.
 type clusterProcess struct{ b *Broker }
 
-func (p clusterProcess) OnLeft() { p.b.leave.Do(func() { close(p.b.left) }) }
-func (p clusterProcess) Stop()   { p.b.stop.Do(func() { close(p.b.stopped) }) }
+func (p clusterProcess) OnLeft() { p.b.runState.markLeft() }
+func (p clusterProcess) Stop()   { p.b.runState.requestStop() }
 
 // replacedDir is the subdirectory of data_dir with the entries that joins have replaced. They include secrets.
 const replacedDir = "replaced"

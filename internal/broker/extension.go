@@ -55,14 +55,14 @@ func (b *Broker) announceServing(serving func(string)) error {
 			return err
 		}
 	}
-	b.isOpen.Store(true)
+	b.runState.isOpen.Store(true)
 	serving(b.servingText())
 	return nil
 }
 
 // finishInline lets the subscriptions of the program outlast its clients, so that they get all acknowledged messages.
 func (b *Broker) finishInline(ctx context.Context, limit time.Duration) {
-	willReopen := b.isDamaged.Load()
+	willReopen := b.runState.isDamaged.Load()
 	if b.extension == nil || willReopen || !b.extension.HasSubscriptions() {
 		return
 	}
@@ -90,8 +90,8 @@ var ErrAborted = errors.New("the node was aborted")
 func (b *Broker) Abort() {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
-	_ = b.listeners.Close(ctx) // Run waits for the connections
-	b.fail(ErrAborted)         // only now, or the clients could get a DISCONNECT
+	_ = b.listeners.Close(ctx)  // Run waits for the connections
+	b.runState.fail(ErrAborted) // only now, or the clients could get a DISCONNECT
 }
 
 // ExternalListener describes a listener whose socket belongs to the program.

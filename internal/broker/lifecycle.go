@@ -15,7 +15,7 @@ func (b *Broker) SetLifecycle(l Lifecycle) { b.lifecycle = l }
 
 // DescribeStatus returns the current state in one line. It is empty until the node has opened its listeners.
 func (b *Broker) DescribeStatus() string {
-	if !b.isOpen.Load() {
+	if !b.runState.isOpen.Load() {
 		return ""
 	}
 	return b.servingText()

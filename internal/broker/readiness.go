@@ -33,7 +33,9 @@ func (b *Broker) clientChecks() readiness.Checks {
 		},
 		{
 			Code: "starting", Text: "The node is still starting", Help: "Wait until it has opened its MQTT listeners.",
-			Fails: func() bool { return !b.isOpen.Load() && !b.members.Status.IsSeeking() && !b.meta.AwaitsLevel() },
+			Fails: func() bool {
+				return !b.runState.isOpen.Load() && !b.members.Status.IsSeeking() && !b.meta.AwaitsLevel()
+			},
 		},
 		{
 			Code: "routes_loading", Text: "Routing tables are not loaded", Help: "Wait until the node has read the subscriptions.",
@@ -109,7 +111,7 @@ func (b *Broker) storeChecks() readiness.Checks {
 		},
 		{
 			Code: "damaged", Text: "Damaged files are being repaired", Help: "Make sure that the node with the second copy is running, and check the disk.",
-			Fails: func() bool { return b.isDamaged.Load() || b.store.NeedsRepair() },
+			Fails: func() bool { return b.runState.isDamaged.Load() || b.store.NeedsRepair() },
 		},
 		{
 			Code: "store_unwritable", Text: "Message store cannot be written", Help: "Free up disk space, or check the disk for errors.",

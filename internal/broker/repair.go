@@ -40,12 +40,7 @@ func New(o Options) (b *Broker, err error) {
 }
 
 func (b *Broker) storeRepairs() *msgstore.Repairs {
-	return &msgstore.Repairs{OnDamage: b.reopenForRepair, OnLoss: b.markLoss, KeepBytes: b.cfg.Bytes("disk.max_damaged_bytes")}
-}
-
-func (b *Broker) reopenForRepair(damage error) {
-	b.isDamaged.Store(true)
-	b.fail(fmt.Errorf("%w: %w", damage, ErrReopen))
+	return &msgstore.Repairs{OnDamage: b.runState.reopenForRepair, OnLoss: b.markLoss, KeepBytes: b.cfg.Bytes("disk.max_damaged_bytes")}
 }
 
 // markLoss makes recordRestore report a loss, also if the process ends before.

@@ -49,9 +49,9 @@ func (b *Broker) openStandIns() {
 type replicaHost struct{ b *Broker }
 
 func (h replicaHost) Settings() replica.Settings { return h.b.replicaSettings() }
-func (h replicaHost) OnSuperseded()              { h.b.fail(ErrCopyUsed) }
+func (h replicaHost) OnSuperseded()              { h.b.runState.fail(ErrCopyUsed) }
 func (h replicaHost) OnFetched(isExact bool)     { h.b.onReplicaFetched(isExact) }
-func (h replicaHost) OnDiverged(holder string)   { h.b.fail(h.b.divergedStoreError(holder)) }
+func (h replicaHost) OnDiverged(holder string)   { h.b.runState.fail(h.b.divergedStoreError(holder)) }
 
 func (h replicaHost) OnTakeover(replica.Takeover) { h.b.cluster.Failover.OnTakeover() }
 

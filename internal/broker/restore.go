@@ -40,14 +40,14 @@ func (b *Broker) checkNotCopy() error {
 // continue without one, because the ids of its messages and the sequences of its frames contain the incarnation.
 func (b *Broker) onMetadataFailed(err error) {
 	if errors.Is(err, pebbledb.ErrDamaged) {
-		b.reopenForRepair(err)
+		b.runState.reopenForRepair(err)
 		return
 	}
 	if old, ok := errors.AsType[*meta.OldCopyError](err); ok {
 		failed := errors.Join(b.id.write(restoredFile, "old copy"), b.id.writeIncarnation(old.Incarnation))
 		err = fmt.Errorf("%w: %w", old, cmp.Or(failed, ErrReopen))
 	}
-	b.fail(err)
+	b.runState.fail(err)
 }
 
 // onReplicaFetched ends the broker, whose next start replaces the message store with its second copy.
@@ -58,7 +58,7 @@ func (b *Broker) onReplicaFetched(isExact bool) {
 	} else if !isExact {
 		failed = b.id.write(restoredFile, "old copy")
 	}
-	b.fail(fmt.Errorf("the message store was damaged, empty or older than its second copy: %w", cmp.Or(failed, ErrReopen)))
+	b.runState.fail(fmt.Errorf("the message store was damaged, empty or older than its second copy: %w", cmp.Or(failed, ErrReopen)))
 }
 
 // forgetStalePacketIDs prepares the message store of an old copy.

@@ -46,7 +46,7 @@ func (b *Broker) drain(isPlanned bool) {
 	if isPlanned {
 		b.markIfUnused()
 	}
-	if err := b.meta.Resign(ctx); err != nil && !b.hasLeft() {
+	if err := b.meta.Resign(ctx); err != nil && !b.runState.hasLeft() {
 		b.log.Warn("cannot notify the cluster of this shutdown; the other nodes will pause briefly until they notice that this node is down", "error", err)
 	}
 	b.admin.Shutdown(ctx)

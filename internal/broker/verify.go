@@ -37,7 +37,7 @@ func (b *Broker) superviseDisk(ctx context.Context, group *errgroup.Group) {
 
 func (b *Broker) listStoredParts() []storedPart {
 	parts := []storedPart{
-		{"metadata", b.meta.TableBytes(), b.meta.Verify, b.reopenForRepair},
+		{"metadata", b.meta.TableBytes(), b.meta.Verify, b.runState.reopenForRepair},
 		{"messages", b.store.Database().TableBytes(), b.store.Verify, b.store.ReportFailure},
 	}
 	for _, c := range b.holder.ListCopies() {
