@@ -14,6 +14,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/budget"
 	"github.com/mqadmin/mqadmin/internal/config"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/observe/logging"
 )
 
@@ -31,9 +32,20 @@ func chooseBudget(c *config.Config, limit int64) int64 {
 	return max(min(limit, configuredMemoryLimit)*autoBudgetPercent/100, config.MinMemoryBudget)
 }
 
+// memoryLimits derives the sizes of buffers from memory_budget, and keeps the budget applied and current.
+type memoryLimits struct {
+	cfg    *config.Config
+	log    *logging.Logger
+	sys    *System
+	budget *budget.Budget
+	// atStart is the memory that the process could use when it started.
+	atStart int64
+}
+
 func (b *Broker) openBudget() {
-	b.firstMemoryLimit = readMemoryLimit(cmp.Or(b.sys.Root, os.DirFS("/")))
-	b.budget = budget.New(chooseBudget(b.cfg, b.firstMemoryLimit))
+	atStart := readMemoryLimit(cmp.Or(b.sys.Root, os.DirFS("/")))
+	b.budget = budget.New(chooseBudget(b.cfg, atStart))
+	b.memory = &memoryLimits{cfg: b.cfg, log: b.log, sys: b.sys, budget: b.budget, atStart: atStart}
 	if b.sys.Heap != nil {
 		b.onClose(b.budget.LimitStart(b.sys.Heap))
 	}
@@ -44,19 +56,19 @@ func (b *Broker) openBudget() {
 }
 
 // sizeBuffer returns the value of a setting that limits a buffer. Its default is lowered to its share of a small budget.
-func (b *Broker) sizeBuffer(key string, share int64) int64 {
-	if b.cfg.IsSet(key) {
-		return b.cfg.Bytes(key)
+func (m *memoryLimits) sizeBuffer(key string, share int64) int64 {
+	if m.cfg.IsSet(key) {
+		return m.cfg.Bytes(key)
 	}
-	return min(b.cfg.Bytes(key), share)
+	return min(m.cfg.Bytes(key), share)
 }
 
-func (b *Broker) sizePendingWrites() int64 {
-	return pendingBytes(b.sizeBuffer("message_store.max_pending_bytes", b.budget.BufferBytes()))
+func (m *memoryLimits) sizePendingWrites() int64 {
+	return pendingBytes(m.sizeBuffer("message_store.max_pending_bytes", m.budget.BufferBytes()))
 }
 
-func (b *Broker) sizeLinkBuffer() int {
-	return int(b.sizeBuffer("outgoing_clustering_buffer_size", b.budget.LinkBytes()))
+func (m *memoryLimits) sizeLinkBuffer() int {
+	return int(m.sizeBuffer("outgoing_clustering_buffer_size", m.budget.LinkBytes()))
 }
 
 // readShare returns the value of a setting that is a size, auto for the given share of the budget, or infinity for 0.
@@ -78,10 +90,10 @@ func (ownHeap) ProgramBytes() int64 {
 	return ofFiles * int64(os.Getpagesize())
 }
 
-// watchMemory applies the budget until ctx ends.
-func (b *Broker) watchMemory(ctx context.Context) {
-	if b.sys.Heap != nil {
-		b.budget.Watch(ctx, b.sys.Heap, b.queues, slog.New(logging.LimitRepeated(b.log.With("part", "memory").Handler())))
+// watch applies the budget until ctx ends.
+func (m *memoryLimits) watch(ctx context.Context, queues *queue.Manager) {
+	if m.sys.Heap != nil {
+		m.budget.Watch(ctx, m.sys.Heap, queues, slog.New(logging.LimitRepeated(m.log.With("part", "memory").Handler())))
 	}
 }
 

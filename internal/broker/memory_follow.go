@@ -13,22 +13,22 @@ import (
 // memoryLimitPoll is the time between two readings of the memory limit.
 const memoryLimitPoll = 2 * time.Second
 
-// followMemoryLimit keeps an automatic budget at its share of the memory limit until ctx ends. Docker, systemd and Kubernetes
+// follow keeps an automatic budget at its share of the memory limit until ctx ends. Docker, systemd and Kubernetes
 // can change that limit while the process runs.
-func (b *Broker) followMemoryLimit(ctx context.Context) {
-	if b.sys.Root == nil || b.cfg.Bytes("memory_budget") > 0 {
+func (m *memoryLimits) follow(ctx context.Context, resize func(limit int64)) {
+	if m.sys.Root == nil || m.cfg.Bytes("memory_budget") > 0 {
 		return
 	}
-	log := b.log.With("part", "memory")
+	log := m.log.With("part", "memory")
 	for wasRead := true; cadence.Sleep(ctx, memoryLimitPoll); {
-		root := &checkedFS{FS: b.sys.Root}
+		root := &checkedFS{FS: m.sys.Root}
 		limit := readMemoryLimit(root)
 		if root.err != nil && wasRead {
 			log.Warn("could not read the memory limit; memory_budget keeps its value until that works again", "error", root.err)
 		}
 		wasRead = root.err == nil
-		if former, next := b.budget.Bytes(), chooseBudget(b.cfg, limit); wasRead && next != former {
-			b.resizeBudget(limit)
+		if former, next := m.budget.Bytes(), chooseBudget(m.cfg, limit); wasRead && next != former {
+			resize(limit)
 			log.Info("memory_budget has changed with the memory limit", "limit", limit, "from", former, "to", next)
 		}
 	}
@@ -37,8 +37,8 @@ func (b *Broker) followMemoryLimit(ctx context.Context) {
 // resizeBudget derives the budget from a new memory limit, and updates the parts that keep a copy of their share.
 func (b *Broker) resizeBudget(limit int64) {
 	b.budget.Resize(chooseBudget(b.cfg, limit))
-	b.store.Resize(storeCache(b.cfg, limit), b.sizePendingWrites())
-	b.port.SetBufferSize(b.sizeLinkBuffer())
+	b.store.Resize(storeCache(b.cfg, limit), b.memory.sizePendingWrites())
+	b.port.SetBufferSize(b.memory.sizeLinkBuffer())
 	b.live.WithConfig(func(c *config.Config) {
 		b.routing.Store(b.routerSettings(c))
 		b.quotas.SetSettings(b.quotaSettings(c))
