@@ -88,7 +88,7 @@ func (b *Broker) node() adapter.Node {
 		Meta: b.meta, Router: b.router, Autonomy: b.describeAutonomy, SpooledBytes: b.outboxes.Size,
 		End: b.runState.requestStop, NameAwaitedHolder: func() string { return b.cluster.Failover.NameAwaitedHolder() },
 
-		Budget: b.budget, SizeWitness: b.sizeWitness, Clock: b.clock, ListWaits: b.listWaits,
+		Budget: b.budget, SizeWitness: b.settings.sizeWitness, Clock: b.clock, ListWaits: b.listWaits,
 	}
 }
 

@@ -19,7 +19,7 @@ import (
 
 func (b *Broker) openDiskMonitor() {
 	b.diskMonitor = diskshare.NewMonitor(diskshare.Config{
-		Limits: &b.diskLimits, Store: b.store, MeasureOwn: b.holder.MeasureDisk, MeasureHolder: b.replica.MeasureHolder, ChooseReserve: b.chooseReserve,
+		Limits: &b.diskLimits, Store: b.store, MeasureOwn: b.holder.MeasureDisk, MeasureHolder: b.replica.MeasureHolder, ChooseReserve: b.settings.chooseReserve,
 		Backlogs:  []iter.Seq[diskshare.Backlog]{b.queues.EachBacklog, b.groups.EachBacklog, b.outboxes.EachBacklog},
 		Histories: histories{b}, Metrics: b.metrics, Logger: slog.New(logging.LimitRepeated(b.log.With("part", "msgstore").Handler())),
 	})
@@ -32,14 +32,6 @@ func (h histories) Limit(bytes int64) int64 { return h.b.groups.LimitHistories(b
 
 func (h histories) Exist() bool {
 	return h.b.groups.HasHistory() || slices.ContainsFunc(h.b.meta.Declarations(), (*groupinfo.Declaration).IsHistory)
-}
-
-func (b *Broker) chooseReserve(diskSize int64) int64 {
-	c := b.live.Config()
-	if c.IsAuto(config.ReservedSpace) {
-		return diskshare.AutoReserve(diskSize)
-	}
-	return min(c.Bytes(config.ReservedSpace), diskSize)
 }
 
 // listLargeBacklogs returns the largest backlog, if the disks will soon have no room for it.
@@ -58,8 +50,6 @@ func (b *Broker) listLargeBacklogs() []*pb.FullLimit {
 	}}
 }
 
-func (b *Broker) readStoredQuota() int64 { return b.live.Config().Bytes("user_quota.max_stored_bytes") }
-
 // applyStoredQuota applies user_quota.max_stored_bytes until ctx ends.
 func (b *Broker) applyStoredQuota(ctx context.Context) {
 	const restPerQueue = 20 * time.Microsecond
@@ -71,7 +61,7 @@ func (b *Broker) applyStoredQuota(ctx context.Context) {
 		return ""
 	}
 	for cadence.Sleep(ctx, max(time.Second, time.Duration(b.queues.Len())*restPerQueue)) {
-		for _, user := range b.queues.ApplyStoredQuota(b.readStoredQuota(), findUser) {
+		for _, user := range b.queues.ApplyStoredQuota(b.settings.readStoredQuota(), findUser) {
 			log.Warn("the longest queues of a user are full because of user_quota.max_stored_bytes", "user", user)
 		}
 	}

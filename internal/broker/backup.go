@@ -13,7 +13,7 @@ func (b *Broker) openBackups() error {
 		Self:  b.id.node, Version: version.String(), Meta: b.meta, Port: b.port, Store: b.store, Queues: b.queues, Copies: b.holder,
 		QueueOptions: func() queue.Options { return b.settings.load().Options }, Reconciled: b.cluster.Reconciled(),
 		FS: b.sys.Disk.FS(), Dir: b.cfg.String("data_dir"), MinFreeBytes: b.cfg.Bytes("message_store.min_free_space"),
-		Groups: b.groups, Policy: func() string { return string(b.routing.Load().Policy) },
+		Groups: b.groups, Policy: func() string { return string(b.settings.routing.Load().Policy) },
 		Upgrade: newConverter(b), Logger: b.log.With("part", "backup"),
 	})
 	return nil

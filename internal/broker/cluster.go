@@ -4,24 +4,12 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/provision"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
 )
-
-// RegistersAlone implements cluster.Settings.
-func (s liveSettings) RegistersAlone() bool { return s.b.settings.load().AllowRegister }
-
-// ReassignAfter implements cluster.Settings.
-func (s liveSettings) ReassignAfter() time.Duration { return s.b.reassignAfter() }
-
-// HasChosenReassignAfter implements cluster.Settings.
-func (s liveSettings) HasChosenReassignAfter() bool {
-	return s.b.live.Config().IsSet("message_store.reassign_after")
-}
 
 // clusterProcess implements membership.Process.
 type clusterProcess struct{ b *Broker }

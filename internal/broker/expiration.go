@@ -40,7 +40,7 @@ func readLifetime(c *config.Config, key string) time.Duration {
 // when default_message_expiry is set or a message has an expiry.
 func sweepExpired(ctx context.Context, b *Broker) {
 	for sweeps := 0; cadence.Sleep(ctx, sweepInterval); {
-		isNeeded := sweeps > 0 || b.routing.Load().MessageExpiry != 0 || b.queues.HasExpiring() || b.sessions.HasSeenExpiry()
+		isNeeded := sweeps > 0 || b.settings.routing.Load().MessageExpiry != 0 || b.queues.HasExpiring() || b.sessions.HasSeenExpiry()
 		// A node that is catching up may have messages that another node has delivered.
 		if !isNeeded || !b.cluster.Failover.Phase().ServesClients() {
 			continue

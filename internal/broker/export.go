@@ -18,12 +18,12 @@ import (
 func (b *Broker) exportMetrics(ctx context.Context, group *errgroup.Group) {
 	b.measureCertificates()
 	tree := systree.New(systree.Config{
-		Node: b.name, Settings: b.systreeSettings, Samples: b.metrics.Samples,
+		Node: b.name, Settings: b.settings.systreeSettings, Samples: b.metrics.Samples,
 		IsReady: b.router.IsReady, Publish: func(m *message.Message, done func(error)) { b.sessions.Publish(m, true, done) },
 		Metrics: b.metrics, Logger: b.log.With("part", "systree"),
 	})
 	pusher := graphite.New(graphite.Config{
-		Settings: b.graphiteSettings, Samples: b.metrics.Samples,
+		Settings: b.settings.graphiteSettings, Samples: b.metrics.Samples,
 		Dial: b.sys.Dial, Metrics: b.metrics, Logger: b.log.With("part", "graphite"),
 	})
 	group.Go(func() error { b.keepHistory(ctx); return nil })
@@ -66,26 +66,5 @@ func (b *Broker) keepHistory(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-	}
-}
-
-// systreeSettings are those in force.
-func (b *Broker) systreeSettings() systree.Settings {
-	c := b.live.Config()
-	return systree.Settings{
-		Enabled: c.Flag("systree_enabled") && c.Duration("systree_interval") > 0 && !c.IsWitness(), Interval: c.Duration("systree_interval"),
-		Mountpoint: c.String("systree_mountpoint"),
-		QoS:        byte(c.Int("systree_qos")), Retain: c.Flag("systree_retain"),
-	}
-}
-
-// graphiteSettings are those in force.
-func (b *Broker) graphiteSettings() graphite.Settings {
-	c := b.live.Config()
-	return graphite.Settings{
-		Enabled: c.Flag("graphite_enabled"), Host: c.String("graphite_host"), Port: c.Int("graphite_port"),
-		Interval: c.Duration("graphite_interval"), ConnectTimeout: c.Duration("graphite_connect_timeout"),
-		ReconnectTimeout: c.Duration("graphite_reconnect_timeout"), APIKey: c.Secret("graphite_api_key"), Prefix: c.String("graphite_prefix"),
-		IncludeLabels: c.Flag("graphite_include_labels"),
 	}
 }

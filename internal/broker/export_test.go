@@ -169,7 +169,7 @@ func TestSystreeIntervalOff(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		b := testBroker(t, t.TempDir(), "systree_interval = 0")
 		defer b.close()
-		if b.systreeSettings().Enabled {
+		if b.settings.systreeSettings().Enabled {
 			t.Error("$SYS topics are published")
 		}
 	})

@@ -1,29 +1,172 @@
 package broker
 
 import (
+	"sync/atomic"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/budget"
+	"github.com/mqadmin/mqadmin/internal/cluster/account"
+	"github.com/mqadmin/mqadmin/internal/cluster/quota"
+	"github.com/mqadmin/mqadmin/internal/cluster/reach"
+	"github.com/mqadmin/mqadmin/internal/cluster/replica"
+	"github.com/mqadmin/mqadmin/internal/cluster/router"
+	"github.com/mqadmin/mqadmin/internal/config"
+	"github.com/mqadmin/mqadmin/internal/engine/diskshare"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
+	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/observe/graphite"
+	"github.com/mqadmin/mqadmin/internal/observe/systree"
 )
 
-// liveSettings implements the interfaces named LiveSettings in queue, outbox, group and handover.
-type liveSettings struct{ b *Broker }
+// liveSettings has the current settings in the form in which each part wants them. It implements cluster.Settings, and the
+// interfaces named LiveSettings in queue, outbox, group and handover.
+type liveSettings struct {
+	cfg            *config.Config
+	live           *config.Live
+	budget         *budget.Budget
+	bridgeSessions *bridgeSessions
+	reach          *reach.Monitor
 
-func (s liveSettings) QueueOptions() queue.Options    { return s.b.settings.load().Options }
-func (s liveSettings) GroupSettings() group.Settings  { return s.b.routing.Load().Groups }
-func (s liveSettings) RefusesWhenFull() bool          { return s.b.routing.Load().QueuesRefuse }
-func (s liveSettings) IsOnlineOnly(topic string) bool { return s.b.onlineOnly.match(topic) }
-
-func (s liveSettings) BridgeOptions(id message.SessionID, o queue.Options) queue.Options {
-	return s.b.bridgeSessions.adjustOptions(id, o)
+	// The fields below are read for each message, so they are derived once for each change.
+	settingsBox
+	routing    atomic.Pointer[router.Settings]
+	onlineOnly topicFilters
 }
 
-func (s liveSettings) DropsWhenSpoolIsFull() bool {
-	return s.b.live.Config().Enum("cluster_spool_full") == "drop"
+// derive updates the settings that are read for each message.
+func (s *liveSettings) derive(c *config.Config) {
+	s.settingsBox.store(sessionSettings(c))
+	s.onlineOnly.store(c.String("online_only_topics"))
+	s.routing.Store(s.routerSettings(c))
 }
 
-func (s liveSettings) EnqueueTimeout() time.Duration {
-	return s.b.live.Config().Duration("remote_enqueue_timeout")
+func (s *liveSettings) QueueOptions() queue.Options    { return s.load().Options }
+func (s *liveSettings) GroupSettings() group.Settings  { return s.routing.Load().Groups }
+func (s *liveSettings) RefusesWhenFull() bool          { return s.routing.Load().QueuesRefuse }
+func (s *liveSettings) IsOnlineOnly(topic string) bool { return s.onlineOnly.match(topic) }
+
+func (s *liveSettings) BridgeOptions(id message.SessionID, o queue.Options) queue.Options {
+	return s.bridgeSessions.adjustOptions(id, o)
+}
+
+func (s *liveSettings) DropsWhenSpoolIsFull() bool {
+	return s.live.Config().Enum("cluster_spool_full") == "drop"
+}
+
+func (s *liveSettings) EnqueueTimeout() time.Duration {
+	return s.live.Config().Duration("remote_enqueue_timeout")
+}
+
+// RegistersAlone implements cluster.Settings.
+func (s *liveSettings) RegistersAlone() bool { return s.load().AllowRegister }
+
+// ReassignAfter implements cluster.Settings.
+func (s *liveSettings) ReassignAfter() time.Duration {
+	return s.live.Config().Duration("message_store.reassign_after")
+}
+
+// HasChosenReassignAfter implements cluster.Settings.
+func (s *liveSettings) HasChosenReassignAfter() bool {
+	return s.live.Config().IsSet("message_store.reassign_after")
+}
+
+// routerSettings are those that apply to each message.
+func (s *liveSettings) routerSettings(c *config.Config) *router.Settings {
+	return &router.Settings{
+		Policy: dispatch.Policy(c.Enum("shared_subscription_policy")), UpgradeQoS: c.Flag("upgrade_outgoing_qos"),
+		MaxRetainedMessage: int(unlimited(c.Bytes("max_retained_message_size"))), MaxRetainedBytes: unlimited(c.Bytes("max_retained_bytes")),
+		MessageExpiry: readLifetime(c, "default_message_expiry"), RetainedExpiry: readLifetime(c, "default_retained_expiry"),
+		MaxRetainedMemory: readShare(c, "max_retained_memory", s.budget.RetainedBytes()),
+		QueuesRefuse:      c.Enum("queue_overflow") == "refuse",
+		Groups: group.Settings{
+			Refuses: c.Enum("shared_subscription_overflow") == "refuse", LookAhead: c.Int("shared_subscription_look_ahead"),
+			HasAutoDeadLetters: !c.IsSet("max_dead_letters"), UndeclaredDeadExpiry: c.Duration("undeclared_dead_letter_expiry"),
+			AllowsBatches:  hasRaisedInflightLimit(c),
+			MaxDeadLetters: c.Int("max_dead_letters"), MaxDeadLetterBytes: c.Bytes("max_dead_letter_bytes"),
+			MaxDelayed: c.Int("max_delayed_messages"), MaxDelayedBytes: c.Bytes("max_delayed_bytes"), CatchUpRate: c.Int("delayed_catch_up_rate"),
+		},
+	}
+}
+
+func (s *liveSettings) quotaSettings(c *config.Config) *quota.Settings {
+	out := &quota.Settings{SessionMemory: readShare(c, "max_session_memory", s.budget.SessionBytes())}
+	out.Defaults[account.Connections] = account.Quota(c.Int("user_quota.max_connections"))
+	out.Defaults[account.Sessions] = account.Quota(c.Int("user_quota.max_sessions"))
+	out.Defaults[account.MessageRate] = account.Quota(c.Int("user_quota.max_message_rate"))
+	return out
+}
+
+func (s *liveSettings) replicaSettings() replica.Settings {
+	cfg, session := s.live.Config(), s.load()
+	out := replica.Settings{
+		Refuses: cfg.Enum("message_store.without_copy") == "refuse", ServesAlone: session.AllowRegister || session.AllowPublish,
+		Timeout: cfg.Duration("message_store.copy_timeout"), ReplaceAfter: cfg.Duration("message_store.new_copy_after"),
+		Rate: cfg.Bytes("message_store.copy_rate"), MaxLogBytes: cfg.Bytes("message_store.max_copy_log"),
+	}
+	if s.reach.Service() == reach.CutOff { // the clients that were sent away need a copy that every node can reach
+		out.ReplaceAfter = min(out.ReplaceAfter, s.cfg.Duration("netsplit_disconnect_after"))
+	}
+	switch copies := cfg.Enum("message_store.copies"); {
+	case copies == "1" || s.cfg.Enum("message_store.sync") != "always": // after a power failure the store would be older than its copy
+		out.Copies = 1
+	case copies == "2":
+		out.Copies = 2
+	}
+	return out
+}
+
+func (s *liveSettings) reassignsOnReconnect() bool {
+	return s.live.Config().Flag("message_store.reassign_on_reconnect")
+}
+
+// servesAlone reports whether the netsplit settings permit everything: then nothing
+// need wait for a majority that there cannot be.
+func (s *liveSettings) servesAlone() bool {
+	c := s.load()
+	return c.AllowRegister && c.AllowPublish && c.AllowSubscribe && c.AllowUnsubscribe
+}
+
+func (s *liveSettings) chooseReserve(diskSize int64) int64 {
+	c := s.live.Config()
+	if c.IsAuto(config.ReservedSpace) {
+		return diskshare.AutoReserve(diskSize)
+	}
+	return min(c.Bytes(config.ReservedSpace), diskSize)
+}
+
+func (s *liveSettings) readStoredQuota() int64 {
+	return s.live.Config().Bytes("user_quota.max_stored_bytes")
+}
+
+// systreeSettings are those in force.
+func (s *liveSettings) systreeSettings() systree.Settings {
+	c := s.live.Config()
+	return systree.Settings{
+		Enabled: c.Flag("systree_enabled") && c.Duration("systree_interval") > 0 && !c.IsWitness(), Interval: c.Duration("systree_interval"),
+		Mountpoint: c.String("systree_mountpoint"),
+		QoS:        byte(c.Int("systree_qos")), Retain: c.Flag("systree_retain"),
+	}
+}
+
+// graphiteSettings are those in force.
+func (s *liveSettings) graphiteSettings() graphite.Settings {
+	c := s.live.Config()
+	return graphite.Settings{
+		Enabled: c.Flag("graphite_enabled"), Host: c.String("graphite_host"), Port: c.Int("graphite_port"),
+		Interval: c.Duration("graphite_interval"), ConnectTimeout: c.Duration("graphite_connect_timeout"),
+		ReconnectTimeout: c.Duration("graphite_reconnect_timeout"), APIKey: c.Secret("graphite_api_key"), Prefix: c.String("graphite_prefix"),
+		IncludeLabels: c.Flag("graphite_include_labels"),
+	}
+}
+
+// sizeWitness returns the budget that a witness needs for the metadata that this node would accept. It is at most this node's own.
+func (s *liveSettings) sizeWitness() int64 {
+	c, own := s.live.Config(), s.budget.Bytes()
+	sessions, retained := readShare(c, "max_session_memory", s.budget.SessionBytes()), readShare(c, "max_retained_memory", s.budget.RetainedBytes())
+	if min(sessions, retained) == 0 || max(sessions, retained) >= own { // 0 is no limit
+		return own
+	}
+	return min(budget.SizeFor(sessions+retained), own)
 }

@@ -40,8 +40,8 @@ func (b *Broker) resizeBudget(limit int64) {
 	b.store.Resize(storeCache(b.cfg, limit), b.memory.sizePendingWrites())
 	b.port.SetBufferSize(b.memory.sizeLinkBuffer())
 	b.live.WithConfig(func(c *config.Config) {
-		b.routing.Store(b.routerSettings(c))
-		b.quotas.SetSettings(b.quotaSettings(c))
+		b.settings.routing.Store(b.settings.routerSettings(c))
+		b.quotas.SetSettings(b.settings.quotaSettings(c))
 	})
 }
 

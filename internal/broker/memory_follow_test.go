@@ -67,7 +67,7 @@ func TestBudgetFollowsTheMemoryLimit(t *testing.T) {
 			want := mebibytes << 20
 			for name, got := range map[string]int64{
 				"budget": b.budget.Bytes(), "incoming packets": 32 * b.budget.Incoming.Limit(), "link buffer": 8 * int64(b.port.BufferSize()),
-				"retained messages": 8 * b.routing.Load().MaxRetainedMemory, "sessions": 4 * b.quotas.Settings().SessionMemory,
+				"retained messages": 8 * b.settings.routing.Load().MaxRetainedMemory, "sessions": 4 * b.quotas.Settings().SessionMemory,
 			} {
 				if got != want {
 					t.Errorf("%s: the size is that for a budget of %d bytes, want %d", name, got, want)

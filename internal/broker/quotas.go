@@ -5,19 +5,9 @@ import (
 	"strings"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/cluster/account"
 	"github.com/mqadmin/mqadmin/internal/cluster/quota"
-	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
-
-func (b *Broker) quotaSettings(c *config.Config) *quota.Settings {
-	s := &quota.Settings{SessionMemory: readShare(c, "max_session_memory", b.budget.SessionBytes())}
-	s.Defaults[account.Connections] = account.Quota(c.Int("user_quota.max_connections"))
-	s.Defaults[account.Sessions] = account.Quota(c.Int("user_quota.max_sessions"))
-	s.Defaults[account.MessageRate] = account.Quota(c.Int("user_quota.max_message_rate"))
-	return s
-}
 
 // listFullLimits returns the limits of which less than a tenth is left, and the quotas that have recently applied.
 func (b *Broker) listFullLimits() []*pb.FullLimit {
@@ -31,7 +21,7 @@ func (b *Broker) listFullLimits() []*pb.FullLimit {
 			Kind: kind, Name: setting, Used: used, Limit: limit, Consumer: strings.ToValidUTF8(c.Name, "?"), Mountpoint: c.Mountpoint, Consumed: c.Amount,
 		})
 	}
-	v, routing := b.meta.View(), b.routing.Load()
+	v, routing := b.meta.View(), b.settings.routing.Load()
 	bytes, memory := b.router.MeasureRetained()
 	check(pb.FullLimit_KIND_RETAINED, "max_retained_bytes", bytes, routing.MaxRetainedBytes, func() quota.Consumer {
 		return quota.FindLargestPrefix(v, (*message.Packed).Size)

@@ -166,7 +166,7 @@ func (b *Broker) describeAutonomy() *pb.Autonomy {
 		"allow_publish_during_netsplit = off":     !s.AllowPublish,
 		"allow_subscribe_during_netsplit = off":   !s.AllowSubscribe,
 		"allow_unsubscribe_during_netsplit = off": !s.AllowUnsubscribe,
-		readiness.RefusesWithoutCopy:              b.replicaSettings().Refuses && b.replicaSettings().Copies != 1,
+		readiness.RefusesWithoutCopy:              b.settings.replicaSettings().Refuses && b.settings.replicaSettings().Copies != 1,
 		"vmq_users.allow_stale = off":             s.AllowRegister && b.users.checksLogins() && !b.allowsStaleUsers(),
 	} {
 		if isObstacle {

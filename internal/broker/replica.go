@@ -3,9 +3,7 @@ package broker
 import (
 	"fmt"
 	"path/filepath"
-	"time"
 
-	"github.com/mqadmin/mqadmin/internal/cluster/reach"
 	"github.com/mqadmin/mqadmin/internal/cluster/replica"
 	"github.com/mqadmin/mqadmin/internal/cluster/standin"
 )
@@ -41,14 +39,14 @@ func (b *Broker) openStandIns() {
 	b.standIns = standin.New(standin.Config{
 		Self: b.id.node, FS: b.sys.Disk.FS(), Meta: b.meta, Port: b.port, Holder: b.holder, Network: b.router, Txns: b.txns, Groups: b.groups,
 		Outboxes: b.outboxes, Upgrade: newConverter(b), Budget: b.budget, Clock: b.clock, Losses: b.losses, Logger: b.log.With("part", "replica"),
-		ReassignsOnReconnect: b.reassignsOnReconnect, StoreID: uint64(b.store.Lineage().Store),
+		ReassignsOnReconnect: b.settings.reassignsOnReconnect, StoreID: uint64(b.store.Lineage().Store),
 	})
 }
 
 // replicaHost implements replica.Host.
 type replicaHost struct{ b *Broker }
 
-func (h replicaHost) Settings() replica.Settings { return h.b.replicaSettings() }
+func (h replicaHost) Settings() replica.Settings { return h.b.settings.replicaSettings() }
 func (h replicaHost) OnSuperseded()              { h.b.runState.fail(ErrCopyUsed) }
 func (h replicaHost) OnFetched(isExact bool)     { h.b.onReplicaFetched(isExact) }
 func (h replicaHost) OnDiverged(holder string)   { h.b.runState.fail(h.b.divergedStoreError(holder)) }
@@ -59,36 +57,9 @@ func (h replicaHost) RescueTail(tail replica.LostTail) error { return h.b.standI
 
 func (h replicaHost) ConfirmRescue() error { return h.b.standIns.ConfirmRescue() }
 
-func (b *Broker) replicaSettings() replica.Settings {
-	cfg, session := b.live.Config(), b.settings.load()
-	s := replica.Settings{
-		Refuses: cfg.Enum("message_store.without_copy") == "refuse", ServesAlone: session.AllowRegister || session.AllowPublish,
-		Timeout: cfg.Duration("message_store.copy_timeout"), ReplaceAfter: cfg.Duration("message_store.new_copy_after"),
-		Rate: cfg.Bytes("message_store.copy_rate"), MaxLogBytes: cfg.Bytes("message_store.max_copy_log"),
-	}
-	if b.reach.Service() == reach.CutOff { // the clients that were sent away need a copy that every node can reach
-		s.ReplaceAfter = min(s.ReplaceAfter, b.cfg.Duration("netsplit_disconnect_after"))
-	}
-	switch copies := cfg.Enum("message_store.copies"); {
-	case copies == "1" || b.cfg.Enum("message_store.sync") != "always": // after a power failure the store would be older than its copy
-		s.Copies = 1
-	case copies == "2":
-		s.Copies = 2
-	}
-	return s
-}
-
 // wasWiped reports whether the message store has had a replica, and has not been used with the present metadata.
 func (b *Broker) wasWiped() bool {
 	return b.id.incarnation == 1 && b.store.Lineage().Copied != 0 || b.replica.HasCrashedUnderOtherID()
-}
-
-func (b *Broker) reassignAfter() time.Duration {
-	return b.live.Config().Duration("message_store.reassign_after")
-}
-
-func (b *Broker) reassignsOnReconnect() bool {
-	return b.live.Config().Flag("message_store.reassign_on_reconnect")
 }
 
 func (b *Broker) divergedStoreError(holder string) error {

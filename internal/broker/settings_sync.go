@@ -5,13 +5,18 @@ import (
 	"sync"
 
 	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/config"
+	"github.com/mqadmin/mqadmin/internal/observe/logging"
 )
 
 // settingsSync applies the cluster-wide settings from the metadata to this node. They include those that were set while
 // the node was down, or before it joined.
 type settingsSync struct {
-	b       *Broker
+	live    *config.Live
+	log     *logging.Logger
+	meta    *meta.Store
 	changed chan struct{} // capacity 1
 	turn    *sync.Mutex   // keeps an older view from being applied after a newer one
 }
@@ -47,7 +52,7 @@ func (e settingsSync) run(ctx context.Context) {
 func (e settingsSync) applySettings() {
 	e.turn.Lock()
 	defer e.turn.Unlock()
-	if err := e.b.live.Share(e.b.meta.View().Settings()); err != nil {
-		e.b.log.Error("cannot apply a cluster-wide setting on this node", "error", err)
+	if err := e.live.Share(e.meta.View().Settings()); err != nil {
+		e.log.Error("cannot apply a cluster-wide setting on this node", "error", err)
 	}
 }

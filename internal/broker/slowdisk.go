@@ -101,7 +101,7 @@ func (b *Broker) canOthersContinue() bool {
 			votes++
 		}
 	}
-	return votes > len(voters)/2 || len(linked) > 0 && b.servesAlone()
+	return votes > len(voters)/2 || len(linked) > 0 && b.settings.servesAlone()
 }
 
 func (b *Broker) stepAside(ctx context.Context) {

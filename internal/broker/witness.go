@@ -7,7 +7,6 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin"
 	"github.com/mqadmin/mqadmin/internal/admin/readiness"
-	"github.com/mqadmin/mqadmin/internal/base/budget"
 	"github.com/mqadmin/mqadmin/internal/base/plural"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
@@ -78,16 +77,6 @@ func (b *Broker) measureWitnesses() {
 	})
 }
 
-// sizeWitness returns the budget that a witness needs for the metadata that this node would accept. It is at most this node's own.
-func (b *Broker) sizeWitness() int64 {
-	c, own := b.live.Config(), b.budget.Bytes()
-	sessions, retained := readShare(c, "max_session_memory", b.budget.SessionBytes()), readShare(c, "max_retained_memory", b.budget.RetainedBytes())
-	if min(sessions, retained) == 0 || max(sessions, retained) >= own { // 0 is no limit
-		return own
-	}
-	return min(budget.SizeFor(sessions+retained), own)
-}
-
 // newWeaknessMonitor lets the leader judge the cluster, unless that is a single node or a plain pair.
 func (b *Broker) newWeaknessMonitor() *readiness.Monitor {
 	fetch := func(ctx context.Context) (*pb.ShowClusterResponse, error) {
@@ -102,19 +91,22 @@ func (b *Broker) newWeaknessMonitor() *readiness.Monitor {
 }
 
 // witnessObserver overrides the netsplit settings while a witness is a member.
-type witnessObserver struct{ b *Broker }
+type witnessObserver struct {
+	meta     *meta.Store
+	settings *liveSettings
+}
 
 // Apply implements meta.Observer.
 func (o witnessObserver) Apply(_ uint64, events []state.Event) {
 	for _, e := range events {
 		if _, ok := e.(state.MemberChanged); ok {
-			o.b.settings.setWitness(o.b.meta.HasWitness())
+			o.settings.setWitness(o.meta.HasWitness())
 		}
 	}
 }
 
 // Reset implements meta.Observer.
-func (o witnessObserver) Reset(_ uint64, v *state.View) { o.b.settings.setWitness(v.HasWitness()) }
+func (o witnessObserver) Reset(_ uint64, v *state.View) { o.settings.setWitness(v.HasWitness()) }
 
 // Quorum implements meta.Observer.
 func (witnessObserver) Quorum(bool) {}
