@@ -11,7 +11,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/broker/adapter"
 	"github.com/mqadmin/mqadmin/internal/engine/listener"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/plugin/bridge"
 	"github.com/mqadmin/mqadmin/internal/plugin/webhooks"
 )
 
@@ -42,13 +41,13 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 			BeginFinish: b.sessions.BeginFinish,
 		},
 		Listeners: adapter.Listeners{
-			Manager: b.listeners, Configure: b.configureListener, OnChange: b.refreshWatch, ClusterPorts: b.clusterListeners(),
+			Manager: b.listeners, Configure: b.configureListener, OnChange: b.files.refresh, ClusterPorts: b.clusterListeners(),
 			Log: b.log.Logger,
 		},
-		Plugins:      adapter.Plugins{All: b.pluginStates, Turn: b.switchPlugin},
-		Webhooks:     adapter.Webhooks{Find: func() *webhooks.Plugin { return findRunning[*webhooks.Plugin](b) }},
-		Scripts:      adaptScripts(b),
-		Bridges:      adapter.Bridges{Name: b.name, Find: b.bridgeSet, ListRemoved: b.bridgeSessions.listRemoved},
+		Plugins:      adapter.Plugins{All: b.plugins.listStates, Turn: b.plugins.switchPlugin},
+		Webhooks:     adapter.Webhooks{Find: func() *webhooks.Plugin { return findRunning[*webhooks.Plugin](b.plugins) }},
+		Scripts:      adaptScripts(b.plugins),
+		Bridges:      adapter.Bridges{Name: b.name, Find: b.plugins.bridgeSet, ListRemoved: b.bridgeSessions.listRemoved},
 		Logs:         adapter.Logs{Log: b.log, Settings: settings},
 		Certificates: adapter.Certificates{Secrets: b.listSecrets, ReloadFiles: b.reloadSecrets},
 		Console:      consoleLinks{b},
@@ -115,12 +114,4 @@ func (b *Broker) clusterListeners() (out []adapter.ClusterPort) {
 		}
 	}
 	return out
-}
-
-// bridgeSet returns the bridges of the settings, none while the plugin is off.
-func (b *Broker) bridgeSet() *bridge.Set {
-	if p := findRunning[*bridge.Plugin](b); p != nil {
-		return p.Set
-	}
-	return bridge.NewSet(nil, b.log.Logger, b.metrics, nil)
 }

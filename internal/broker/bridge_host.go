@@ -41,7 +41,7 @@ func (b *Broker) awaitBridges(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, maxBridgeWait)
 	defer cancel()
-	b.bridgeSet().AwaitSubscribed(ctx)
+	b.plugins.bridgeSet().AwaitSubscribed(ctx)
 }
 
 // bridgeHost implements bridge.Broker.

@@ -69,7 +69,7 @@ func checkClusterPorts(cfg *config.Config) error {
 
 // enabledKinds returns the plugins that a broker with these settings opens.
 func enabledKinds(cfg *config.Config) []plugin.Kind {
-	return slices.DeleteFunc(pluginKinds(nil, nil), func(k plugin.Kind) bool {
+	return slices.DeleteFunc(pluginKinds(pluginDeps{}), func(k plugin.Kind) bool {
 		return cfg.LocalOnly() || !cfg.Flag("plugins."+k.Name) || !canRunPlugin(cfg, k.Name)
 	})
 }
@@ -91,7 +91,7 @@ func checkPluginSettings(cfg *config.Config) error {
 // checkChains refuses a listener that asks a plugin without hooks about its clients.
 func checkChains(c listener.Config) error {
 	for _, name := range slices.Concat(c.AuthPlugins, c.AuthzPlugins) {
-		if k, ok := findKind(pluginKinds(nil, nil), name); ok && k.Hooks == nil {
+		if k, ok := findKind(pluginKinds(pluginDeps{}), name); ok && k.Hooks == nil {
 			return fmt.Errorf("%s: the plugin %s does not authenticate or authorize clients; remove it from auth_plugins and authz_plugins", c.Key, name)
 		}
 	}

@@ -26,6 +26,7 @@ func (b *Broker) openHooks() {
 			b.log.Crash("plugin "+plugin+" in "+p.String(), value, stack)
 		},
 	})
+	b.plugins = &pluginHost{cfg: b.cfg, live: b.live, log: b.log, metrics: b.metrics, name: b.name, hooks: b.hooks, files: b.files}
 	b.chain = b.hooks.Default()
 	b.notifier = hook.NewNotifier(b.chain, b.cfg.Int("max_plugin_events"), b.metrics)
 }

@@ -55,7 +55,7 @@ func checkLimits(b *Broker) any { return hooksOf[*authfile.Passwd](b).Limits() }
 
 func webhookSettings(b *Broker) webhooks.Config { return hooksOf[*webhooks.Plugin](b).Config() }
 
-func scriptSettings(b *Broker) lua.Config { return findRunning[*lua.Engine](b).Config() }
+func scriptSettings(b *Broker) lua.Config { return findRunning[*lua.Engine](b.plugins).Config() }
 
 // hooksOf returns the hooks of that type.
 func hooksOf[T any](b *Broker) (hooks T) {
@@ -82,7 +82,7 @@ func concrete(key string) string {
 func bridgeLiveCases() map[string]liveCase {
 	seen := func(b *Broker) any {
 		var out []string
-		for _, s := range b.bridgeSet().List() {
+		for _, s := range b.plugins.bridgeSet().List() {
 			out = append(out, fmt.Sprint(
 				s.Config.Name, s.Config.Network, s.Config.Address, s.Config.Mountpoint, s.Config.ClientID, s.Config.CleanStart, s.Config.KeepAlive,
 				s.Config.Username, s.Config.Password.Reveal(), s.Config.Version, s.Config.Private, s.Config.Retry, s.Config.MaxWaiting, s.Config.Rules,

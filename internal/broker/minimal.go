@@ -33,7 +33,7 @@ func refuseSink(_ string, definition groupinfo.Sink) (sink.Target, error) {
 	return nil, &groupinfo.FieldError{Field: "type", Rule: definition.Type + " " + leftOut}
 }
 
-func newScriptKind(*Broker) plugin.Kind {
+func newScriptKind(pluginDeps) plugin.Kind {
 	refuse := func(*config.Config) error { return errors.New("it " + leftOut) }
 	return plugin.Kind{
 		Name: scriptsName, CheckSettings: refuse, CheckFiles: refuse, NeedsValidFiles: true,
@@ -44,7 +44,7 @@ func newScriptKind(*Broker) plugin.Kind {
 // missingScripts implements admin.Scripts.
 type missingScripts struct{ err error }
 
-func adaptScripts(*Broker) admin.Scripts {
+func adaptScripts(*pluginHost) admin.Scripts {
 	return missingScripts{apierror.New(pb.ErrorReason_ERROR_REASON_PLUGIN_OFF, scriptsName+" "+leftOut, "plugin", scriptsName)}
 }
 

@@ -7,7 +7,7 @@ type offlineSource struct{ b *Broker }
 
 // FindLogin implements session.OfflineSource.
 func (o offlineSource) FindLogin(id message.SessionID) (user *message.User, isNarrowed bool) {
-	if !o.b.hasChains.Load() {
+	if !o.b.plugins.hasChains.Load() {
 		return nil, false
 	}
 	s, ok := o.b.meta.Session(id)
@@ -30,7 +30,7 @@ func (o offlineSource) HasCurrentRules() bool {
 
 // RulesEdition implements session.OfflineSource.
 func (o offlineSource) RulesEdition() uint64 {
-	if !o.b.hasChains.Load() {
+	if !o.b.plugins.hasChains.Load() {
 		return 0
 	}
 	return 1 + o.b.users.plugin.Edition()
@@ -41,16 +41,3 @@ func (o offlineSource) ReauthorizesOnResume() bool { return o.b.settings.load().
 
 // AcceptsWideFilters implements session.OfflineSource.
 func (o offlineSource) AcceptsWideFilters() bool { return o.b.acceptsWideFilters() }
-
-// openChains creates the chains of the configured listeners. Messages from other nodes arrive before the listeners start, and
-// session.OfflineRules must then know all ways in which a client can return.
-func (b *Broker) openChains() error {
-	for _, l := range b.cfg.Listeners() {
-		if l.MQTT() {
-			c := listenerConfig(b.cfg, l)
-			_, _ = b.hooks.Chain(c.AuthPlugins, c.AuthzPlugins) // startListeners reports the error
-		}
-	}
-	b.hasChains.Store(true)
-	return nil
-}

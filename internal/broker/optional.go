@@ -17,8 +17,10 @@ import (
 
 var openPostgres, openKafka sink.Opener = postgres.New, kafka.New
 
-func newScriptKind(b *Broker) plugin.Kind { return diversity.Kind(scriptSessions{b}) }
+func newScriptKind(d pluginDeps) plugin.Kind {
+	return diversity.Kind(scriptSessions{cluster: d.cluster, sessions: d.sessions})
+}
 
-func adaptScripts(b *Broker) admin.Scripts {
-	return adapter.Scripts{Find: func() *lua.Engine { return findRunning[*lua.Engine](b) }}
+func adaptScripts(plugins *pluginHost) admin.Scripts {
+	return adapter.Scripts{Find: func() *lua.Engine { return findRunning[*lua.Engine](plugins) }}
 }

@@ -46,7 +46,7 @@ func startsWith(t *testing.T, file string) *config.Config {
 	if got, want := len(b.listeners.List())+len(b.clusterPorts), len(cfg.Listeners()); got != want {
 		t.Errorf("%d listeners of %d", got, want)
 	}
-	for _, k := range pluginKinds(nil, nil) {
+	for _, k := range pluginKinds(pluginDeps{}) {
 		attached := slices.ContainsFunc(b.hooks.Plugins(), func(p hook.PluginInfo) bool { return p.Name == k.Name })
 		if k.Hooks != nil && attached != cfg.Flag("plugins."+k.Name) {
 			t.Errorf("%s is attached: %t", k.Name, attached)

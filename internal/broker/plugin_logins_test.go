@@ -51,7 +51,7 @@ func loginLiveCases(dir string) map[string]liveCase {
 			continue // the settings of scripts have their own
 		}
 		out[key] = liveCase{value, func(b *Broker) any {
-			s := findRunning[*diversity.Plugin](b).Logins.Settings()
+			s := findRunning[*diversity.Plugin](b.plugins).Logins.Settings()
 			text := fmt.Sprint(s.MaxAge, s.MaxACL, s.Limits)
 			for _, d := range s.Databases {
 				d.TLS = nil // Certificates has the difference

@@ -53,7 +53,7 @@ func TestScriptOfManual(t *testing.T) {
 	if _, reason := loginToScript(t, b, 5, "laptop", "anna", "secret-of-anna"); reason != packet.ServerUnavailable {
 		t.Errorf("with a script that is not loaded: %v", reason)
 	}
-	if err := findRunning[*lua.Engine](b).Unload(filepath.Join(dir, "lua", "broken.lua")); err != nil {
+	if err := findRunning[*lua.Engine](b.plugins).Unload(filepath.Join(dir, "lua", "broken.lua")); err != nil {
 		t.Fatal(err)
 	}
 	for _, version := range []byte{4, 5} {

@@ -7,13 +7,18 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sync/atomic"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/base/watch"
 	"github.com/mqadmin/mqadmin/internal/broker/adapter"
+	"github.com/mqadmin/mqadmin/internal/cluster"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/engine/session"
+	"github.com/mqadmin/mqadmin/internal/observe/logging"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 	"github.com/mqadmin/mqadmin/internal/plugin"
 	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
 	"github.com/mqadmin/mqadmin/internal/plugin/bridge"
@@ -23,18 +28,57 @@ import (
 	"github.com/mqadmin/mqadmin/internal/plugin/webhooks"
 )
 
+// pluginHost enables and disables the plugins, and passes changed settings to them.
+type pluginHost struct {
+	cfg     *config.Config
+	live    *config.Live
+	log     *logging.Logger
+	metrics *metrics.Registry
+	name    string
+	hooks   *hook.Registry
+	files   *fileWatch
+
+	pluginSet
+	kinds     []plugin.Kind
+	hasChains atomic.Bool // see openChains
+}
+
+// pluginDeps has the parts that some plugins need in addition to plugin.Env.
+type pluginDeps struct {
+	users    *users.Plugin
+	files    fileClients
+	bridges  bridgeHost
+	losses   *bridge.Losses
+	cluster  *cluster.Cluster
+	sessions *session.Manager
+}
+
+func (b *Broker) openPlugins() error {
+	d := pluginDeps{
+		users: b.users.plugin, losses: b.bridgeSessions.losses, cluster: b.cluster, sessions: b.sessions,
+		files:   fileClients{settings: b.settings, sessions: b.sessions, users: b.users.plugin},
+		bridges: bridgeHost{b},
+	}
+	b.plugins.kinds = pluginKinds(d)
+	if err := b.plugins.open(d.files); err != nil {
+		return err
+	}
+	b.plugins.openChains()
+	return nil
+}
+
 // pluginKinds returns the built-in plugins in their default order. That is VerneMQ's order, except that vmq_jwt comes
 // first, because it only handles clients that present a token, and that the users of the cluster take precedence over
-// the password file. b and losses may be nil if no plugin is opened.
-func pluginKinds(b *Broker, losses *bridge.Losses) []plugin.Kind {
+// the password file. d may be empty if no plugin is opened.
+func pluginKinds(d pluginDeps) []plugin.Kind {
 	return []plugin.Kind{
 		jwt.Kind(),
-		users.Kind(func() *users.Plugin { return b.users.plugin }),
-		authfile.PasswdKind(fileClients{b}),
-		authfile.ACLKind(fileClients{b}),
-		newScriptKind(b),
+		users.Kind(func() *users.Plugin { return d.users }),
+		authfile.PasswdKind(d.files),
+		authfile.ACLKind(d.files),
+		newScriptKind(d),
 		webhooks.Kind(),
-		bridge.Kind(bridgeHost{b}, losses),
+		bridge.Kind(d.bridges, d.losses),
 		httppub.Kind(),
 	}
 }
@@ -59,74 +103,74 @@ func (b *Broker) watchedFiles() []watch.Source {
 	return append(out, watch.Source{Files: b.secretFiles(), Reload: func() { _ = b.reloadSecrets() }}) // as above
 }
 
-// openPlugins attaches the plugins for clients in the order of their priority, then those without
+// open attaches the plugins for clients in the order of their priority, then those without
 // one in VerneMQ's order.
-func (b *Broker) openPlugins() error {
-	if b.cfg.LocalOnly() {
-		if k, _ := findKind(b.kinds, users.Name); b.cfg.Flag("plugins." + k.Name) { // it needs no file
-			if err := b.enablePlugin(k); err != nil {
+func (h *pluginHost) open(clients fileClients) error {
+	if h.cfg.LocalOnly() {
+		if k, _ := findKind(h.kinds, users.Name); h.cfg.Flag("plugins." + k.Name) { // it needs no file
+			if err := h.enable(k); err != nil {
 				return err
 			}
 		}
-		return b.hooks.Attach(localOnlyName, localOnly{fileClients{b}})
+		return h.hooks.Attach(localOnlyName, localOnly{clients})
 	}
-	all := slices.Clone(b.kinds)
+	all := slices.Clone(h.kinds)
 	slices.SortStableFunc(all, func(x, y plugin.Kind) int {
-		return cmp.Compare(pluginPriority(b.cfg, x.Name), pluginPriority(b.cfg, y.Name))
+		return cmp.Compare(pluginPriority(h.cfg, x.Name), pluginPriority(h.cfg, y.Name))
 	})
 	for _, k := range all {
-		if !b.cfg.Flag("plugins."+k.Name) || !canRunPlugin(b.cfg, k.Name) {
+		if !h.cfg.Flag("plugins."+k.Name) || !canRunPlugin(h.cfg, k.Name) {
 			continue
 		}
-		if err := b.enablePlugin(k); err != nil {
+		if err := h.enable(k); err != nil {
 			return err
 		}
 	}
-	b.warnOfAnonymous()
+	h.warnOfAnonymous()
 	return nil
 }
 
 // warnOfAnonymous logs a warning if allow_anonymous is on beside files with users: as in VerneMQ,
 // it admits clients with a user name, too.
-func (b *Broker) warnOfAnonymous() {
-	if !b.cfg.Flag("allow_anonymous") {
+func (h *pluginHost) warnOfAnonymous() {
+	if !h.cfg.Flag("allow_anonymous") {
 		return
 	}
-	for _, p := range b.plugins.all() {
+	for _, p := range h.all() {
 		if named, ok := p.Hooks().(interface{ Users() int }); ok && named.Users() > 0 {
-			b.log.Warn("allow_anonymous = on: passwords are not checked, so any client can send a user's name and get that user's permissions", "users_in",
+			h.log.Warn("allow_anonymous = on: passwords are not checked, so any client can send a user's name and get that user's permissions", "users_in",
 				p.Files()[0])
 			return
 		}
 	}
 }
 
-// enablePlugin opens a plugin and attaches its hooks.
-func (b *Broker) enablePlugin(k plugin.Kind) error {
-	if b.plugins.has(k.Name) {
+// enable opens a plugin and attaches its hooks.
+func (h *pluginHost) enable(k plugin.Kind) error {
+	if h.has(k.Name) {
 		return fmt.Errorf("plugin %s: %w", k.Name, hook.ErrAttached)
 	}
-	env := plugin.Env{Logger: b.log.Logger, Metrics: b.metrics, Config: b.live.Config, OnHooksChanged: func() { b.hooks.Refresh(k.Name) }}
-	p, err := k.Open(env, b.live.Config())
+	env := plugin.Env{Logger: h.log.Logger, Metrics: h.metrics, Config: h.live.Config, OnHooksChanged: func() { h.hooks.Refresh(k.Name) }}
+	p, err := k.Open(env, h.live.Config())
 	if err != nil {
 		return fmt.Errorf("plugin %s: %w", k.Name, err)
 	}
 	if hooks := p.Hooks(); hooks != nil {
-		if err := b.hooks.Attach(k.Name, hooks); err != nil {
+		if err := h.hooks.Attach(k.Name, hooks); err != nil {
 			ended, end := context.WithCancel(context.Background())
 			end()
 			p.Run(ended) // releases the resources of open
 			return err
 		}
 	}
-	b.plugins.add(k.Name, p)
+	h.add(k.Name, p)
 	return nil
 }
 
-// checkPluginChange rejects a change of settings that a plugin cannot use. Otherwise the plugin would keep its
+// checkChange rejects a change of settings that a plugin cannot use. Otherwise the plugin would keep its
 // previous settings, and the operator would see no error.
-func (b *Broker) checkPluginChange(before, after *config.Config) error {
-	for _, p := range b.plugins.all() {
+func (h *pluginHost) checkChange(before, after *config.Config) error {
+	for _, p := range h.all() {
 		if err := p.Check(before, after); err != nil {
 			return err
 		}
@@ -134,25 +178,25 @@ func (b *Broker) checkPluginChange(before, after *config.Config) error {
 	return nil
 }
 
-// pluginStates lists the attached plugins, in their order, then the rest.
-func (b *Broker) pluginStates() []adapter.PluginState {
+// listStates lists the attached plugins, in their order, then the rest.
+func (h *pluginHost) listStates() []adapter.PluginState {
 	var out []adapter.PluginState
 	attached := map[string]bool{}
-	for _, p := range b.hooks.Plugins() {
+	for _, p := range h.hooks.Plugins() {
 		attached[p.Name] = true
 		out = append(out, adapter.PluginState{PluginInfo: p, IsOn: true})
 	}
-	for _, k := range b.kinds {
+	for _, k := range h.kinds {
 		if !attached[k.Name] {
-			out = append(out, adapter.PluginState{PluginInfo: hook.PluginInfo{Name: k.Name, Points: hook.PointsOf(k.Hooks)}, IsOn: b.plugins.has(k.Name)})
+			out = append(out, adapter.PluginState{PluginInfo: hook.PluginInfo{Name: k.Name, Points: hook.PointsOf(k.Hooks)}, IsOn: h.has(k.Name)})
 		}
 	}
 	return out
 }
 
 // findRunning returns the enabled plugin that is a P or whose hooks are a P. It returns the zero value if there is none.
-func findRunning[P any](b *Broker) (found P) {
-	for _, p := range b.plugins.all() {
+func findRunning[P any](h *pluginHost) (found P) {
+	for _, p := range h.all() {
 		if p, ok := p.(P); ok {
 			return p
 		}
@@ -164,39 +208,32 @@ func findRunning[P any](b *Broker) (found P) {
 }
 
 // switchPlugin enables or disables a plugin and reports whether its state changed.
-func (b *Broker) switchPlugin(name string, on, dryRun bool) (bool, error) {
-	k, found := findKind(b.kinds, name)
+func (h *pluginHost) switchPlugin(name string, on, dryRun bool) (bool, error) {
+	k, found := findKind(h.kinds, name)
 	if !found {
 		return false, apierror.New(pb.ErrorReason_ERROR_REASON_PLUGIN_UNKNOWN, "there is no plugin "+name, "plugin", name)
 	}
-	if on && !canRunPlugin(b.cfg, name) {
-		return false, newWitnessError(b.name)
+	if on && !canRunPlugin(h.cfg, name) {
+		return false, newWitnessError(h.name)
 	}
 	if on && k.NeedsValidFiles {
-		if err := k.CheckFiles(b.live.Config()); err != nil {
+		if err := k.CheckFiles(h.live.Config()); err != nil {
 			return false, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, name+" cannot be enabled: "+err.Error(), "plugin", name)
 		}
 	}
 	if dryRun {
-		return slices.ContainsFunc(b.pluginStates(), func(p adapter.PluginState) bool { return p.Name == k.Name && p.IsOn }) != on, nil
+		return slices.ContainsFunc(h.listStates(), func(p adapter.PluginState) bool { return p.Name == k.Name && p.IsOn }) != on, nil
 	}
 	if !on {
-		b.hooks.Detach(k.Name)
-		return b.plugins.remove(k.Name), nil
+		h.hooks.Detach(k.Name)
+		return h.remove(k.Name), nil
 	}
-	err := b.enablePlugin(k)
+	err := h.enable(k)
 	if errors.Is(err, hook.ErrAttached) {
 		return false, nil
 	}
-	b.refreshWatch()
+	h.files.refresh()
 	return err == nil, err
-}
-
-// refreshWatch updates the watched files after plugins or listeners have changed.
-func (b *Broker) refreshWatch() {
-	if w := b.files.Load(); w != nil {
-		w.Refresh()
-	}
 }
 
 // pluginPriority returns a plugin's position in the calling order. Lower numbers come first.
@@ -208,10 +245,30 @@ func pluginPriority(c *config.Config, name string) int {
 	return c.Int(key)
 }
 
-// reconfigurePlugins passes changed settings to the enabled plugins.
-func (b *Broker) reconfigurePlugins(before, after *config.Config) {
-	for _, p := range b.plugins.all() {
+// reconfigure passes changed settings to the enabled plugins.
+func (h *pluginHost) reconfigure(before, after *config.Config) {
+	for _, p := range h.all() {
 		p.Configure(before, after)
 	}
-	b.refreshWatch()
+	h.files.refresh()
+}
+
+// bridgeSet returns the bridges of the settings, none while the plugin is off.
+func (h *pluginHost) bridgeSet() *bridge.Set {
+	if p := findRunning[*bridge.Plugin](h); p != nil {
+		return p.Set
+	}
+	return bridge.NewSet(nil, h.log.Logger, h.metrics, nil)
+}
+
+// openChains creates the chains of the configured listeners. Messages from other nodes arrive before the listeners start, and
+// session.OfflineRules must then know all ways in which a client can return.
+func (h *pluginHost) openChains() {
+	for _, l := range h.cfg.Listeners() {
+		if l.MQTT() {
+			c := listenerConfig(h.cfg, l)
+			_, _ = h.hooks.Chain(c.AuthPlugins, c.AuthzPlugins) // startListeners reports the error
+		}
+	}
+	h.hasChains.Store(true)
 }

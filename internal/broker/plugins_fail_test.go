@@ -51,7 +51,7 @@ func TestEveryPluginFailsClosed(t *testing.T) {
 	for _, list := range []func(*testing.T) []brokenGuard{brokenFiles, brokenTokens, brokenDatabases, brokenWebhooks, brokenScripts} {
 		guards = append(guards, list(t)...)
 	}
-	for _, kind := range pluginKinds(nil, nil) {
+	for _, kind := range pluginKinds(pluginDeps{}) {
 		isCovered := kind.Name == "vmq_bridge" || kind.Name == httppub.Name // these decide nothing
 		for _, g := range guards {
 			isCovered = isCovered || strings.Contains(strings.Join(g.lines, "\n"), "plugins."+kind.Name+" = on")

@@ -10,6 +10,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/provision"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
 	"github.com/mqadmin/mqadmin/internal/plugin/users"
@@ -61,7 +62,7 @@ const usersOffWarning = "the plugin " + users.Name + " is off on this node, so t
 
 // UserWarnings implements provision.Node.
 func (u *clusterUsers) UserWarnings(deleted string) []string {
-	switch passwd := findRunning[*authfile.Passwd](u.b); {
+	switch passwd := findRunning[*authfile.Passwd](u.b.plugins); {
 	case !u.b.plugins.has(users.Name):
 		return []string{usersOffWarning}
 	case u.b.live.Config().Flag("allow_anonymous"):
@@ -80,7 +81,7 @@ func (u *clusterUsers) RuleWarnings() []string {
 	if u.b.cfg.LocalOnly() {
 		return []string{"this node runs without a configuration file, so clients that are not stored users may use all topics that no rule denies"}
 	}
-	if acl := findRunning[*authfile.ACL](u.b); acl != nil && u.b.cfg.Flag(authfile.OpenToStoredUsers) {
+	if acl := findRunning[*authfile.ACL](u.b.plugins); acl != nil && u.b.cfg.Flag(authfile.OpenToStoredUsers) {
 		if line, isOpen := acl.FindLine(&hook.Client{}, false, "#"); isOpen {
 			return []string{fmt.Sprintf("line %d of the ACL file %s gives all clients access to all topics; "+
 				"to restrict access, remove that line, or set %s = off", line.Number, acl.File(), authfile.OpenToStoredUsers)}
@@ -91,7 +92,7 @@ func (u *clusterUsers) RuleWarnings() []string {
 
 // ListRuleMistakes implements admin.AccessChecker.
 func (u *clusterUsers) ListRuleMistakes() (warnings []string) {
-	if acl := findRunning[*authfile.ACL](u.b); acl != nil {
+	if acl := findRunning[*authfile.ACL](u.b.plugins); acl != nil {
 		warnings = acl.ListMistakes()
 	}
 	if u.b.plugins.has(users.Name) {
@@ -125,7 +126,7 @@ func (u *clusterUsers) CheckAccess(c *hook.Client, write bool, topic string) *pb
 		case authfile.ACLName:
 			u.checkACLFile(resp, c, write, topic)
 		case localOnlyName:
-			resp.Allowed = !fileClients{u.b}.StoresUser(c)
+			resp.Allowed = !u.plugin.StoresUser(c)
 		default:
 			resp.UncheckedPlugins = append(resp.UncheckedPlugins, p.Name)
 		}
@@ -153,7 +154,7 @@ func (u *clusterUsers) checkDenyRules(c *hook.Client, write bool, filter string)
 	if u.b.plugins.has(users.Name) {
 		check(users.Name, "", u.plugin.ListDenyLines(c))
 	}
-	if acl := findRunning[*authfile.ACL](u.b); acl != nil {
+	if acl := findRunning[*authfile.ACL](u.b.plugins); acl != nil {
 		check(authfile.ACLName, acl.File(), acl.ListDenyLines(c))
 	}
 	return refusal, exceptions
@@ -161,7 +162,7 @@ func (u *clusterUsers) checkDenyRules(c *hook.Client, write bool, filter string)
 
 // checkACLFile completes resp if a line of the ACL file allows the operation.
 func (u *clusterUsers) checkACLFile(resp *pb.CheckAccessResponse, c *hook.Client, write bool, topic string) {
-	acl := findRunning[*authfile.ACL](u.b)
+	acl := findRunning[*authfile.ACL](u.b.plugins)
 	if acl == nil {
 		return
 	}
@@ -172,21 +173,25 @@ func (u *clusterUsers) checkACLFile(resp *pb.CheckAccessResponse, c *hook.Client
 }
 
 // fileClients implements authfile.Clients.
-type fileClients struct{ b *Broker }
+type fileClients struct {
+	settings *liveSettings
+	sessions *session.Manager
+	users    *users.Plugin
+}
 
 // CloseUsers implements authfile.Clients.
 func (f fileClients) CloseUsers(names map[string]bool, cause string) {
-	if !f.b.settings.load().AllowAnonymous { // otherwise the file has not admitted them, and they would return at once
-		f.b.sessions.CloseUsers(names, cause)
+	if !f.settings.load().AllowAnonymous { // otherwise the file has not admitted them, and they would return at once
+		f.sessions.CloseUsers(names, cause)
 	}
 }
 
 // ReauthorizeConnected implements authfile.Clients.
 func (f fileClients) ReauthorizeConnected(ctx context.Context, isRevoked func(*hook.Client, string) bool) {
-	f.b.sessions.ReauthorizeConnected(ctx, isRevoked)
+	f.sessions.ReauthorizeConnected(ctx, isRevoked)
 }
 
 // StoresUser implements authfile.Clients.
 func (f fileClients) StoresUser(c *hook.Client) bool {
-	return f.b.users.plugin.StoresUser(c)
+	return f.users.StoresUser(c)
 }

@@ -174,7 +174,7 @@ func TestSystemWebhookOfTheManual(t *testing.T) {
 	if err := wait(c.Publish("anna/a", 1, false, "x")); err != nil || <-got != "anna/a" {
 		t.Error(err)
 	}
-	if n := findRunning[*webhooks.Plugin](b).ClearCache("anna", ""); n != 3 { // CONNECT, SUBSCRIBE, PUBLISH
+	if n := findRunning[*webhooks.Plugin](b.plugins).ClearCache("anna", ""); n != 3 { // CONNECT, SUBSCRIBE, PUBLISH
 		t.Errorf("%d answers about anna", n)
 	}
 	c.Publish("ben/a", 0, false, "x")
