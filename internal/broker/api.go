@@ -49,7 +49,7 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 		Scripts:      adaptScripts(b.plugins),
 		Bridges:      adapter.Bridges{Name: b.name, Find: b.plugins.bridgeSet, ListRemoved: b.bridgeSessions.listRemoved},
 		Logs:         adapter.Logs{Log: b.log, Settings: settings},
-		Certificates: adapter.Certificates{Secrets: b.listSecrets, ReloadFiles: b.reloadSecrets},
+		Certificates: adapter.Certificates{Secrets: b.secrets.list, ReloadFiles: b.secrets.reload},
 		Console:      consoleLinks{b},
 		Diagnosis:    adapter.Diagnosis{Started: b.started, OpenFiles: b.sys.OpenFiles, Settings: b.live, Meta: b.meta, Log: b.log},
 		Identify:     identify, Logger: b.log.With("part", "audit"), Registry: b.metrics,

@@ -17,18 +17,18 @@ const (
 )
 
 // measureCertificates registers the metric for the certificates that "tls show" lists.
-func (b *Broker) measureCertificates() {
+func (set *secretSet) measureCertificates() {
 	var mu sync.Mutex // guards the variables below
 	var files []string
 	var certificates []*pb.Certificate
 	var readAt time.Time
-	b.metrics.Gauge("tls_certificate_seconds_left", "Seconds until the first of this node's certificates expires, including CA certificates. "+
+	set.metrics.Gauge("tls_certificate_seconds_left", "Seconds until the first of this node's certificates expires, including CA certificates. "+
 		"The value is at most one year, which is also the value without certificates.", func() int64 {
 		mu.Lock()
 		defer mu.Unlock()
-		if current := slices.Sorted(slices.Values(b.secretFiles())); !slices.Equal(current, files) || time.Since(readAt) > certificateInterval {
+		if current := slices.Sorted(slices.Values(set.listFiles())); !slices.Equal(current, files) || time.Since(readAt) > certificateInterval {
 			files, readAt = current, time.Now()
-			certificates = adapter.Certificates{Secrets: b.listSecrets}.ListInUse()
+			certificates = adapter.Certificates{Secrets: set.list}.ListInUse()
 		}
 		left := maxValidity
 		for _, c := range certificates {

@@ -16,7 +16,7 @@ import (
 // exportMetrics publishes on $SYS and pushes to Graphite, as the settings say,
 // until ctx ends.
 func (b *Broker) exportMetrics(ctx context.Context, group *errgroup.Group) {
-	b.measureCertificates()
+	b.secrets.measureCertificates()
 	tree := systree.New(systree.Config{
 		Node: b.name, Settings: b.settings.systreeSettings, Samples: b.metrics.Samples,
 		IsReady: b.router.IsReady, Publish: func(m *message.Message, done func(error)) { b.sessions.Publish(m, true, done) },

@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -9,10 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/neterr"
-	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/engine/listener"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
@@ -91,25 +88,6 @@ func (b *Broker) startListener(c listener.Config) error {
 		return b.listeners.AddSuspended(c)
 	}
 	return b.listeners.Start(c)
-}
-
-// refreshRevoked reads certificates and revocation lists again at the interval
-// of crl_refresh_interval, until ctx ends.
-func (b *Broker) refreshRevoked(ctx context.Context) {
-	interval := b.cfg.Duration("crl_refresh_interval")
-	if interval <= 0 || interval == config.Never {
-		return
-	}
-	tick := time.NewTicker(interval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
-		_ = b.reloadSecrets() // logged, and shown by a gauge
-	}
 }
 
 // serveConn serves one MQTT connection and calls ended when it is closed.

@@ -100,7 +100,7 @@ func (b *Broker) watchedFiles() []watch.Source {
 			out = append(out, watch.Source{Files: files, Reload: func() { _ = p.Reload() }}) // logged, and shown by a gauge
 		}
 	}
-	return append(out, watch.Source{Files: b.secretFiles(), Reload: func() { _ = b.reloadSecrets() }}) // as above
+	return append(out, watch.Source{Files: b.secrets.listFiles(), Reload: func() { _ = b.secrets.reload() }}) // as above
 }
 
 // open attaches the plugins for clients in the order of their priority, then those without

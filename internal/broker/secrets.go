@@ -1,15 +1,19 @@
 package broker
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"os"
+	"time"
 
 	"github.com/mqadmin/mqadmin/internal/admin"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/engine/listener"
+	"github.com/mqadmin/mqadmin/internal/engine/session"
+	"github.com/mqadmin/mqadmin/internal/observe/logging"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
@@ -21,14 +25,27 @@ type otherSecrets struct {
 	*listener.Secrets
 }
 
-// openSecrets reads them for the first time.
-func (b *Broker) openSecrets(name string, t listener.TLS) (*listener.Secrets, error) {
+// secretSet reloads the certificates of all ports, and ends the connections whose certificates were revoked.
+type secretSet struct {
+	cfg     *config.Config
+	log     *logging.Logger
+	metrics *metrics.Registry
+	others  []otherSecrets
+
+	// These parts are created after the first certificates were read. openServices sets them.
+	listeners *listener.Manager
+	sessions  *session.Manager
+	port      *peer.Port
+}
+
+// open reads the certificates of the cluster port or of the admin listener for the first time.
+func (set *secretSet) open(name string, t listener.TLS) (*listener.Secrets, error) {
 	s, err := listener.OpenSecrets(name, t, os.ReadFile)
 	if err != nil {
 		return nil, err
 	}
-	b.secrets = append(b.secrets, otherSecrets{name, s})
-	b.metrics.Gauge("listener_tls_error", "The value is 1 while the certificate files of a listener cannot be loaded, and 0 otherwise.", func() int64 {
+	set.others = append(set.others, otherSecrets{name, s})
+	set.metrics.Gauge("listener_tls_error", "The value is 1 while the certificate files of a listener cannot be loaded, and 0 otherwise.", func() int64 {
 		if s.Failed() {
 			return 1
 		}
@@ -38,8 +55,8 @@ func (b *Broker) openSecrets(name string, t listener.TLS) (*listener.Secrets, er
 }
 
 // peerTLS reads the certificates of listener.vmqs.*.
-func (b *Broker) peerTLS(l config.Listener) (*peer.TLS, error) {
-	s, err := b.openSecrets("listener."+l.Type+"."+l.Name, peerFiles(l))
+func (set *secretSet) peerTLS(l config.Listener) (*peer.TLS, error) {
+	s, err := set.open("listener."+l.Type+"."+l.Name, peerFiles(l))
 	if err != nil {
 		return nil, err
 	}
@@ -71,42 +88,61 @@ func adminFiles(cfg *config.Config) listener.TLS {
 }
 
 // adminTLS reads the certificates of admin.listener.
-func (b *Broker) adminTLS() (*tls.Config, error) {
-	s, err := b.openSecrets("admin", adminFiles(b.cfg))
+func (set *secretSet) adminTLS() (*tls.Config, error) {
+	s, err := set.open("admin", adminFiles(set.cfg))
 	if err != nil {
 		return nil, err
 	}
 	return admin.ServerTLS(s.Config), nil
 }
 
-// reloadSecrets reads all certificate files again. It returns the errors, logs each of them once,
+// reload reads all certificate files again. It returns the errors, logs each of them once,
 // and shows their number in a gauge. Connections whose certificates are now revoked end.
-func (b *Broker) reloadSecrets() error {
-	errs := []error{b.listeners.Reload()}
-	for _, s := range b.secrets {
-		if err := s.Reload(b.log.With("listener", s.name)); err != nil {
+func (set *secretSet) reload() error {
+	errs := []error{set.listeners.Reload()}
+	for _, s := range set.others {
+		if err := s.Reload(set.log.With("listener", s.name)); err != nil {
 			errs = append(errs, err)
 		}
 	}
-	b.sessions.CloseRevoked()
-	b.port.CloseRevoked()
+	set.sessions.CloseRevoked()
+	set.port.CloseRevoked()
 	return errors.Join(errs...)
 }
 
-// secretFiles returns the files for reloadSecrets.
-func (b *Broker) secretFiles() []string {
-	out := b.listeners.Files()
-	for _, s := range b.secrets {
+// listFiles returns the files for reload.
+func (set *secretSet) listFiles() []string {
+	out := set.listeners.Files()
+	for _, s := range set.others {
 		out = append(out, s.Files()...)
 	}
 	return out
 }
 
-// listSecrets returns the certificates of all ports with TLS.
-func (b *Broker) listSecrets() []*listener.Secrets {
-	all := b.listeners.Secrets()
-	for _, s := range b.secrets {
+// list returns the certificates of all ports with TLS.
+func (set *secretSet) list() []*listener.Secrets {
+	all := set.listeners.Secrets()
+	for _, s := range set.others {
 		all = append(all, s.Secrets)
 	}
 	return all
+}
+
+// refreshRevoked reads certificates and revocation lists again at the interval
+// of crl_refresh_interval, until ctx ends.
+func (set *secretSet) refreshRevoked(ctx context.Context) {
+	interval := set.cfg.Duration("crl_refresh_interval")
+	if interval <= 0 || interval == config.Never {
+		return
+	}
+	tick := time.NewTicker(interval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+		_ = set.reload() // logged, and shown by a gauge
+	}
 }

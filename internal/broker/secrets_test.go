@@ -21,7 +21,7 @@ func TestAdminCertificatesAreReadAgain(t *testing.T) {
 	cert, key := first.FilesIn(t, dir, "broker")
 	b := testBroker(t, t.TempDir(), "admin.certfile = "+cert, "admin.keyfile = "+key, "admin.cafile = "+a.File(t))
 	defer b.close()
-	server, err := b.adminTLS()
+	server, err := b.secrets.adminTLS()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,13 +37,13 @@ func TestAdminCertificatesAreReadAgain(t *testing.T) {
 	}
 	second := a.Issue("two")
 	second.FilesIn(t, dir, "broker")
-	if err := b.reloadSecrets(); err != nil || string(served()) != string(second.X509.Raw) {
+	if err := b.secrets.reload(); err != nil || string(served()) != string(second.X509.Raw) {
 		t.Errorf("the new certificate is not served: %v", err)
 	}
 	if err := os.WriteFile(cert, []byte("nonsense"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := b.reloadSecrets(); err == nil || !strings.Contains(err.Error(), "admin.certfile") || string(served()) != string(second.X509.Raw) {
+	if err := b.secrets.reload(); err == nil || !strings.Contains(err.Error(), "admin.certfile") || string(served()) != string(second.X509.Raw) {
 		t.Errorf("a broken file: %v", err)
 	}
 	_, failures, err := b.adminConfig(nil).Certificates.Reload(t.Context(), false)
@@ -59,7 +59,7 @@ func TestCertificatesInUseAreListed(t *testing.T) {
 		cert, key := a.Issue("", certtest.Hosts("former")).Files(t)
 		b := testBroker(t, t.TempDir(), "admin.certfile = "+cert, "admin.keyfile = "+key)
 		defer b.close()
-		if _, err := b.adminTLS(); err != nil {
+		if _, err := b.secrets.adminTLS(); err != nil {
 			t.Fatal(err)
 		}
 		expect := func(when, name string, failures int) {
@@ -80,7 +80,7 @@ func TestCertificatesInUseAreListed(t *testing.T) {
 			if step.failures > 0 {
 				expect("before a reload of "+step.to, step.inUse, step.failures)
 			}
-			_ = b.reloadSecrets()
+			_ = b.secrets.reload()
 			expect("after a reload of "+step.to, step.inUse, step.failures)
 		}
 	})
@@ -99,7 +99,7 @@ func TestRevokedNodesAreRefused(t *testing.T) {
 		list()
 		b := testBroker(t, t.TempDir())
 		defer b.close()
-		p, err := b.peerTLS(config.Listener{Type: "vmqs", Name: "a", TLS: &config.TLS{CertFile: cert, KeyFile: key, CAFile: a.File(t), CRLFile: crl}})
+		p, err := b.secrets.peerTLS(config.Listener{Type: "vmqs", Name: "a", TLS: &config.TLS{CertFile: cert, KeyFile: key, CAFile: a.File(t), CRLFile: crl}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -108,7 +108,7 @@ func TestRevokedNodesAreRefused(t *testing.T) {
 			t.Error(err)
 		}
 		list(own)
-		if err := b.reloadSecrets(); err != nil {
+		if err := b.secrets.reload(); err != nil {
 			t.Fatal(err)
 		}
 		if err := p.Check(chains); err == nil || !strings.Contains(err.Error(), "revoked") {

@@ -155,7 +155,7 @@ func TestRevokedCertificateEndsItsConnections(t *testing.T) {
 	waiting := dial(mallory)
 
 	writeFile(t, crl, string(a.CRL(mallory)))
-	if err := b.reloadSecrets(); err != nil {
+	if err := b.secrets.reload(); err != nil {
 		t.Fatal(err)
 	}
 	if r := waiting.connect(5, "waiting", "", ""); r != packet.NotAuthorized {

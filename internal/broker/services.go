@@ -1,0 +1,7 @@
+package broker
+
+// openServices creates the parts that work on top of the engine and the cluster. Each of them gets only parts that exist already.
+func (b *Broker) openServices() error {
+	b.secrets.listeners, b.secrets.sessions, b.secrets.port = b.listeners, b.sessions, b.port
+	return nil
+}
