@@ -36,7 +36,7 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 		Users: provisioner, Manifests: provisioner, Access: b.users, MaxUploadBytes: int(b.cfg.Bytes("admin.max_upload_size")),
 		Jobs: &admin.Jobs{
 			Sessions: b.cluster, Cordon: cordon{b}, Remover: b.members.Leaver, Replacer: b.members.Replacer,
-			Config: configFile{b}, Messages: adminMessages{b}, CheckCluster: b.checkCluster, Held: b.cluster,
+			Config: b.reloader, Messages: adminMessages{b}, CheckCluster: b.checkCluster, Held: b.cluster,
 			Verify: b.verifyNode, Cookie: b.newRotator(), CheckRestart: b.checkRestart, Reserver: b.reserver,
 			BeginFinish: b.sessions.BeginFinish,
 		},

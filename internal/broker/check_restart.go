@@ -26,7 +26,7 @@ var errConnection = errors.New("a new connection")
 
 // checkRestart returns why this node could not start again with its present files, or could not rejoin its cluster.
 func (b *Broker) checkRestart(ctx context.Context) (r readiness.Restart) {
-	others := b.listOtherMembers()
+	others := listOtherMembers(b.meta, b.id.node)
 	switch {
 	case len(others) == 0 && wasRemoved(b.sys.Disk.FS(), b.cfg.String("data_dir")):
 		return readiness.Restart{Standing: readiness.Removed}

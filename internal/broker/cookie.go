@@ -3,33 +3,45 @@ package broker
 import (
 	"crypto/rand"
 	"crypto/sha256"
+	"sync/atomic"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/cookie"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/config"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
 func (b *Broker) newRotator() *cookie.Rotator {
-	return cookie.New(cookie.Config{Port: b.port, ListOthers: b.listOtherMembers, Read: b.readCookie, Logger: b.log.With("part", "peer")})
+	listOthers := func() []peer.Member { return listOtherMembers(b.meta, b.id.node) }
+	return cookie.New(cookie.Config{Port: b.port, ListOthers: listOthers, Read: b.cookies.read, Logger: b.log.With("part", "peer")})
 }
 
-func (b *Broker) listOtherMembers() (others []peer.Member) {
-	for _, m := range b.meta.Members() {
-		if m.ID != b.id.node {
+func listOtherMembers(store *meta.Store, self message.NodeID) (others []peer.Member) {
+	for _, m := range store.Members() {
+		if m.ID != self {
 			others = append(others, peer.Member{ID: m.ID, Name: m.Name, Address: m.Address})
 		}
 	}
 	return others
 }
 
-// readCookie returns the cookie with which this node would start now.
-func (b *Broker) readCookie() (cookie.Configured, error) {
-	next, err := configFile{b}.read()
+// cookieSource reads the cookie for the steps of a rotation.
+type cookieSource struct {
+	live     *config.Live
+	sys      *System
+	reloader reloader
+	last     atomic.Pointer[derivedSecret] // see deriveSecret
+}
+
+// read returns the cookie with which this node would start now.
+func (c *cookieSource) read() (cookie.Configured, error) {
+	next, err := c.reloader.read()
 	if err != nil {
 		return cookie.Configured{}, err
 	}
 	return cookie.Configured{
-		Secret: b.deriveSecret(next.String(config.CookieKey)), Source: next.CookieSource(), Adopt: func() { b.live.AdoptCookie(next) },
+		Secret: c.deriveSecret(next.String(config.CookieKey)), Source: next.CookieSource(), Adopt: func() { c.live.AdoptCookie(next) },
 	}, nil
 }
 
@@ -40,20 +52,21 @@ type derivedSecret struct {
 }
 
 // deriveSecret remembers its last result, because the derivation is slow on purpose, and each step of a rotation reads the cookie.
-func (b *Broker) deriveSecret(text string) peer.Secret {
-	last := b.lastSecret.Load()
+func (c *cookieSource) deriveSecret(text string) peer.Secret {
+	last := c.last.Load()
 	if last == nil || last.cookie != text {
-		last = &derivedSecret{text, b.sys.Secret(text)}
-		b.lastSecret.Store(last)
+		last = &derivedSecret{text, c.sys.Secret(text)}
+		c.last.Store(last)
 	}
 	return last.secret
 }
 
-// newConsoleSecret returns Broker.consoleSecret. It follows the cookie, so that nobody can sign a login with a previous one.
-func (b *Broker) newConsoleSecret() func() [32]byte {
+// newConsoleSecret returns the secret that signs logins to the console. Members with a good cookie have the same one. It follows the
+// cookie, so that nobody can sign a login with a previous one.
+func newConsoleSecret(port *peer.Port) func() [32]byte {
 	random := sha256.Sum256([]byte(rand.Text()))
 	return func() [32]byte {
-		secret := b.port.Secret()
+		secret := port.Secret()
 		if secret.IsShort() { // it could be guessed from its signatures
 			return random
 		}

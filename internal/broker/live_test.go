@@ -319,12 +319,12 @@ func TestRuntimeSettingsAreSeenByTheirUsers(t *testing.T) {
 			t.Errorf("%s: after the reset its user sees %v, before %v: %v", key, p.seen(b), before, err)
 		}
 		extra = key + " = " + p.value
-		b.rereadFile()
+		b.reloader.rereadFile()
 		if !cmp.Equal(set, p.seen(b)) {
 			t.Errorf("%s: its user has not seen the file that was read again: %v", key, p.seen(b))
 		}
 		extra = ""
-		b.rereadFile()
+		b.reloader.rereadFile()
 	}
 	for key := range all {
 		t.Errorf("%s is proved to take effect at run time; the table says otherwise", key)
@@ -409,7 +409,7 @@ func TestResetByScope(t *testing.T) {
 		set("max_message_rate", "5", true)
 		set("vmq_acl.acl_reload_interval", "5", false)
 		extra = "retry_interval = 40"
-		b.rereadFile()
+		b.reloader.rereadFile()
 		origins := func() string {
 			list, err := api.List(t.Context(), []string{"retry_interval", "max_message_rate", "vmq_acl.acl_reload_interval"}, "")
 			if err != nil {

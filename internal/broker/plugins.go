@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/base/watch"
 	"github.com/mqadmin/mqadmin/internal/broker/adapter"
 	"github.com/mqadmin/mqadmin/internal/cluster"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
@@ -90,17 +89,6 @@ func findKind(kinds []plugin.Kind, name string) (plugin.Kind, bool) {
 		return plugin.Kind{}, false
 	}
 	return kinds[i], true
-}
-
-// watchedFiles returns the files that are reloaded when they change.
-func (b *Broker) watchedFiles() []watch.Source {
-	var out []watch.Source
-	for _, p := range b.plugins.all() {
-		if files := p.Files(); len(files) > 0 {
-			out = append(out, watch.Source{Files: files, Reload: func() { _ = p.Reload() }}) // logged, and shown by a gauge
-		}
-	}
-	return append(out, watch.Source{Files: b.secrets.listFiles(), Reload: func() { _ = b.secrets.reload() }}) // as above
 }
 
 // open attaches the plugins for clients in the order of their priority, then those without
