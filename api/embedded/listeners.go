@@ -82,7 +82,7 @@ func (s *Server) EstablishConnection(listener string, c net.Conn) error {
 		return err
 	}
 	accepted := &acceptedConn{Conn: c}
-	if err := r.broker.Adopt(key, listener, accepted); err != nil {
+	if err := r.broker.Listeners().Adopt(key, listener, accepted); err != nil {
 		return err
 	}
 	return accepted.awaitEnd(s.node.alive)
@@ -163,7 +163,7 @@ func (e *externalListeners) add(l listeners.Listener) error {
 	defer e.mu.Unlock()
 	if described, isMQTT := describeListener(l); isMQTT {
 		if _, wasAdded := e.byID[l.ID()]; wasAdded && e.broker != nil { // the program has deleted it from Server.Listeners
-			_ = e.broker.DeleteExternalListener(e.byID[l.ID()].Key) // an operator may have done that
+			_ = e.broker.Listeners().DeleteExternal(e.byID[l.ID()].Key) // an operator may have done that
 		}
 		if err := e.register(described); err != nil {
 			return err
@@ -182,7 +182,7 @@ func (e *externalListeners) register(l broker.ExternalListener) error {
 	if e.broker == nil {
 		return nil
 	}
-	return e.broker.AddExternalListener(l)
+	return e.broker.Listeners().AddExternal(l)
 }
 
 func (e *externalListeners) list() []listeners.Listener {

@@ -51,7 +51,7 @@ func listAlertCases(t *testing.T) []alertCase {
 	return []alertCase{
 		{name: "healthy", continues: true, cause: func(l *alertLab) { l.queueMessages(l.Broker, 3) }},
 		{name: "stopped", alerts: "BrokerDown", cause: func(l *alertLab) { l.stopAndWait(l.Broker) }},
-		{name: "cordoned", alerts: "NoNodeAcceptsClients NodeStaysCordoned", cause: func(l *alertLab) { cordon{l.Broker}.Set(false, false) }},
+		{name: "cordoned", alerts: "NoNodeAcceptsClients NodeStaysCordoned", cause: func(l *alertLab) { l.cordon.Set(false, false) }},
 		{name: "burst", alerts: "MessagesDropped", settings: []string{"max_offline_messages = 1"}, cause: func(l *alertLab) { l.queueMessages(l.Broker, 3) }},
 		{name: "job lost", alerts: "MessagesLost", cause: (*alertLab).loseJob},
 		{name: "no worker", alerts: "GroupNearlyFull GroupWithoutMembers", cause: (*alertLab).fillGroup},

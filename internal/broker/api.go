@@ -9,7 +9,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/doctor"
 	"github.com/mqadmin/mqadmin/internal/admin/search"
 	"github.com/mqadmin/mqadmin/internal/broker/adapter"
-	"github.com/mqadmin/mqadmin/internal/engine/listener"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/plugin/webhooks"
 )
@@ -35,13 +34,13 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 		Clock: b.clock, Settings: settings, Backups: b.backups, Budget: b.budget, ListFullLimits: b.listFullLimits,
 		Users: provisioner, Manifests: provisioner, Access: b.users, MaxUploadBytes: int(b.cfg.Bytes("admin.max_upload_size")),
 		Jobs: &admin.Jobs{
-			Sessions: b.cluster, Cordon: cordon{b}, Remover: b.members.Leaver, Replacer: b.members.Replacer,
+			Sessions: b.cluster, Cordon: b.cordon, Remover: b.members.Leaver, Replacer: b.members.Replacer,
 			Config: b.reloader, Messages: adminMessages{b}, CheckCluster: b.checkCluster, Held: b.cluster,
 			Verify: b.verifyNode, Cookie: b.newRotator(), CheckRestart: b.checkRestart, Reserver: b.reserver,
 			BeginFinish: b.sessions.BeginFinish,
 		},
 		Listeners: adapter.Listeners{
-			Manager: b.listeners, Configure: b.configureListener, OnChange: b.files.refresh, ClusterPorts: b.clusterListeners(),
+			Manager: b.listeners, Configure: b.listenerSet.configure, OnChange: b.files.refresh, ClusterPorts: b.clusterListeners(),
 			Log: b.log.Logger,
 		},
 		Plugins:      adapter.Plugins{All: b.plugins.listStates, Turn: b.plugins.switchPlugin},
@@ -89,20 +88,6 @@ func (b *Broker) node() adapter.Node {
 
 		Budget: b.budget, SizeWitness: b.settings.sizeWitness, Clock: b.clock, ListWaits: b.listWaits,
 	}
-}
-
-// configureListener checks a listener of an operator as one of the file.
-func (b *Broker) configureListener(kind, address string, options map[string]string) (listener.Config, error) {
-	l, err := b.live.Config().RunListener(kind, address, options)
-	if err != nil {
-		return listener.Config{}, err
-	}
-	if l.MQTT() && b.cfg.IsWitness() {
-		return listener.Config{}, newWitnessError(b.name)
-	}
-	c := listenerConfig(b.live.Config(), l)
-	_, err = b.hooks.Chain(c.AuthPlugins, c.AuthzPlugins)
-	return c, err
 }
 
 // clusterListeners are those of the settings, with their addresses.

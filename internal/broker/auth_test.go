@@ -51,7 +51,7 @@ func TestAuthenticationMethods(t *testing.T) {
 			b := testBroker(t, t.TempDir(), "allow_anonymous = off", "plugins.vmq_passwd = on", "vmq_passwd.password_file = "+users,
 				"listener.tcp.allowed_protocol_versions = 5", "response_information = answers/%u/%c", c.methods)
 			runBroker(t, b)
-			conn, err := net.Dial("tcp", b.mqttAddresses())
+			conn, err := net.Dial("tcp", b.listenerSet.mqttAddresses())
 			if err != nil {
 				t.Fatal(err)
 			}

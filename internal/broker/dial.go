@@ -26,10 +26,5 @@ func (b *Broker) checkReadyForWorkers() error {
 	if (bridgeHost{b}).IsCatchingUp() {
 		return errors.New("the node is catching up with its cluster")
 	}
-	b.cordonMu.Lock()
-	defer b.cordonMu.Unlock()
-	if b.isSuspended {
-		return ErrSuspended
-	}
-	return nil
+	return b.cordon.checkNotSuspended()
 }

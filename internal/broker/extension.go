@@ -94,37 +94,6 @@ func (b *Broker) Abort() {
 	b.runState.fail(ErrAborted) // only now, or the clients could get a DISCONNECT
 }
 
-// ExternalListener describes a listener whose socket belongs to the program.
-type ExternalListener struct {
-	listener.Key
-	// Network and Address are only shown.
-	Network, Address string
-}
-
-// AddExternalListener adds a listener for Adopt. It has the settings that apply to all listeners of its type.
-func (b *Broker) AddExternalListener(l ExternalListener) error {
-	kind := listener.TCP
-	if l.Type == listener.WS || l.Type == listener.WSS {
-		kind = listener.WS // the certificates belong to the program
-	}
-	c, err := b.configureListener(string(kind), "127.0.0.1:0", map[string]string{"proxy_protocol": "off"})
-	if err != nil {
-		return err
-	}
-	c.Key, c.IsExternal = l.Key, true
-	c.Network, c.Address = l.Network, l.Address
-	c.Forwarded = nil
-	return b.startListener(c)
-}
-
-// DeleteExternalListener removes a listener of AddExternalListener, and ends its connections.
-func (b *Broker) DeleteExternalListener(k listener.Key) error { return b.listeners.Delete(k) }
-
-// Adopt is listener.Manager.Adopt.
-func (b *Broker) Adopt(k listener.Key, source string, c net.Conn) error {
-	return b.listeners.Adopt(k, source, c)
-}
-
 // newTransport describes a connection for the hooks of the program.
 func newTransport(conn net.Conn, info *listener.Info) *hook.Transport {
 	if nc, source := listener.FindAdopted(conn); nc != nil {

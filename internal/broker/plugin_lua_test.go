@@ -18,7 +18,7 @@ import (
 // loginToScript connects a client and returns the reason code of its CONNACK.
 func loginToScript(t *testing.T, b *Broker, version byte, id, user, password string) (*client, packet.Reason) {
 	t.Helper()
-	c := dialClient(t, "tcp", b.mqttAddresses())
+	c := dialClient(t, "tcp", b.listenerSet.mqttAddresses())
 	c.write(&packet.Connect{
 		Version: version, ClientID: id, CleanStart: true, KeepAlive: 60, HasUsername: true, Username: user,
 		HasPassword: true, Password: []byte(password),

@@ -255,7 +255,7 @@ func (h *pluginHost) openChains() {
 	for _, l := range h.cfg.Listeners() {
 		if l.MQTT() {
 			c := listenerConfig(h.cfg, l)
-			_, _ = h.hooks.Chain(c.AuthPlugins, c.AuthzPlugins) // startListeners reports the error
+			_, _ = h.hooks.Chain(c.AuthPlugins, c.AuthzPlugins) // ListenerSet.start reports the error
 		}
 	}
 	h.hasChains.Store(true)

@@ -81,8 +81,8 @@ func TestStopNotesTheEndsOfConnections(t *testing.T) {
 		running := runner.Start(t, b)
 		const clients = 20
 		for i := range clients {
-			connect(t, b.mqttAddresses(), fmt.Sprint("clean", i), true)
-			connect(t, b.mqttAddresses(), fmt.Sprint("kept", i), false)
+			connect(t, b.listenerSet.mqttAddresses(), fmt.Sprint("clean", i), true)
+			connect(t, b.listenerSet.mqttAddresses(), fmt.Sprint("kept", i), false)
 		}
 		if err := running.Stop(); err != nil {
 			t.Fatal(err)

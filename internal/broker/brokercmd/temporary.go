@@ -71,5 +71,5 @@ func printAddresses(w io.Writer, cfg *config.Config, b *broker.Broker) {
 		HTTP    string `json:"http"`
 		Socket  string `json:"socket"`
 		DataDir string `json:"data_dir"`
-	}{b.FindAddress(mqttListener), b.FindAddress(httpListener), cfg.String("admin.socket"), cfg.String("data_dir")})
+	}{b.Listeners().FindAddress(mqttListener), b.Listeners().FindAddress(httpListener), cfg.String("admin.socket"), cfg.String("data_dir")})
 }
