@@ -51,7 +51,7 @@ func (s *Server) updateInfo() {
 	if r == nil {
 		return
 	}
-	stats, info, now := r.broker.ReadStatistics(), s.Info, time.Now().Unix()
+	stats, info, now := r.broker.Inline().ReadStatistics(), s.Info, time.Now().Unix()
 	injected, inline := s.injected.Load(), int64(s.subscriptions.count())
 	connected := atomic.LoadInt64(&info.ClientsConnected)
 	sessions := max(stats.Sessions-inline, connected)

@@ -69,7 +69,7 @@ func (s *Server) routePacket(clientID string, pk *packets.Packet) error {
 		return err
 	}
 	defer r.use.RUnlock()
-	err = r.broker.PublishInline(r.ctx, clientID, &packet.Publish{
+	err = r.broker.Inline().Publish(r.ctx, clientID, &packet.Publish{
 		Topic: m.Topic, Payload: slices.Clone(m.Payload), QoS: m.QoS, Retain: m.Retain, Properties: m.Properties, Expiry: m.Expiry, HasExpiry: m.HasExpiry,
 	})
 	switch {

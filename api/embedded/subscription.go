@@ -51,7 +51,7 @@ func (s *Server) Subscribe(filter string, id int, handler mqtt.InlineSubFn) erro
 	if err := s.guard("OnSubscribe", func() { pk = s.hooks.OnSubscribe(s.inline, pk) }); err != nil {
 		return err
 	}
-	sub, isNew := s.subscriptions.add(key, handler, r.broker.HasInline)
+	sub, isNew := s.subscriptions.add(key, handler, r.broker.Inline().Has)
 	if sub == nil {
 		return ErrClosed
 	}
@@ -95,8 +95,8 @@ func (s *Server) deleteStored(key subscriptionKey) error {
 	if err != nil {
 		return err
 	}
-	if name := s.subscriptions.findStored(key, r.broker.HasInline); name != "" {
-		return r.broker.DeleteInline(r.ctx, name)
+	if name := s.subscriptions.findStored(key, r.broker.Inline().Has); name != "" {
+		return r.broker.Inline().Delete(r.ctx, name)
 	}
 	return nil
 }
@@ -162,7 +162,7 @@ func (s *Server) runSubscription(sub *subscription) {
 		if err != nil {
 			return
 		}
-		switch err = r.broker.RunInline(r.ctx, session); {
+		switch err = r.broker.Inline().Run(r.ctx, session); {
 		case err == nil, errors.Is(err, broker.ErrSuspended) && (sub.isEnding() || s.subscriptions.closing.IsClosed()):
 			return
 		case errors.Is(err, broker.ErrSuspended):

@@ -13,6 +13,8 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
+	"github.com/mqadmin/mqadmin/internal/config"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
@@ -22,22 +24,28 @@ import (
 const adminClientID = "$mqadmin"
 
 // adminMessages implements admin.Messages.
-type adminMessages struct{ b *Broker }
+type adminMessages struct {
+	cfg      *config.Config
+	name     string
+	queues   *queue.Manager
+	sessions *session.Manager
+	local    *localDialer
+}
 
 // Publish implements admin.Messages.
 func (a adminMessages) Publish(ctx context.Context, mountpoint string, p *packet.Publish, dryRun bool) error {
-	if a.b.cfg.IsWitness() {
-		return newWitnessError(a.b.name)
+	if a.cfg.IsWitness() {
+		return newWitnessError(a.name)
 	}
-	return a.b.sessions.PublishAs(ctx, message.SessionID{Mountpoint: mountpoint, ClientID: adminClientID}, p, dryRun)
+	return a.sessions.PublishAs(ctx, message.SessionID{Mountpoint: mountpoint, ClientID: adminClientID}, p, dryRun)
 }
 
 // Watch implements admin.Messages. It connects an MQTT client within the process, so its messages take the same path as any other.
 func (a adminMessages) Watch(ctx context.Context, mountpoint, filter string, fn func(*packet.Publish, uint64) error) (uint64, error) {
-	if a.b.cfg.IsWitness() {
-		return 0, newWitnessError(a.b.name)
+	if a.cfg.IsWitness() {
+		return 0, newWitnessError(a.name)
 	}
-	near := a.b.dialInternal(&session.Listener{
+	near := a.local.dial(&session.Listener{
 		Name: "sub", Type: admin.WatchListener, Mountpoint: mountpoint, AllowedVersions: []byte{packet.V5},
 		Internal: &session.Internal{IsObserver: true, IsProbe: strings.HasPrefix(filter, admin.ProbePrefix)},
 	}, func() {})
@@ -47,7 +55,7 @@ func (a adminMessages) Watch(ctx context.Context, mountpoint, filter string, fn 
 	var isSending atomic.Bool
 	skippedAtEnd := make(chan uint64, 1)
 	stop := context.AfterFunc(ctx, func() {
-		info, _ := a.b.queues.Info(id)
+		info, _ := a.queues.Info(id)
 		if isSending.Load() { // the caller is behind, and gets only the current message of its backlog
 			info.Dropped += uint64(info.Pending + max(info.Inflight-1, 0))
 		}
@@ -56,7 +64,7 @@ func (a adminMessages) Watch(ctx context.Context, mountpoint, filter string, fn 
 	})
 	var skipped uint64
 	err := c.subscribe(id.ClientID, filter, func(p *packet.Publish) error {
-		info, _ := a.b.queues.Info(id)
+		info, _ := a.queues.Info(id)
 		skipped = max(skipped, info.Dropped)
 		isSending.Store(true)
 		defer isSending.Store(false)

@@ -19,7 +19,9 @@ const adminRole = pb.Role_ROLE_ADMIN
 // identify is for servers that other nodes call.
 func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, bool)) admin.Config {
 	finder := b.finder()
+	removed := removedBridges{live: b.live, id: b.id, meta: b.meta, queues: b.queues, bridgeSessions: b.bridgeSessions, plugins: b.plugins}
 	settings := adapter.Settings{Live: b.live, Meta: b.meta, Log: b.log.Logger, ApplyShared: b.settingsSync.applySettings}
+	messages := adminMessages{cfg: b.cfg, name: b.name, queues: b.queues, sessions: b.sessions, local: b.local}
 	provisioner := b.users.newService()
 	return admin.Config{
 		Name: b.name, IsWitness: b.cfg.IsWitness(), Node: b.node(), Peers: b.peers(), PeerProcesses: peerProcesses{b},
@@ -35,7 +37,7 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 		Users: provisioner, Manifests: provisioner, Access: b.users, MaxUploadBytes: int(b.cfg.Bytes("admin.max_upload_size")),
 		Jobs: &admin.Jobs{
 			Sessions: b.cluster, Cordon: b.cordon, Remover: b.members.Leaver, Replacer: b.members.Replacer,
-			Config: b.reloader, Messages: adminMessages{b}, CheckCluster: b.checkCluster, Held: b.cluster,
+			Config: b.reloader, Messages: messages, CheckCluster: b.checkCluster, Held: b.cluster,
 			Verify: b.verifyNode, Cookie: b.newRotator(), CheckRestart: b.checkRestart, Reserver: b.reserver,
 			BeginFinish: b.sessions.BeginFinish,
 		},
@@ -46,7 +48,7 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 		Plugins:      adapter.Plugins{All: b.plugins.listStates, Turn: b.plugins.switchPlugin},
 		Webhooks:     adapter.Webhooks{Find: func() *webhooks.Plugin { return findRunning[*webhooks.Plugin](b.plugins) }},
 		Scripts:      adaptScripts(b.plugins),
-		Bridges:      adapter.Bridges{Name: b.name, Find: b.plugins.bridgeSet, ListRemoved: b.bridgeSessions.listRemoved},
+		Bridges:      adapter.Bridges{Name: b.name, Find: b.plugins.bridgeSet, ListRemoved: removed.list},
 		Logs:         adapter.Logs{Log: b.log, Settings: settings},
 		Certificates: adapter.Certificates{Secrets: b.secrets.list, ReloadFiles: b.secrets.reload},
 		Console:      consoleLinks{b},

@@ -10,10 +10,15 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/cluster"
+	"github.com/mqadmin/mqadmin/internal/cluster/router"
+	"github.com/mqadmin/mqadmin/internal/config"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
 // This file lets the program that embeds the broker publish and subscribe.
@@ -28,12 +33,27 @@ const (
 // ErrSuspended is returned for a built-in member of a group, or a subscription of the program, while the node accepts no new clients.
 var ErrSuspended = errors.New("the node accepts no new clients, because it is cordoned, or is joining or leaving a cluster")
 
-// PublishInline publishes without authorization, and returns when every destination has the message.
-func (b *Broker) PublishInline(ctx context.Context, clientID string, p *packet.Publish) error {
-	if b.cfg.IsWitness() {
-		return newWitnessError(b.name)
+// Inline is the MQTT client of the program that embeds the broker.
+type Inline struct {
+	cfg      *config.Config
+	metrics  *metrics.Registry
+	name     string
+	router   *router.Router
+	sessions *session.Manager
+	cluster  *cluster.Cluster
+	local    *localDialer
+	queues   *queue.Manager
+}
+
+// Inline returns the client of the program.
+func (b *Broker) Inline() *Inline { return b.inline }
+
+// Publish publishes without authorization, and returns when every destination has the message.
+func (in *Inline) Publish(ctx context.Context, clientID string, p *packet.Publish) error {
+	if in.cfg.IsWitness() {
+		return newWitnessError(in.name)
 	}
-	return b.sessions.PublishAs(ctx, message.SessionID{ClientID: clientID}, p, false)
+	return in.sessions.PublishAs(ctx, message.SessionID{ClientID: clientID}, p, false)
 }
 
 // InlineSubscription is a durable session of the program with one filter.
@@ -55,38 +75,38 @@ type InlineSubscription struct {
 	OnUnsubscribed func()
 }
 
-func (b *Broker) nameInline(name string) message.SessionID {
-	return message.SessionID{ClientID: message.InlinePrefix + b.name + "/" + name}
+func (in *Inline) nameSession(name string) message.SessionID {
+	return message.SessionID{ClientID: message.InlinePrefix + in.name + "/" + name}
 }
 
-// HasInline reports whether the subscription with a name exists, perhaps from an earlier run of the program.
-func (b *Broker) HasInline(name string) bool {
-	return b.router.CountSubscriptions(b.nameInline(name)) > 0
+// Has reports whether the subscription with a name exists, perhaps from an earlier run of the program.
+func (in *Inline) Has(name string) bool {
+	return in.router.CountSubscriptions(in.nameSession(name)) > 0
 }
 
-// DeleteInline deletes a subscription that is not connected, with its messages.
-func (b *Broker) DeleteInline(ctx context.Context, name string) error {
-	_, err := b.cluster.Disconnect(ctx, &pb.DisconnectSessionRequest{ClientId: b.nameInline(name).ClientID, Cleanup: true})
+// Delete deletes a subscription that is not connected, with its messages.
+func (in *Inline) Delete(ctx context.Context, name string) error {
+	_, err := in.cluster.Disconnect(ctx, &pb.DisconnectSessionRequest{ClientId: in.nameSession(name).ClientID, Cleanup: true})
 	return err
 }
 
-// RunInline serves a subscription on one connection. It returns nil when it has disconnected because of Ending or
+// Run serves a subscription on one connection. It returns nil when it has disconnected because of Ending or
 // Closing. After an error the session stays, and the caller may continue it. The end of ctx closes the connection.
-func (b *Broker) RunInline(ctx context.Context, s InlineSubscription) error {
-	cadence.Await(ctx, inlinePoll, func() bool { return b.cfg.IsWitness() || !bridgeHost{b}.IsCatchingUp() })
-	if err := b.checkReadyForWorkers(); err != nil {
+func (in *Inline) Run(ctx context.Context, s InlineSubscription) error {
+	cadence.Await(ctx, inlinePoll, func() bool { return in.cfg.IsWitness() || !in.local.isCatchingUp() })
+	if err := in.local.checkReady(); err != nil {
 		return err
 	}
-	if cause := b.router.ExplainClosedGroup(message.SessionID{}, s.Filter); cause != "" {
+	if cause := in.router.ExplainClosedGroup(message.SessionID{}, s.Filter); cause != "" {
 		return errors.New(cause)
 	}
-	near := b.dialInternal(&session.Listener{
+	near := in.local.dial(&session.Listener{
 		Name: "inline", Type: extensionName, AllowedVersions: []byte{packet.V5}, Internal: &session.Internal{IsInline: true},
 	}, func() {})
 	defer near.Close()
 	defer context.AfterFunc(ctx, func() { near.Close() })()
 	c := &inlineClient{
-		InlineSubscription: s, b: b, id: b.nameInline(s.Name),
+		InlineSubscription: s, in: in, id: in.nameSession(s.Name),
 		localClient: &localClient{conn: near, decoder: packet.Decoder{Version: packet.V5, Client: true}},
 	}
 	if err := c.connect(); err != nil {
@@ -99,7 +119,7 @@ func (b *Broker) RunInline(ctx context.Context, s InlineSubscription) error {
 type inlineClient struct {
 	InlineSubscription
 	*localClient
-	b  *Broker
+	in *Inline
 	id message.SessionID
 
 	isLeaving atomic.Bool // no further message is handled
@@ -126,7 +146,7 @@ func (c *inlineClient) connect() error {
 	switch {
 	case ack.Reason.Failed():
 		return newSubscriptionError("refused", cmp.Or(ack.ReasonString, ack.Reason.String()))
-	case ack.SessionPresent && !c.IsNew && c.b.router.CountSubscriptions(c.id) > 0:
+	case ack.SessionPresent && !c.IsNew && c.in.router.CountSubscriptions(c.id) > 0:
 		c.OnSubscribed()
 		return nil
 	}
@@ -192,7 +212,7 @@ func (c *inlineClient) leaveAtEnd(ctx context.Context) bool {
 		return false
 	}
 	// Not with UNSUBSCRIBE, whose answer would wait behind a handler that has called Unsubscribe.
-	_, err := c.b.sessions.Unsubscribe(ctx, c.id, c.Filter, false)
+	_, err := c.in.sessions.Unsubscribe(ctx, c.id, c.Filter, false)
 	c.OnUnsubscribed()
 	if err == nil && !cadence.Await(ctx, inlinePoll, c.isQueueEmpty) {
 		return false
@@ -208,14 +228,14 @@ func (c *inlineClient) leaveAtClose(ctx context.Context) bool {
 	case <-ctx.Done():
 		return false
 	}
-	draining, cancel := context.WithTimeout(ctx, c.b.ShutdownTimeout()/6)
+	draining, cancel := context.WithTimeout(ctx, c.in.cfg.Duration("shutdown_timeout")/6)
 	defer cancel()
 	cadence.Await(draining, inlinePoll, c.isQueueEmpty)
 	return ctx.Err() == nil && c.leave()
 }
 
 func (c *inlineClient) isQueueEmpty() bool {
-	info, _ := c.b.queues.Info(c.id)
+	info, _ := c.in.queues.Info(c.id)
 	return info.Pending+info.Inflight == 0
 }
 

@@ -17,7 +17,7 @@ type Statistics struct {
 }
 
 // ReadStatistics reads only the metrics that it needs, because the program calls it every second.
-func (b *Broker) ReadStatistics() (s Statistics) {
+func (in *Inline) ReadStatistics() (s Statistics) {
 	var figures []metrics.Figure
 	var sums []*int64
 	add := func(sum *int64, metric string) {
@@ -39,7 +39,7 @@ func (b *Broker) ReadStatistics() (s Statistics) {
 	for _, kind := range append([]string{"connack", "suback", "unsuback", "pingresp"}, inBothDirections...) {
 		add(&s.PacketsSent, "mqtt_"+kind+"_sent")
 	}
-	_, series := metrics.NewHistory(b.metrics, 1, figures...).Read(time.Now())
+	_, series := metrics.NewHistory(in.metrics, 1, figures...).Read(time.Now())
 	for i, sum := range sums {
 		*sum += series[i].Values[0]
 	}

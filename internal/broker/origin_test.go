@@ -110,6 +110,6 @@ func TestOriginPropertiesReachSinksAndBridges(t *testing.T) {
 		t.Errorf("the sink has sent %v", got)
 	}
 	bridged := maps.Clone(fromOven)
-	bridged["mqadmin-bridge"] = b.clusterName()
+	bridged["mqadmin-bridge"] = b.meta.Cluster().String()
 	watcher.expectProperties("plant/1", bridged)
 }

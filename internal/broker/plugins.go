@@ -56,7 +56,7 @@ func (b *Broker) openPlugins() error {
 	d := pluginDeps{
 		users: b.users.plugin, losses: b.bridgeSessions.losses, cluster: b.cluster, sessions: b.sessions,
 		files:   fileClients{settings: b.settings, sessions: b.sessions, users: b.users.plugin},
-		bridges: bridgeHost{b},
+		bridges: bridgeHost{sys: b.sys, id: b.id, meta: b.meta, router: b.router, queues: b.queues, clock: b.clock, local: b.local},
 	}
 	b.plugins.kinds = pluginKinds(d)
 	if err := b.plugins.open(d.files); err != nil {

@@ -5,5 +5,10 @@ func (b *Broker) openServices() error {
 	b.secrets.listeners, b.secrets.sessions, b.secrets.port = b.listeners, b.sessions, b.port
 	b.reloader = reloader{live: b.live, log: b.log, reread: b.reread, name: b.name, audit: b.audit, plugins: b.plugins, secrets: b.secrets}
 	b.cookies = &cookieSource{live: b.live, sys: b.sys, reloader: b.reloader}
+	b.local = &localDialer{cfg: b.cfg, log: b.log, name: b.name, meta: b.meta, sessions: b.sessions, cluster: b.cluster, cordon: b.cordon}
+	b.workers.Dial, b.workers.CheckReady = b.local.dial, b.local.checkReady
+	b.inline = &Inline{
+		cfg: b.cfg, metrics: b.metrics, name: b.name, router: b.router, sessions: b.sessions, cluster: b.cluster, local: b.local, queues: b.queues,
+	}
 	return nil
 }

@@ -37,7 +37,7 @@ func listFilterRows() []row {
 		}},
 		{kind: finding.SubscriptionUnused, runReal: func(h *host) {
 			closing := make(chan struct{})
-			h.check(h.broker.RunInline(h.t.Context(), broker.InlineSubscription{
+			h.check(h.broker.Inline().Run(h.t.Context(), broker.InlineSubscription{
 				Name: "former", Filter: "orders/#", OnSubscribed: func() { close(closing) }, Closing: closing,
 			}))
 			a := h.find()
