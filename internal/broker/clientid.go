@@ -10,18 +10,20 @@ import (
 	"github.com/mqadmin/mqadmin/internal/plugin/users"
 )
 
-// clientIDCheck applies client_id_pattern.
+// clientIDCheck gives the hooks the users, which are created after them.
 type clientIDCheck struct{ b *Broker }
 
 // CheckClientID implements hook.ClientIDChecker.
-func (k *clientIDCheck) CheckClientID(c *hook.Client) hook.Result {
-	b := k.b
-	pattern := account.CommonIDPattern(b.live.Config().String(config.ClientIDPattern))
+func (k *clientIDCheck) CheckClientID(c *hook.Client) hook.Result { return k.b.users.checkClientID(c) }
+
+// checkClientID applies client_id_pattern.
+func (u *clusterUsers) checkClientID(c *hook.Client) hook.Result {
+	pattern := account.CommonIDPattern(u.live.Config().String(config.ClientIDPattern))
 	if pattern == "" {
 		return hook.Pass()
 	}
-	switch own := b.users.plugin; {
-	case own.HasIDPattern(c.Username) && b.plugins.has(users.Name):
+	switch own := u.plugin; {
+	case own.HasIDPattern(c.Username) && u.plugins.has(users.Name):
 		return own.CheckClientID(c) // the listener may not ask that plugin
 	case pattern.Matches(c.ID.ClientID, c.Username):
 		return hook.Pass()

@@ -40,4 +40,11 @@ func (o offlineSource) RulesEdition() uint64 {
 func (o offlineSource) ReauthorizesOnResume() bool { return o.b.settings.load().ReauthorizeOnResume }
 
 // AcceptsWideFilters implements session.OfflineSource.
-func (o offlineSource) AcceptsWideFilters() bool { return o.b.acceptsWideFilters() }
+func (o offlineSource) AcceptsWideFilters() bool {
+	return acceptsWideFilters(o.b.settings, o.b.plugins)
+}
+
+func (o offlineSource) isNarrowed(id message.SessionID) bool {
+	s, ok := o.b.meta.Session(id)
+	return ok && s.SubscriptionsRemoved
+}

@@ -167,7 +167,7 @@ func (b *Broker) describeAutonomy() *pb.Autonomy {
 		"allow_subscribe_during_netsplit = off":   !s.AllowSubscribe,
 		"allow_unsubscribe_during_netsplit = off": !s.AllowUnsubscribe,
 		readiness.RefusesWithoutCopy:              b.settings.replicaSettings().Refuses && b.settings.replicaSettings().Copies != 1,
-		"vmq_users.allow_stale = off":             s.AllowRegister && b.users.checksLogins() && !b.allowsStaleUsers(),
+		"vmq_users.allow_stale = off":             s.AllowRegister && b.users.checksLogins() && !b.users.allowsStale(),
 	} {
 		if isObstacle {
 			out.Obstacles = append(out.Obstacles, setting)

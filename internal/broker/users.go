@@ -8,31 +8,50 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin"
 	"github.com/mqadmin/mqadmin/internal/admin/provision"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
+	"github.com/mqadmin/mqadmin/internal/observe/logging"
 	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
+	"github.com/mqadmin/mqadmin/internal/plugin/sink"
 	"github.com/mqadmin/mqadmin/internal/plugin/users"
 )
 
 // clusterUsers connects the plugin vmq_users to the metadata, as a meta.Observer, and to the admin API. It exists
 // while the plugin is off too, so that the plugin has the current users when it is turned on.
 type clusterUsers struct {
-	b      *Broker
+	cfg          *config.Config
+	live         *config.Live
+	log          *logging.Logger
+	sinks        *sink.Set
+	id           *identity
+	meta         *meta.Store
+	hooks        *hook.Registry
+	settingsSync settingsSync
+	settings     *liveSettings
+	plugins      *pluginHost
+
 	plugin *users.Plugin
 	review provision.Review
 
-	forecasts forecastCache
+	forecasts      forecastCache
+	refusedFilters *recentRefusals
 }
 
-func newClusterUsers(b *Broker) *clusterUsers {
-	return &clusterUsers{b: b, plugin: users.New(users.Config{
+func (b *Broker) openUsers(refused *recentRefusals) {
+	b.users = &clusterUsers{
+		cfg: b.cfg, live: b.live, log: b.log, sinks: b.sinks, id: b.id, meta: b.meta, hooks: b.hooks, settingsSync: b.settingsSync, settings: b.settings,
+		plugins: b.plugins, refusedFilters: refused,
+	}
+	b.users.plugin = users.New(users.Config{
 		Metadata: b.meta, Sessions: b.sessions, Metrics: b.metrics,
-		AllowStale:     b.allowsStaleUsers,
+		AllowStale:     b.users.allowsStale,
 		IsCatchingUp:   func() bool { return !b.cluster.Failover.Phase().ServesOwnSessions() },
 		OnHooksChanged: func() { b.hooks.Refresh(users.Name) },
-	})}
+	})
 }
 
 // Apply implements meta.Observer.
@@ -52,20 +71,20 @@ func (u *clusterUsers) Quorum(bool) {}
 
 // newService returns the service with which the admin API changes users and rules.
 func (u *clusterUsers) newService() *provision.Service {
-	return &provision.Service{Meta: u.b.meta, Settings: u.b.live, Node: u, Log: u.b.log.With("part", "users"), CheckSink: u.b.sinks.Check}
+	return &provision.Service{Meta: u.meta, Settings: u.live, Node: u, Log: u.log.With("part", "users"), CheckSink: u.sinks.Check}
 }
 
 // ApplySettings implements provision.Node.
-func (u *clusterUsers) ApplySettings() { u.b.settingsSync.applySettings() }
+func (u *clusterUsers) ApplySettings() { u.settingsSync.applySettings() }
 
 const usersOffWarning = "the plugin " + users.Name + " is off on this node, so the users and rules of the cluster have no effect here"
 
 // UserWarnings implements provision.Node.
 func (u *clusterUsers) UserWarnings(deleted string) []string {
-	switch passwd := findRunning[*authfile.Passwd](u.b.plugins); {
-	case !u.b.plugins.has(users.Name):
+	switch passwd := findRunning[*authfile.Passwd](u.plugins); {
+	case !u.plugins.has(users.Name):
 		return []string{usersOffWarning}
-	case u.b.live.Config().Flag("allow_anonymous"):
+	case u.live.Config().Flag("allow_anonymous"):
 		return []string{"allow_anonymous is on, so this node also admits clients that are not stored users, without a password"}
 	case passwd != nil && passwd.HasUser(deleted):
 		return []string{fmt.Sprintf("user %q can still log in, because the password file %s has an entry for that name", deleted, passwd.File())}
@@ -75,13 +94,13 @@ func (u *clusterUsers) UserWarnings(deleted string) []string {
 
 // RuleWarnings implements provision.Node.
 func (u *clusterUsers) RuleWarnings() []string {
-	if !u.b.plugins.has(users.Name) {
+	if !u.plugins.has(users.Name) {
 		return []string{usersOffWarning}
 	}
-	if u.b.cfg.LocalOnly() {
+	if u.cfg.LocalOnly() {
 		return []string{"this node runs without a configuration file, so clients that are not stored users may use all topics that no rule denies"}
 	}
-	if acl := findRunning[*authfile.ACL](u.b.plugins); acl != nil && u.b.cfg.Flag(authfile.OpenToStoredUsers) {
+	if acl := findRunning[*authfile.ACL](u.plugins); acl != nil && u.cfg.Flag(authfile.OpenToStoredUsers) {
 		if line, isOpen := acl.FindLine(&hook.Client{}, false, "#"); isOpen {
 			return []string{fmt.Sprintf("line %d of the ACL file %s gives all clients access to all topics; "+
 				"to restrict access, remove that line, or set %s = off", line.Number, acl.File(), authfile.OpenToStoredUsers)}
@@ -92,11 +111,11 @@ func (u *clusterUsers) RuleWarnings() []string {
 
 // ListRuleMistakes implements admin.AccessChecker.
 func (u *clusterUsers) ListRuleMistakes() (warnings []string) {
-	if acl := findRunning[*authfile.ACL](u.b.plugins); acl != nil {
+	if acl := findRunning[*authfile.ACL](u.plugins); acl != nil {
 		warnings = acl.ListMistakes()
 	}
-	if u.b.plugins.has(users.Name) {
-		t, _ := u.b.meta.Accounts()
+	if u.plugins.has(users.Name) {
+		t, _ := u.meta.Accounts()
 		warnings = append(warnings, u.review.ListWarnings(t)...)
 	}
 	return warnings
@@ -114,7 +133,7 @@ func (u *clusterUsers) CheckAccess(c *hook.Client, write bool, topic string) *pb
 		return refusal
 	}
 	resp := &pb.CheckAccessResponse{}
-	for _, p := range u.b.hooks.Plugins() {
+	for _, p := range u.hooks.Plugins() {
 		if !slices.Contains(p.Points, point) {
 			continue
 		}
@@ -151,10 +170,10 @@ func (u *clusterUsers) checkDenyRules(c *hook.Client, write bool, filter string)
 			}
 		}
 	}
-	if u.b.plugins.has(users.Name) {
+	if u.plugins.has(users.Name) {
 		check(users.Name, "", u.plugin.ListDenyLines(c))
 	}
-	if acl := findRunning[*authfile.ACL](u.b.plugins); acl != nil {
+	if acl := findRunning[*authfile.ACL](u.plugins); acl != nil {
 		check(authfile.ACLName, acl.File(), acl.ListDenyLines(c))
 	}
 	return refusal, exceptions
@@ -162,7 +181,7 @@ func (u *clusterUsers) checkDenyRules(c *hook.Client, write bool, filter string)
 
 // checkACLFile completes resp if a line of the ACL file allows the operation.
 func (u *clusterUsers) checkACLFile(resp *pb.CheckAccessResponse, c *hook.Client, write bool, topic string) {
-	acl := findRunning[*authfile.ACL](u.b.plugins)
+	acl := findRunning[*authfile.ACL](u.plugins)
 	if acl == nil {
 		return
 	}
