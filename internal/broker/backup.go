@@ -14,7 +14,7 @@ func (b *Broker) openBackups() error {
 		QueueOptions: func() queue.Options { return b.settings.load().Options }, Reconciled: b.cluster.Reconciled(),
 		FS: b.sys.Disk.FS(), Dir: b.cfg.String("data_dir"), MinFreeBytes: b.cfg.Bytes("message_store.min_free_space"),
 		Groups: b.groups, Policy: func() string { return string(b.settings.routing.Load().Policy) },
-		Upgrade: newConverter(b), Logger: b.log.With("part", "backup"),
+		Upgrade: b.upgrader.newConverter(b.meta), Logger: b.log.With("part", "backup"),
 	})
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -163,4 +164,13 @@ type messageIDs struct {
 // next returns the first of n new ids with consecutive sequences.
 func (m *messageIDs) next(n int) message.ID {
 	return message.ID{Origin: m.node, Incarnation: m.incarnation, Sequence: m.sequence.Add(uint64(n)) - uint64(n) + 1}
+}
+
+// setAside makes the next start of a node that has left a fresh one.
+func (id *identity) setAside() error {
+	aside := id.dir + ".left-" + time.Now().UTC().Format("20060102T150405Z")
+	if err := id.fs.Rename(id.dir, aside); err != nil {
+		return fmt.Errorf("could not rename the metadata directory after leaving the cluster: %w", err)
+	}
+	return nil
 }

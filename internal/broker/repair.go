@@ -12,6 +12,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/observe/logging"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
@@ -39,19 +40,12 @@ func New(o Options) (b *Broker, err error) {
 	return b, err
 }
 
-func (b *Broker) storeRepairs() *msgstore.Repairs {
-	return &msgstore.Repairs{OnDamage: b.runState.reopenForRepair, OnLoss: b.markLoss, KeepBytes: b.cfg.Bytes("disk.max_damaged_bytes")}
-}
-
-// markLoss makes recordRestore report a loss, also if the process ends before.
-func (b *Broker) markLoss() error { return b.id.write(restoredFile, "damaged") }
-
 // repairWithoutCopy has a damaged message store repaired at once if there is no second copy to fetch.
-func (b *Broker) repairWithoutCopy() error {
-	if _, hasCopy := b.meta.Replica(b.id.node); hasCopy || !b.store.NeedsRepair() {
+func repairWithoutCopy(store *msgstore.Store, metadata *meta.Store, self message.NodeID) error {
+	if _, hasCopy := metadata.Replica(self); hasCopy || !store.NeedsRepair() {
 		return nil
 	}
-	return errors.Join(errRepairing, b.store.AllowRepair(false))
+	return errors.Join(errRepairing, store.AllowRepair(false))
 }
 
 func (b *Broker) newMetadataRepair() *meta.Repair {
@@ -62,23 +56,23 @@ func (b *Broker) newMetadataRepair() *meta.Repair {
 			conn, remote, err := b.port.DialAddress(ctx, address)
 			return conn, remote.Node, err
 		},
-		OnLoss: b.markLoss, KeepBytes: b.cfg.Bytes("disk.max_damaged_bytes"), Logger: b.log.With("part", "meta"),
+		OnLoss: b.restoration.markLoss, KeepBytes: b.cfg.Bytes("disk.max_damaged_bytes"), Logger: b.log.With("part", "meta"),
 	}
 }
 
 // repairMetadata returns errRepairing if it has succeeded.
-func (b *Broker) repairMetadata(damage error) error {
-	b.log.Error("the metadata is damaged and will be repaired; check the disk", "dir", b.id.dir, "error", damage)
-	b.waiting("repairing the metadata")
+func repairMetadata(damage error, dir string, newRepair func() *meta.Repair, log *logging.Logger, waiting func(string)) error {
+	log.Error("the metadata is damaged and will be repaired; check the disk", "dir", dir, "error", damage)
+	waiting("repairing the metadata")
 	for began := time.Now(); ; time.Sleep(sourceRetry) {
-		switch err := b.newMetadataRepair().Run(context.Background()); {
+		switch err := newRepair().Run(context.Background()); {
 		case err == nil:
 			return errRepairing
 		case !errors.Is(err, meta.ErrNoSource):
-			return fmt.Errorf("could not repair the metadata in %s: %w", b.id.dir, err)
+			return fmt.Errorf("could not repair the metadata in %s: %w", dir, err)
 		case time.Since(began) > sourceTimeout:
 			return fmt.Errorf("%w, because it could not replace its damaged metadata: %w. Start the other members. If they are lost for good, "+
-				"or have removed this node, stop it and delete %s; it then starts alone and keeps its queued messages", ErrReopen, err, b.id.dir)
+				"or have removed this node, stop it and delete %s; it then starts alone and keeps its queued messages", ErrReopen, err, dir)
 		}
 	}
 }

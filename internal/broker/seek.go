@@ -6,9 +6,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/observe/logging"
 )
 
 // seekPatience is the time that a start waits silently for the node to find its cluster. It is
@@ -45,14 +47,14 @@ func (b *Broker) seek(ctx context.Context, serving func(string)) error {
 }
 
 // markIfUnused lets a stopping node that has nothing to lose search for a cluster, should its next start have seeds.
-func (b *Broker) markIfUnused() {
-	st := b.meta.Status()
+func markIfUnused(id *identity, cfg *config.Config, metadata *meta.Store, log *logging.Logger) {
+	st := metadata.Status()
 	hasCurrentView := st.IsConfirmed()
-	if len(seeds(b.cfg)) > 0 || !hasCurrentView || !isUnused(b.meta.View()) {
+	if len(seeds(cfg)) > 0 || !hasCurrentView || !isUnused(metadata.View()) {
 		return
 	}
-	if err := b.id.write(unusedFile, "cluster.seeds applies at the next start"); err != nil {
-		b.log.Warn("could not record that this node is unused; if you give it cluster.seeds, also run mqadmin cluster join", "error", err)
+	if err := id.write(unusedFile, "cluster.seeds applies at the next start"); err != nil {
+		log.Warn("could not record that this node is unused; if you give it cluster.seeds, also run mqadmin cluster join", "error", err)
 	}
 }
 

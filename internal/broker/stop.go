@@ -44,7 +44,7 @@ func (b *Broker) drain(isPlanned bool) {
 		}
 	}
 	if isPlanned {
-		b.markIfUnused()
+		markIfUnused(b.id, b.cfg, b.meta, b.log)
 	}
 	if err := b.meta.Resign(ctx); err != nil && !b.runState.hasLeft() {
 		b.log.Warn("cannot notify the cluster of this shutdown; the other nodes will pause briefly until they notice that this node is down", "error", err)

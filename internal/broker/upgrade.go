@@ -10,20 +10,33 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
+	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/legacy/formerlog"
 	"github.com/mqadmin/mqadmin/internal/legacy/upgrade"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/logging"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
+// upgrader converts the data of earlier releases, after it has checked that a rolling upgrade can work.
+type upgrader struct {
+	live    *config.Live
+	log     *logging.Logger
+	waiting func(text string)
+	sys     *System
+	losses  *loss.Ledger
+	id      *identity
+	port    *peer.Port
+}
+
 // convertMetadataLogs converts the Raft logs of the first release. That release could not open them afterwards, so the members are
 // checked first. Until then only their addresses are known.
-func convertMetadataLogs(b *Broker) error {
-	log := b.log.With("part", "raft")
-	return meta.ConvertLogs(b.id.dir, func(old, converted string) error {
+func (u *upgrader) convertMetadataLogs() error {
+	log := u.log.With("part", "raft")
+	return meta.ConvertLogs(u.id.dir, func(old, converted string) error {
 		check := func(former *formerlog.Log) error {
-			snaps, err := b.sys.Disk.OpenSnapshots(filepath.Dir(old), 1, logging.HCLog(log))
+			snaps, err := u.sys.Disk.OpenSnapshots(filepath.Dir(old), 1, logging.HCLog(log))
 			if err != nil {
 				return err
 			}
@@ -36,9 +49,9 @@ func convertMetadataLogs(b *Broker) error {
 				id, _ := message.ParseNodeID(string(s.ID)) // no node answers to an invalid id
 				members = append(members, &state.Member{ID: id, Name: string(s.Address), Address: string(s.Address)})
 			}
-			return checkMemberVersions(b, members)
+			return u.checkMemberVersions(members)
 		}
-		return formerlog.Convert(b.sys.Disk.FS(), old, converted, check, log)
+		return formerlog.Convert(u.sys.Disk.FS(), old, converted, check, log)
 	})
 }
 
@@ -63,12 +76,12 @@ const (
 //
 // A member that does not answer cannot prevent the start by itself, because it may be lost. If it returns with a release that is too
 // old, the handshake refuses it.
-func checkMemberVersions(b *Broker, members []*state.Member) error {
-	others := slices.DeleteFunc(slices.Clone(members), func(m *state.Member) bool { return m.ID == b.id.node })
+func (u *upgrader) checkMemberVersions(members []*state.Member) error {
+	others := slices.DeleteFunc(slices.Clone(members), func(m *state.Member) bool { return m.ID == u.id.node })
 	releases := make([]memberRelease, len(others))
 	var asking sync.WaitGroup
 	for i, m := range others {
-		asking.Go(func() { releases[i] = askRelease(b.port, m) })
+		asking.Go(func() { releases[i] = askRelease(u.port, m) })
 	}
 	asking.Wait()
 	return checkReleases(releases)
@@ -112,27 +125,27 @@ func checkReleases(members []memberRelease) error {
 }
 
 // newConverter returns the function that converts the message store of a node, or a checkpoint of its replica, to the present format.
-func newConverter(b *Broker) func(*msgstore.Store, message.NodeID) error {
+func (u *upgrader) newConverter(metadata *meta.Store) func(*msgstore.Store, message.NodeID) error {
 	return func(store *msgstore.Store, node message.NodeID) error {
 		cfg := upgrade.Config{
-			Store: store, Node: node, Metadata: b.meta.View(), Policy: b.live.Config().Enum("shared_subscription_policy"),
-			Logger: b.log.With("part", "msgstore"),
+			Store: store, Node: node, Metadata: metadata.View(), Policy: u.live.Config().Enum("shared_subscription_policy"),
+			Logger: u.log.With("part", "msgstore"),
 		}
-		if node == b.id.node {
-			cfg.Losses = b.losses
-			cfg.OnProgress = func() { b.waiting("still converting the message store") } // extends the startup timeout
+		if node == u.id.node {
+			cfg.Losses = u.losses
+			cfg.OnProgress = func() { u.waiting("still converting the message store") } // extends the startup timeout
 		}
 		return upgrade.Convert(cfg)
 	}
 }
 
 // openOldStates opens the metadata before the queues, because the conversion of the message store needs it.
-func openOldStates(b *Broker) error {
+func (b *Broker) openOldStates() error {
 	if err := b.openMetadata(); err != nil {
 		return err
 	}
 	b.waiting("converting the message store to the format of this version")
-	if err := newConverter(b)(b.store, b.id.node); err != nil {
+	if err := b.upgrader.newConverter(b.meta)(b.store, b.id.node); err != nil {
 		return err
 	}
 	return b.openQueues()
