@@ -38,7 +38,7 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 		Jobs: &admin.Jobs{
 			Sessions: b.cluster, Cordon: b.cordon, Remover: b.members.Leaver, Replacer: b.members.Replacer,
 			Config: b.reloader, Messages: messages, CheckCluster: b.checkCluster, Held: b.cluster,
-			Verify: b.verifyNode, Cookie: b.newRotator(), CheckRestart: b.checkRestart, Reserver: b.reserver,
+			Verify: b.verifier.verifyNode, Cookie: b.newRotator(), CheckRestart: b.checkRestart, Reserver: b.reserver,
 			BeginFinish: b.sessions.BeginFinish,
 		},
 		Listeners: adapter.Listeners{

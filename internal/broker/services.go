@@ -10,5 +10,10 @@ func (b *Broker) openServices() error {
 	b.inline = &Inline{
 		cfg: b.cfg, metrics: b.metrics, name: b.name, router: b.router, sessions: b.sessions, cluster: b.cluster, local: b.local, queues: b.queues,
 	}
+	b.diskGuard = &diskGuard{
+		cfg: b.cfg, log: b.log, disk: b.disk, metrics: b.metrics, id: b.id, port: b.port, meta: b.meta, sessions: b.sessions, cluster: b.cluster,
+		settings: b.settings,
+	}
+	b.verifier = &fileVerifier{cfg: b.cfg, log: b.log, metrics: b.metrics, name: b.name, store: b.store, meta: b.meta, holder: b.holder, runState: b.runState}
 	return nil
 }

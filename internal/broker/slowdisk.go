@@ -9,11 +9,17 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/mqadmin/mqadmin/internal/base/backoff"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/cluster"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
+	"github.com/mqadmin/mqadmin/internal/cluster/peer"
+	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
+	"github.com/mqadmin/mqadmin/internal/observe/logging"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
 	"github.com/mqadmin/mqadmin/internal/storage/stallfs"
 )
@@ -60,19 +66,41 @@ func (b *Broker) wrapDisk() error {
 	return nil
 }
 
+// diskGuard takes the node out of service while its disk stalls.
+type diskGuard struct {
+	cfg      *config.Config
+	log      *logging.Logger
+	disk     *watchedDisk
+	metrics  *metrics.Registry
+	id       *identity
+	port     *peer.Port
+	meta     *meta.Store
+	sessions *session.Manager
+	cluster  *cluster.Cluster
+	settings *liveSettings
+}
+
+// start runs the guard until ctx ends.
+func (g *diskGuard) start(ctx context.Context, group *errgroup.Group) {
+	stalled := make(chan struct{}, 1)
+	group.Go(func() error { g.watchDisk(ctx, stalled); return nil })
+	group.Go(func() error { g.watchLog(ctx); return nil })
+	group.Go(func() error { g.handleStalls(ctx, stalled); return nil })
+}
+
 // watchDisk isolates the node when its disk stalls. It does not write, not even to the log, so it never waits for the disk.
-func (b *Broker) watchDisk(ctx context.Context, stalled chan<- struct{}) {
+func (g *diskGuard) watchDisk(ctx context.Context, stalled chan<- struct{}) {
 	defer close(stalled)
 	for cadence.Sleep(ctx, diskPoll) {
-		polls := max(int64(b.disk.fs.Poll()), b.disk.unwritablePolls.Load())
-		waited, limit := time.Duration(polls)*diskPoll, b.cfg.Duration("disk.timeout")
-		b.disk.isStalled.Store(limit > 0 && waited >= limit)
-		if !b.disk.isStalled.Load() {
+		polls := max(int64(g.disk.fs.Poll()), g.disk.unwritablePolls.Load())
+		waited, limit := time.Duration(polls)*diskPoll, g.cfg.Duration("disk.timeout")
+		g.disk.isStalled.Store(limit > 0 && waited >= limit)
+		if !g.disk.isStalled.Load() {
 			continue
 		}
-		b.disk.isSlow.Store(true)
-		if len(b.meta.OmitWitnesses(b.port.Linked())) > 0 { // the clients of the only running node have nowhere else to go
-			b.stepAside(ctx)
+		g.disk.isSlow.Store(true)
+		if len(g.meta.OmitWitnesses(g.port.Linked())) > 0 { // the clients of the only running node have nowhere else to go
+			g.stepAside(ctx)
 		}
 		select {
 		case stalled <- struct{}{}:
@@ -82,98 +110,98 @@ func (b *Broker) watchDisk(ctx context.Context, stalled chan<- struct{}) {
 }
 
 // watchLog is separate from watchDisk, because the state of the metadata log may be locked while its disk hangs.
-func (b *Broker) watchLog(ctx context.Context) {
+func (g *diskGuard) watchLog(ctx context.Context) {
 	for cadence.Sleep(ctx, diskPoll) {
-		if b.meta.LogError() != nil && (b.disk.isAside.Load() || b.canOthersContinue()) {
-			b.disk.unwritablePolls.Add(1)
+		if g.meta.LogError() != nil && (g.disk.isAside.Load() || g.canOthersContinue()) {
+			g.disk.unwritablePolls.Add(1)
 		} else {
-			b.disk.unwritablePolls.Store(0)
+			g.disk.unwritablePolls.Store(0)
 		}
 	}
 }
 
 // canOthersContinue reports whether the linked nodes would serve clients without this one.
-func (b *Broker) canOthersContinue() bool {
-	linked, voters := b.port.Linked(), b.meta.Status().Voters
+func (g *diskGuard) canOthersContinue() bool {
+	linked, voters := g.port.Linked(), g.meta.Status().Voters
 	votes := 0
 	for _, node := range linked {
 		if slices.Contains(voters, node) {
 			votes++
 		}
 	}
-	return votes > len(voters)/2 || len(linked) > 0 && b.settings.servesAlone()
+	return votes > len(voters)/2 || len(linked) > 0 && g.settings.servesAlone()
 }
 
-func (b *Broker) stepAside(ctx context.Context) {
-	b.disk.isAside.Store(true)
+func (g *diskGuard) stepAside(ctx context.Context) {
+	g.disk.isAside.Store(true)
 	ctx, cancel := context.WithTimeout(ctx, announceTimeout)
 	defer cancel()
-	b.cluster.Failover.StepAside(ctx)
-	b.port.SetIsolated(true)
-	b.sessions.EvictClients("the disk of the node does not respond or is full")
+	g.cluster.Failover.StepAside(ctx)
+	g.port.SetIsolated(true)
+	g.sessions.EvictClients("the disk of the node does not respond or is full")
 }
 
 // handleStalls reports each stall, and puts the node back into service when the disk responds.
-func (b *Broker) handleStalls(ctx context.Context, stalled <-chan struct{}) {
-	stalls := b.metrics.Counter("disk_stalls", "Number of times that the disk did not respond within disk.timeout.")
+func (g *diskGuard) handleStalls(ctx context.Context, stalled <-chan struct{}) {
+	stalls := g.metrics.Counter("disk_stalls", "Number of times that the disk did not respond within disk.timeout.")
 	var rest time.Duration
 	var returnedAt time.Time
 	for range stalled {
-		if !b.disk.isSlow.Load() {
+		if !g.disk.isSlow.Load() {
 			continue
 		}
 		stalls.Inc()
-		if b.disk.unwritablePolls.Load() > 0 {
-			b.log.Error("the disk cannot be written; this node leaves its clients to the other nodes until it can", "error", b.meta.LogError())
+		if g.disk.unwritablePolls.Load() > 0 {
+			g.log.Error("the disk cannot be written; this node leaves its clients to the other nodes until it can", "error", g.meta.LogError())
 		} else {
-			b.log.Error("the disk does not respond; this node is not ready until it does", "disk.timeout", b.cfg.Duration("disk.timeout"),
-				"other_nodes_take_over", b.disk.isAside.Load())
+			g.log.Error("the disk does not respond; this node is not ready until it does", "disk.timeout", g.cfg.Duration("disk.timeout"),
+				"other_nodes_take_over", g.disk.isAside.Load())
 		}
 		if time.Since(returnedAt) > maxDiskRest {
 			rest = 0
 		}
 		rest = backoff.Next(rest, minDiskRest, maxDiskRest)
-		for !b.returnToService(ctx, rest) {
+		for !g.returnToService(ctx, rest) {
 			if ctx.Err() != nil {
 				return
 			}
 		}
 		returnedAt = time.Now()
-		b.log.Info("the disk responds again, and this node serves clients")
+		g.log.Info("the disk responds again, and this node serves clients")
 	}
 }
 
 // returnToService reports whether the disk has responded for the time rest, and until the node has caught up.
-func (b *Broker) returnToService(ctx context.Context, rest time.Duration) bool {
+func (g *diskGuard) returnToService(ctx context.Context, rest time.Duration) bool {
 	for began := time.Now(); time.Since(began) < rest; {
-		if !cadence.Sleep(ctx, 2*diskPoll) || b.disk.isStalled.Load() || !b.probeDisk() {
+		if !cadence.Sleep(ctx, 2*diskPoll) || g.disk.isStalled.Load() || !g.probeDisk() {
 			return false
 		}
 	}
-	b.port.SetIsolated(false)
+	g.port.SetIsolated(false)
 	began := time.Now()
 	cadence.Await(ctx, diskPoll, func() bool {
-		st := b.meta.Status()
-		return !b.disk.isAside.Load() || b.disk.isStalled.Load() || st.IsConfirmed() || !st.Quorum && time.Since(began) > reconnectTimeout
+		st := g.meta.Status()
+		return !g.disk.isAside.Load() || g.disk.isStalled.Load() || st.IsConfirmed() || !st.Quorum && time.Since(began) > reconnectTimeout
 	})
-	if b.disk.isStalled.Load() {
+	if g.disk.isStalled.Load() {
 		return false
 	}
-	b.cluster.Failover.Resume()
-	b.disk.isAside.Store(false)
-	b.disk.isSlow.Store(false)
-	b.port.SetIsolated(false) // after a stall between two looks
+	g.cluster.Failover.Resume()
+	g.disk.isAside.Store(false)
+	g.disk.isSlow.Store(false)
+	g.port.SetIsolated(false) // after a stall between two looks
 	return true
 }
 
 // probeDisk reports whether writes to both directories return in time. An error is an answer too, and the stores handle those.
-func (b *Broker) probeDisk() bool {
+func (g *diskGuard) probeDisk() bool {
 	began := time.Now()
-	for _, dir := range []string{b.id.dir, b.cfg.String("message_store.directory")} {
+	for _, dir := range []string{g.id.dir, g.cfg.String("message_store.directory")} {
 		path := filepath.Join(dir, probeFile)
-		_ = atomicfile.Replace(b.disk.fs, path, []byte{0})
-		_ = b.disk.fs.Remove(path)
+		_ = atomicfile.Replace(g.disk.fs, path, []byte{0})
+		_ = g.disk.fs.Remove(path)
 	}
-	limit := b.cfg.Duration("disk.timeout")
+	limit := g.cfg.Duration("disk.timeout")
 	return limit == 0 || time.Since(began) < limit
 }

@@ -6,10 +6,13 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
+	"github.com/mqadmin/mqadmin/internal/cluster/replica"
+	"github.com/mqadmin/mqadmin/internal/config"
+	"github.com/mqadmin/mqadmin/internal/observe/logging"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
 )
@@ -26,30 +29,33 @@ type storedPart struct {
 	repair func(error)
 }
 
-// superviseDisk starts the goroutines that look for a slow disk and for damage.
-func (b *Broker) superviseDisk(ctx context.Context, group *errgroup.Group) {
-	stalled := make(chan struct{}, 1)
-	group.Go(func() error { b.watchDisk(ctx, stalled); return nil })
-	group.Go(func() error { b.watchLog(ctx); return nil })
-	group.Go(func() error { b.handleStalls(ctx, stalled); return nil })
-	group.Go(func() error { b.scrubFiles(ctx); return nil })
+// fileVerifier looks for damage in the metadata, the message store and the copies of other nodes.
+type fileVerifier struct {
+	cfg      *config.Config
+	log      *logging.Logger
+	metrics  *metrics.Registry
+	name     string
+	store    *msgstore.Store
+	meta     *meta.Store
+	holder   *replica.Holder
+	runState *runState
 }
 
-func (b *Broker) listStoredParts() []storedPart {
+func (v *fileVerifier) listStoredParts() []storedPart {
 	parts := []storedPart{
-		{"metadata", b.meta.TableBytes(), b.meta.Verify, b.runState.reopenForRepair},
-		{"messages", b.store.Database().TableBytes(), b.store.Verify, b.store.ReportFailure},
+		{"metadata", v.meta.TableBytes(), v.meta.Verify, v.runState.reopenForRepair},
+		{"messages", v.store.Database().TableBytes(), v.store.Verify, v.store.ReportFailure},
 	}
-	for _, c := range b.holder.ListCopies() {
-		verify := func(pace pebbledb.Pace) error { return b.holder.Verify(c.Node, pace) }
-		parts = append(parts, storedPart{"copy of " + c.Name, c.TableBytes, verify, func(err error) { b.holder.ReportFailure(c.Node, err) }})
+	for _, c := range v.holder.ListCopies() {
+		verify := func(pace pebbledb.Pace) error { return v.holder.Verify(c.Node, pace) }
+		parts = append(parts, storedPart{"copy of " + c.Name, c.TableBytes, verify, func(err error) { v.holder.ReportFailure(c.Node, err) }})
 	}
 	return parts
 }
 
 // verifyNode implements admin.Jobs.Verify. The repairs begin at the end, because a restart would interrupt the call.
-func (b *Broker) verifyNode(req *pb.VerifyNodeRequest, report func(*pb.VerifyProgress) error) (*pb.VerifyResult, error) {
-	parts := slices.DeleteFunc(b.listStoredParts(), func(p storedPart) bool {
+func (v *fileVerifier) verifyNode(req *pb.VerifyNodeRequest, report func(*pb.VerifyProgress) error) (*pb.VerifyResult, error) {
+	parts := slices.DeleteFunc(v.listStoredParts(), func(p storedPart) bool {
 		return len(req.GetParts()) > 0 && !slices.Contains(req.GetParts(), p.name)
 	})
 	var done, total int64
@@ -57,7 +63,7 @@ func (b *Broker) verifyNode(req *pb.VerifyNodeRequest, report func(*pb.VerifyPro
 		total += p.bytes
 	}
 	var interrupted error
-	result := &pb.VerifyResult{Node: b.name}
+	result := &pb.VerifyResult{Node: v.name}
 	for _, p := range parts {
 		err := p.verify(func(size int64) error {
 			interrupted = report(&pb.VerifyProgress{DoneBytes: min(done, total), TotalBytes: total})
@@ -79,21 +85,21 @@ func (b *Broker) verifyNode(req *pb.VerifyNodeRequest, report func(*pb.VerifyPro
 }
 
 // scrubFiles verifies all files in the background, so that damage is found while the other copy is still intact.
-func (b *Broker) scrubFiles(ctx context.Context) {
-	scrubs := b.metrics.Counter("disk_scrubs", "Number of times that the node has verified all its files in the background.")
+func (v *fileVerifier) scrubFiles(ctx context.Context) {
+	scrubs := v.metrics.Counter("disk_scrubs", "Number of times that the node has verified all its files in the background.")
 	pace := func(size int64) error {
-		if rate := b.cfg.Bytes("disk.scrub_rate"); rate > 0 {
+		if rate := v.cfg.Bytes("disk.scrub_rate"); rate > 0 {
 			cadence.Pause(ctx, time.Duration(float64(size)/float64(rate)*float64(time.Second)))
 		}
 		return ctx.Err()
 	}
-	interval := b.cfg.Duration("disk.scrub_interval")
+	interval := v.cfg.Duration("disk.scrub_interval")
 	for pause := min(interval, firstScrub); interval > 0 && cadence.Pause(ctx, pause); pause = interval {
-		for _, p := range b.listStoredParts() {
+		for _, p := range v.listStoredParts() {
 			if err := p.verify(pace); msgstore.IsDamaged(err) {
 				p.repair(err)
 			} else if err != nil && !errors.Is(err, ctx.Err()) {
-				b.log.Warn("could not verify all files; run mqadmin node verify", "files", p.name, "error", err)
+				v.log.Warn("could not verify all files; run mqadmin node verify", "files", p.name, "error", err)
 			}
 		}
 		scrubs.Inc()
