@@ -22,6 +22,7 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 	removed := removedBridges{live: b.live, id: b.id, meta: b.meta, queues: b.queues, bridgeSessions: b.bridgeSessions, plugins: b.plugins}
 	settings := adapter.Settings{Live: b.live, Meta: b.meta, Log: b.log.Logger, ApplyShared: b.settingsSync.applySettings}
 	messages := adminMessages{cfg: b.cfg, name: b.name, queues: b.queues, sessions: b.sessions, local: b.local}
+	restart := &restartCheck{cfg: b.cfg, live: b.live, reread: b.reread, sys: b.sys, id: b.id, name: b.name, port: b.port, meta: b.meta, started: b.started}
 	provisioner := b.users.newService()
 	return admin.Config{
 		Name: b.name, IsWitness: b.cfg.IsWitness(), Node: b.node(), Peers: b.peers(), PeerProcesses: peerProcesses{b},
@@ -38,7 +39,7 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 		Jobs: &admin.Jobs{
 			Sessions: b.cluster, Cordon: b.cordon, Remover: b.members.Leaver, Replacer: b.members.Replacer,
 			Config: b.reloader, Messages: messages, CheckCluster: b.checkCluster, Held: b.cluster,
-			Verify: b.verifier.verifyNode, Cookie: b.newRotator(), CheckRestart: b.checkRestart, Reserver: b.reserver,
+			Verify: b.verifier.verifyNode, Cookie: b.newRotator(), CheckRestart: restart.run, Reserver: b.reserver,
 			BeginFinish: b.sessions.BeginFinish,
 		},
 		Listeners: adapter.Listeners{

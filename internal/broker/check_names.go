@@ -17,11 +17,11 @@ const (
 
 // isDismantled reports whether DNS no longer has the name of any member, as after "helm uninstall". A process that has just started
 // cannot tell, because a cache may not have its name yet.
-func (b *Broker) isDismantled(ctx context.Context, others []peer.Member) bool {
-	if !b.sys.Watch || time.Since(b.started) < nameCacheTime {
+func (c *restartCheck) isDismantled(ctx context.Context, others []peer.Member) bool {
+	if !c.sys.Watch || time.Since(c.started) < nameCacheTime {
 		return false
 	}
-	addresses := []string{b.port.Identity().Address}
+	addresses := []string{c.port.Identity().Address}
 	for _, m := range others {
 		addresses = append(addresses, m.Address)
 	}

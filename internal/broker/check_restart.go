@@ -11,8 +11,10 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/mqadmin/mqadmin/internal/admin/readiness"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/engine/listener"
@@ -24,23 +26,36 @@ const notRejoining = "it would not rejoin the cluster"
 // errConnection marks the failure of a trial connection to another member.
 var errConnection = errors.New("a new connection")
 
-// checkRestart returns why this node could not start again with its present files, or could not rejoin its cluster.
-func (b *Broker) checkRestart(ctx context.Context) (r readiness.Restart) {
-	others := listOtherMembers(b.meta, b.id.node)
+// restartCheck finds out whether a restart of this node is safe.
+type restartCheck struct {
+	cfg     *config.Config
+	live    *config.Live
+	reread  func() (*config.Config, error)
+	sys     *System
+	id      *identity
+	name    string
+	port    *peer.Port
+	meta    *meta.Store
+	started time.Time
+}
+
+// run returns why this node could not start again with its present files, or could not rejoin its cluster.
+func (c *restartCheck) run(ctx context.Context) (r readiness.Restart) {
+	others := listOtherMembers(c.meta, c.id.node)
 	switch {
-	case len(others) == 0 && wasRemoved(b.sys.Disk.FS(), b.cfg.String("data_dir")):
+	case len(others) == 0 && wasRemoved(c.sys.Disk.FS(), c.cfg.String("data_dir")):
 		return readiness.Restart{Standing: readiness.Removed}
-	case b.isDismantled(ctx, others):
+	case c.isDismantled(ctx, others):
 		return readiness.Restart{Standing: readiness.Dismantled, Lasting: []string{"DNS does not have the name of any node of its cluster"}}
-	case b.reread == nil:
+	case c.reread == nil:
 		return r
 	}
-	next, err := b.reread()
+	next, err := c.reread()
 	if err == nil {
 		err = CheckConfig(next)
 	}
-	if err == nil && b.sys.Watch { // otherwise the directories and addresses are not those of this machine
-		err = errors.Join(append(checkWritable(next), b.checkNewAddresses(next)...)...)
+	if err == nil && c.sys.Watch { // otherwise the directories and addresses are not those of this machine
+		err = errors.Join(append(checkWritable(next), c.checkNewAddresses(next)...)...)
 	}
 	if err != nil {
 		return readiness.Restart{Lasting: describeErrors("it would not start again", err)}
@@ -50,12 +65,12 @@ func (b *Broker) checkRestart(ctx context.Context) (r readiness.Restart) {
 	if len(others) == 0 {
 		return r
 	}
-	portErr := b.checkNextPort(ctx, next, others)
+	portErr := c.checkNextPort(ctx, next, others)
 	if errors.Is(portErr, errConnection) && !errors.Is(portErr, peer.ErrCertificate) {
 		r.Passing, portErr = describeErrors(notRejoining, portErr), nil
 	}
 	r.Lasting = append(r.Lasting, describeErrors(notRejoining,
-		b.checkNextCookie(next), b.checkNextDirectory(next), b.checkNextRole(next), b.checkNextName(next, others), portErr)...)
+		c.checkNextCookie(next), c.checkNextDirectory(next), c.checkNextRole(next), c.checkNextName(next, others), portErr)...)
 	return r
 }
 
@@ -69,15 +84,15 @@ func describeErrors(outcome string, errs ...error) []string {
 }
 
 // checkNewAddresses leaves out the addresses that this process has bound without an interface, as the system may allow.
-func (b *Broker) checkNewAddresses(next *config.Config) []error {
-	bound := checkOwnAddresses(b.cfg)
+func (c *restartCheck) checkNewAddresses(next *config.Config) []error {
+	bound := checkOwnAddresses(c.cfg)
 	return slices.DeleteFunc(checkOwnAddresses(next), func(err error) bool {
 		return slices.ContainsFunc(bound, func(known error) bool { return known.Error() == err.Error() })
 	})
 }
 
-func (b *Broker) checkNextCookie(next *config.Config) error {
-	if next.String(config.CookieKey) == b.live.Config().String(config.CookieKey) {
+func (c *restartCheck) checkNextCookie(next *config.Config) error {
+	if next.String(config.CookieKey) == c.live.Config().String(config.CookieKey) {
 		return nil
 	}
 	return fmt.Errorf("its distributed_cookie (%s) is not the cookie in use; restore it, or write it on all nodes and run: mqadmin cookie rotate",
@@ -85,35 +100,35 @@ func (b *Broker) checkNextCookie(next *config.Config) error {
 }
 
 // checkNextDirectory fails if the node would start without its id.
-func (b *Broker) checkNextDirectory(next *config.Config) error {
+func (c *restartCheck) checkNextDirectory(next *config.Config) error {
 	dir := next.String("data_dir")
-	id, err := atomicfile.Read(b.sys.Disk.FS(), filepath.Join(dir, metaDir, "node.id"))
-	if err == nil && strings.TrimSpace(string(id)) == b.id.node.String() {
+	id, err := atomicfile.Read(c.sys.Disk.FS(), filepath.Join(dir, metaDir, "node.id"))
+	if err == nil && strings.TrimSpace(string(id)) == c.id.node.String() {
 		return nil
 	}
 	return fmt.Errorf("data_dir = %s does not have the data of this node; to move the data, change the setting after the stop", dir)
 }
 
-func (b *Broker) checkNextRole(next *config.Config) error {
-	if next.IsWitness() == b.cfg.IsWitness() {
+func (c *restartCheck) checkNextRole(next *config.Config) error {
+	if next.IsWitness() == c.cfg.IsWitness() {
 		return nil
 	}
-	return fmt.Errorf("a member cannot change its role; restore cluster.role = %s", b.cfg.Enum("cluster.role"))
+	return fmt.Errorf("a member cannot change its role; restore cluster.role = %s", c.cfg.Enum("cluster.role"))
 }
 
-func (b *Broker) checkNextName(next *config.Config, others []peer.Member) error {
+func (c *restartCheck) checkNextName(next *config.Config, others []peer.Member) error {
 	name := next.String("nodename")
-	if name != b.name && slices.ContainsFunc(others, func(m peer.Member) bool { return m.Name == name }) {
-		return fmt.Errorf("nodename = %s is the name of another member; restore %s", name, b.name)
+	if name != c.name && slices.ContainsFunc(others, func(m peer.Member) bool { return m.Name == name }) {
+		return fmt.Errorf("nodename = %s is the name of another member; restore %s", name, c.name)
 	}
 	return nil
 }
 
 // checkNextPort fails if the other members could not connect to the next cluster port, or would refuse its certificates. Open links
 // do not show that, because they outlive a certificate.
-func (b *Broker) checkNextPort(ctx context.Context, next *config.Config, others []peer.Member) error {
+func (c *restartCheck) checkNextPort(ctx context.Context, next *config.Config, others []peer.Member) error {
 	isReachable := func(l config.Listener) bool { return l.Cluster() && !l.Loopback() }
-	if slices.ContainsFunc(b.cfg.Listeners(), isReachable) && !slices.ContainsFunc(next.Listeners(), isReachable) {
+	if slices.ContainsFunc(c.cfg.Listeners(), isReachable) && !slices.ContainsFunc(next.Listeners(), isReachable) {
 		return errors.New("its cluster port would be on loopback; restore listener.vmq.clustering or listener.vmqs.clustering")
 	}
 	certs, err := readPeerTLS(next)
@@ -124,11 +139,11 @@ func (b *Broker) checkNextPort(ctx context.Context, next *config.Config, others 
 	errs := make([]error, len(others))
 	var trials sync.WaitGroup
 	for i, m := range others {
-		if !b.port.IsUp(m.ID) {
+		if !c.port.IsUp(m.ID) {
 			continue
 		}
 		trials.Go(func() {
-			if err := b.port.TryCertificates(ctx, m.ID, certs); err != nil {
+			if err := c.port.TryCertificates(ctx, m.ID, certs); err != nil {
 				errs[i] = fmt.Errorf("%w to %s fails: %w", errConnection, m.Name, err)
 			}
 		})
