@@ -85,8 +85,8 @@ func (b *Broker) peers() adapter.Peers {
 
 func (b *Broker) node() adapter.Node {
 	return adapter.Node{
-		Readiness: b.readiness(), Name: b.name, Started: b.started, Metrics: b.metrics, Queues: b.queues, Sessions: b.sessions,
-		Meta: b.meta, Router: b.router, Autonomy: b.describeAutonomy, SpooledBytes: b.outboxes.Size,
+		Readiness: b.health.readiness(), Name: b.name, Started: b.started, Metrics: b.metrics, Queues: b.queues, Sessions: b.sessions,
+		Meta: b.meta, Router: b.router, Autonomy: b.health.describeAutonomy, SpooledBytes: b.outboxes.Size,
 		End: b.runState.requestStop, NameAwaitedHolder: func() string { return b.cluster.Failover.NameAwaitedHolder() },
 
 		Budget: b.budget, SizeWitness: b.settings.sizeWitness, Clock: b.clock, ListWaits: b.listWaits,

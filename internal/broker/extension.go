@@ -56,7 +56,7 @@ func (b *Broker) announceServing(serving func(string)) error {
 		}
 	}
 	b.runState.isOpen.Store(true)
-	serving(b.servingText())
+	serving(b.health.servingText())
 	return nil
 }
 

@@ -33,7 +33,7 @@ func (b *Broker) newHTTPHandler(c *listener.Config) (http.Handler, error) {
 	}
 	return web.Handler(web.Config{
 		Node: b.name, Namespace: b.cfg.String("prometheus_namespace"), Modules: modules, Keys: httpKeys{b.keys, b.signOn}, Registry: b.metrics,
-		Readiness: b.readiness(), Metrics: b.metrics, Status: adapter.StatusPage{Node: b.node(), Peers: b.peers()}, Logger: b.log.With("part", "web"),
+		Readiness: b.health.readiness(), Metrics: b.metrics, Status: adapter.StatusPage{Node: b.node(), Peers: b.peers()}, Logger: b.log.With("part", "web"),
 		Connect: b.connectCaller, Commands: b.commands, Publish: b.httpPublisher(c).publish, Console: pages, OnRefused: b.auditRefusedRequest,
 		StallError: b.StallError,
 	})

@@ -8,6 +8,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/shellword"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 )
@@ -15,15 +16,19 @@ import (
 const levelPoll = 100 * time.Millisecond
 
 // levelWait is the part of a start during which meta.Store.AwaitsLevel is true.
-type levelWait struct{ b *Broker }
+type levelWait struct {
+	id   *identity
+	port *peer.Port
+	meta *meta.Store
+}
 
 // listAwaited returns the names of the members that have not yet run the previous release or a later one. If all have, only a majority is
 // missing, and it returns the members that are down.
 func (w levelWait) listAwaited() []string {
 	var lagging, down []string
-	for _, m := range w.b.meta.Members() {
+	for _, m := range w.meta.Members() {
 		switch {
-		case m.ID == w.b.id.node || w.b.port.IsUp(m.ID): // a member that is too old cannot connect
+		case m.ID == w.id.node || w.port.IsUp(m.ID): // a member that is too old cannot connect
 		case m.Level < state.LevelOfPreviousRelease:
 			lagging = append(lagging, m.Name)
 		default:
@@ -48,18 +53,18 @@ func (w levelWait) describe() (text, help string) {
 		"mqadmin cluster leave node=" + shellword.Quote(awaited[0])
 }
 
-// run reports the wait and each change of the awaited members. Then it opens the node to clients.
-func (w levelWait) run(ctx context.Context, serving func(string)) error {
-	for last := ""; w.b.meta.AwaitsLevel(); {
-		if text, help := w.describe(); text != last {
-			w.b.log.Warn("this node does not accept clients yet", "reason", text, "help", help)
-			serving("broker waits: node " + w.b.name + " accepts no clients. " + text + ". " + help)
+// awaitLevel reports the wait and each change of the awaited members. Then it opens the node to clients.
+func (b *Broker) awaitLevel(ctx context.Context, serving func(string)) error {
+	for last := ""; b.meta.AwaitsLevel(); {
+		if text, help := b.health.level.describe(); text != last {
+			b.log.Warn("this node does not accept clients yet", "reason", text, "help", help)
+			serving("broker waits: node " + b.name + " accepts no clients. " + text + ". " + help)
 			last = text
 		}
 		if !cadence.Sleep(ctx, levelPoll) {
 			return nil
 		}
 	}
-	w.b.replica.ExpectClients()
-	return w.b.openAfterWait(ctx, serving)
+	b.replica.ExpectClients()
+	return b.openAfterWait(ctx, serving)
 }

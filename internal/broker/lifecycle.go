@@ -18,7 +18,7 @@ func (b *Broker) DescribeStatus() string {
 	if !b.runState.isOpen.Load() {
 		return ""
 	}
-	return b.servingText()
+	return b.health.servingText()
 }
 
 func (l Lifecycle) supervise(ctx context.Context) {

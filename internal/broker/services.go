@@ -15,5 +15,11 @@ func (b *Broker) openServices() error {
 		settings: b.settings,
 	}
 	b.verifier = &fileVerifier{cfg: b.cfg, log: b.log, metrics: b.metrics, name: b.name, store: b.store, meta: b.meta, holder: b.holder, runState: b.runState}
+	level := levelWait{id: b.id, port: b.port, meta: b.meta}
+	b.health = &nodeHealth{
+		cfg: b.cfg, disk: b.disk, budget: b.budget, users: b.users, name: b.name, store: b.store, meta: b.meta, router: b.router, cluster: b.cluster,
+		members: b.members, replica: b.replica, listeners: b.listeners, runState: b.runState, settings: b.settings, reach: b.reach, cordon: b.cordon,
+		listenerSet: b.listenerSet, level: level,
+	}
 	return nil
 }

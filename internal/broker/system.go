@@ -175,6 +175,6 @@ func (b *Broker) Parts() Parts {
 		Node: b.id.node, Cluster: b.cluster, Meta: b.meta, Queues: b.queues, Sessions: b.sessions, Port: b.port, Metrics: b.metrics, Store: b.store,
 		Losses: b.losses, Bans: b.bans, Settings: b.live, Bridges: b.plugins.bridgeSet, Backups: b.backups, Replica: b.replica,
 		Outboxes: b.outboxes, Groups: b.groups, Txns: b.txns, Holder: b.holder, Members: b.members, Workers: b.workers,
-		ReadinessChecks: b.readinessChecks,
+		ReadinessChecks: b.health.checks,
 	}
 }

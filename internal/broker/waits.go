@@ -7,6 +7,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/admin/waitreport"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/cluster/replica"
 	"github.com/mqadmin/mqadmin/internal/engine/waits"
 )
 
@@ -34,11 +35,13 @@ func logWaits(ctx context.Context, b *Broker) {
 }
 
 // holderWait is the part of a start during which replica.Primary.AwaitsHolder is true.
-type holderWait struct{ b *Broker }
+type holderWait struct {
+	replica *replica.Primary
+}
 
 // describe returns the text and the help of a readiness.Check.
 func (w holderWait) describe() (text, help string) {
-	holder := w.b.replica.NameAwaitedHolder()
+	holder := w.replica.NameAwaitedHolder()
 	return "After a crash, the node waits for " + holder + ", which may have continued its work",
 		"Start " + holder + `. If it will stay off, "mqadmin node release-held" continues without it.`
 }

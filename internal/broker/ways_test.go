@@ -430,7 +430,7 @@ func TestSuspendedListenersKeepSessions(t *testing.T) {
 	if _, ok := kept.read().(*packet.Pingresp); !ok { // so the PUBACK was handled
 		t.Fatal("no PINGRESP")
 	}
-	if why := b.readiness().Node(); len(why) != 0 {
+	if why := b.health.readiness().Node(); len(why) != 0 {
 		t.Error(why)
 	}
 	if err := b.listeners.Stop(k, true); err != nil { // its connections end, their sessions stay
