@@ -31,20 +31,6 @@ func (g bridgeGreeter) greet(r *hook.Register) []message.UserProperty {
 	return nil
 }
 
-// maxBridgeWait limits how long a starting broker waits for its bridges to subscribe.
-const maxBridgeWait = 3 * time.Second
-
-// awaitBridges lets the bridges subscribe before the first client publishes. It does not wait without a quorum,
-// because new subscriptions cannot be stored then.
-func (b *Broker) awaitBridges(ctx context.Context) {
-	if !b.meta.Status().Quorum {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, maxBridgeWait)
-	defer cancel()
-	b.plugins.bridgeSet().AwaitSubscribed(ctx)
-}
-
 // bridgeHost implements bridge.Broker.
 type bridgeHost struct {
 	sys    *System

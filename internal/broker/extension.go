@@ -48,18 +48,6 @@ func (b *Broker) attachExtension() error {
 	return b.hooks.Attach(extensionName, b.extension.Hooks())
 }
 
-// announceServing is the last step of opening the node to clients.
-func (b *Broker) announceServing(serving func(string)) error {
-	if b.extension != nil {
-		if err := b.extension.OnServing(b); err != nil {
-			return err
-		}
-	}
-	b.runState.isOpen.Store(true)
-	serving(b.health.servingText())
-	return nil
-}
-
 // finishInline lets the subscriptions of the program outlast its clients, so that they get all acknowledged messages.
 func (b *Broker) finishInline(ctx context.Context, limit time.Duration) {
 	willReopen := b.runState.isDamaged.Load()

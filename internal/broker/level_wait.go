@@ -54,17 +54,17 @@ func (w levelWait) describe() (text, help string) {
 }
 
 // awaitLevel reports the wait and each change of the awaited members. Then it opens the node to clients.
-func (b *Broker) awaitLevel(ctx context.Context, serving func(string)) error {
-	for last := ""; b.meta.AwaitsLevel(); {
-		if text, help := b.health.level.describe(); text != last {
-			b.log.Warn("this node does not accept clients yet", "reason", text, "help", help)
-			serving("broker waits: node " + b.name + " accepts no clients. " + text + ". " + help)
+func (s *startup) awaitLevel(ctx context.Context, serving func(string)) error {
+	for last := ""; s.meta.AwaitsLevel(); {
+		if text, help := s.health.level.describe(); text != last {
+			s.log.Warn("this node does not accept clients yet", "reason", text, "help", help)
+			serving("broker waits: node " + s.name + " accepts no clients. " + text + ". " + help)
 			last = text
 		}
 		if !cadence.Sleep(ctx, levelPoll) {
 			return nil
 		}
 	}
-	b.replica.ExpectClients()
-	return b.openAfterWait(ctx, serving)
+	s.replica.ExpectClients()
+	return s.openAfterWait(ctx, serving)
 }

@@ -24,16 +24,16 @@ func seeds(cfg *config.Config) []string {
 
 // seek opens the node to clients when it has found its cluster. Otherwise their messages and
 // subscriptions would be unknown to the other nodes.
-func (b *Broker) seek(ctx context.Context, serving func(string)) error {
-	list := seeds(b.cfg)
+func (s *startup) seek(ctx context.Context, serving func(string)) error {
+	list := seeds(s.cfg)
 	found := make(chan error, 1)
-	waiting := func(reason string) { b.waiting("waiting for the nodes of cluster.seeds: " + reason) }
-	go func() { found <- b.members.Seeker.Seek(ctx, b.id.markClusterFound, waiting) }()
+	waiting := func(reason string) { s.waiting("waiting for the nodes of cluster.seeds: " + reason) }
+	go func() { found <- s.members.Seeker.Seek(ctx, s.id.markClusterFound, waiting) }()
 	var err error
 	select {
 	case err = <-found:
 	case <-time.After(seekPatience):
-		serving(fmt.Sprintf("broker waits: node %s accepts no clients until it has found its cluster at %s; see the log for details", b.name,
+		serving(fmt.Sprintf("broker waits: node %s accepts no clients until it has found its cluster at %s; see the log for details", s.name,
 			strings.Join(list, ", ")))
 		err = <-found
 	}
@@ -43,7 +43,7 @@ func (b *Broker) seek(ctx context.Context, serving func(string)) error {
 	if err != nil {
 		return err
 	}
-	return b.openAfterWait(ctx, serving)
+	return s.openAfterWait(ctx, serving)
 }
 
 // markIfUnused lets a stopping node that has nothing to lose search for a cluster, should its next start have seeds.

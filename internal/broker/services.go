@@ -21,5 +21,16 @@ func (b *Broker) openServices() error {
 		members: b.members, replica: b.replica, listeners: b.listeners, runState: b.runState, settings: b.settings, reach: b.reach, cordon: b.cordon,
 		listenerSet: b.listenerSet, level: level,
 	}
+	onServing := func() error {
+		if b.extension == nil {
+			return nil
+		}
+		return b.extension.OnServing(b)
+	}
+	b.startup = &startup{
+		cfg: b.cfg, log: b.log, waiting: b.waiting, id: b.id, name: b.name, meta: b.meta, router: b.router, cluster: b.cluster, members: b.members,
+		replica: b.replica, listeners: b.listeners, started: b.started, runState: b.runState, plugins: b.plugins, listenerSet: b.listenerSet,
+		health: b.health, hasClusterPort: len(b.clusterPorts) > 0, onServing: onServing,
+	}
 	return nil
 }
