@@ -6,7 +6,6 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin"
-	"github.com/mqadmin/mqadmin/internal/admin/doctor"
 	"github.com/mqadmin/mqadmin/internal/admin/search"
 	"github.com/mqadmin/mqadmin/internal/broker/adapter"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -23,6 +22,7 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 	settings := adapter.Settings{Live: b.live, Meta: b.meta, Log: b.log.Logger, ApplyShared: b.settingsSync.applySettings}
 	messages := adminMessages{cfg: b.cfg, name: b.name, queues: b.queues, sessions: b.sessions, local: b.local}
 	restart := &restartCheck{cfg: b.cfg, live: b.live, reread: b.reread, sys: b.sys, id: b.id, name: b.name, port: b.port, meta: b.meta, started: b.started}
+	doctorRun := checkup{signOn: b.signOn, adminServers: b.adminServers, consoleLinks: b.consoleLinks}
 	provisioner := b.users.newService()
 	return admin.Config{
 		Name: b.name, IsWitness: b.cfg.IsWitness(), Node: b.node(), Peers: b.peers(), PeerProcesses: peerProcesses{b},
@@ -38,7 +38,7 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 		Users: provisioner, Manifests: provisioner, Access: b.users, MaxUploadBytes: int(b.cfg.Bytes("admin.max_upload_size")),
 		Jobs: &admin.Jobs{
 			Sessions: b.cluster, Cordon: b.cordon, Remover: b.members.Leaver, Replacer: b.members.Replacer,
-			Config: b.reloader, Messages: messages, CheckCluster: b.checkCluster, Held: b.cluster,
+			Config: b.reloader, Messages: messages, CheckCluster: doctorRun.checkCluster, Held: b.cluster,
 			Verify: b.verifier.verifyNode, Cookie: b.newRotator(), CheckRestart: restart.run, Reserver: b.reserver,
 			BeginFinish: b.sessions.BeginFinish,
 		},
@@ -52,7 +52,7 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 		Bridges:      adapter.Bridges{Name: b.name, Find: b.plugins.bridgeSet, ListRemoved: removed.list},
 		Logs:         adapter.Logs{Log: b.log, Settings: settings},
 		Certificates: adapter.Certificates{Secrets: b.secrets.list, ReloadFiles: b.secrets.reload},
-		Console:      consoleLinks{b},
+		Console:      b.consoleLinks,
 		Diagnosis:    adapter.Diagnosis{Started: b.started, OpenFiles: b.sys.OpenFiles, Settings: b.live, Meta: b.meta, Log: b.log},
 		Identify:     identify, Logger: b.log.With("part", "audit"), Registry: b.metrics,
 		PeerTimeout:   func() time.Duration { return b.live.Config().Duration("cluster_ready_rpc_timeout") },
@@ -68,11 +68,6 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 		MaxConnections:   b.limits.boundAdmin(b.cfg.Int("admin.max_connections")),
 		MetricsNamespace: b.cfg.String("prometheus_namespace"),
 	}
-}
-
-// checkCluster runs the doctor as a caller of its own, because the call may have come from another node, whose calls are never forwarded.
-func (b *Broker) checkCluster(ctx context.Context) (*pb.CheckClusterResponse, error) {
-	return doctor.Check(ctx, b.ConnectAdmin(admin.Identity{Name: admin.Doctor, Role: pb.Role_ROLE_OPERATOR}), b.checkSignOn)
 }
 
 func (b *Broker) finder() *search.Finder {

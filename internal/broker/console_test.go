@@ -99,7 +99,7 @@ func TestOpenConsole(t *testing.T) {
 		t.Errorf("%s %s", path, text)
 	}
 	l := &listener.Config{Key: listener.Key{Type: "http", Name: "default"}, Network: "tcp", Address: "0.0.0.0:1"}
-	if !b.wantsKey(l, "console") {
+	if !wantsKey(l, "console", b.cfg, b.log) {
 		t.Error("everybody is an administrator on a listener that other machines reach")
 	}
 }

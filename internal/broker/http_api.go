@@ -1,16 +1,11 @@
 package broker
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
-	"net/netip"
 	"slices"
-
-	"google.golang.org/grpc"
 
 	"github.com/mqadmin/mqadmin/internal/admin"
 	"github.com/mqadmin/mqadmin/internal/admin/sso"
@@ -19,22 +14,30 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/engine/listener"
+	"github.com/mqadmin/mqadmin/internal/observe/logging"
+	"github.com/mqadmin/mqadmin/internal/plugin/httppub"
 )
 
 // newHTTPHandler returns the handler for an http or https listener.
 func (b *Broker) newHTTPHandler(c *listener.Config) (http.Handler, error) {
 	modules := make([]web.Module, len(c.Modules))
 	for i, name := range c.Modules {
-		modules[i] = web.Module{Name: name, APIKey: b.wantsKey(c, name)}
+		modules[i] = web.Module{Name: name, APIKey: wantsKey(c, name, b.cfg, b.log)}
 	}
 	pages, err := b.console.newPages(modules)
 	if err != nil {
 		return nil, err
 	}
+	publisher := httpPublisher{
+		sessions: b.sessions, replica: b.replica, hooks: b.hooks, chain: b.chain, settings: b.settings, plugins: b.plugins,
+		Settings: httppub.ReadSettings(b.cfg, c.Key.String()),
+	}
 	return web.Handler(web.Config{
 		Node: b.name, Namespace: b.cfg.String("prometheus_namespace"), Modules: modules, Keys: httpKeys{b.keys, b.signOn}, Registry: b.metrics,
-		Readiness: b.health.readiness(), Metrics: b.metrics, Status: adapter.StatusPage{Node: b.node(), Peers: b.peers()}, Logger: b.log.With("part", "web"),
-		Connect: b.connectCaller, Commands: b.commands, Publish: b.httpPublisher(c).publish, Console: pages, OnRefused: b.auditRefusedRequest,
+		Readiness: b.health.readiness(), Metrics: b.metrics,
+		Status: adapter.StatusPage{Node: b.node(), Peers: b.peers()}, Logger: b.log.With("part", "web"),
+		Connect: b.adminServers.connectCaller, Commands: b.commands, Publish: publisher.publish, Console: pages,
+		OnRefused:  b.adminServers.auditRefusedRequest,
 		StallError: b.StallError,
 	})
 }
@@ -46,17 +49,17 @@ var apiModules = []string{web.ModuleCommands, web.ModuleClients, web.ModulePubli
 
 // wantsKey reports whether a module of a listener is for holders of API keys only. To open
 // an API to other machines without keys, the listener itself has to say so.
-func (b *Broker) wantsKey(c *listener.Config, module string) bool {
+func wantsKey(c *listener.Config, module string, cfg *config.Config, log *logging.Logger) bool {
 	key := c.Key.String()
-	if b.cfg.HTTPAuth(key, module) == "apikey" {
+	if cfg.HTTPAuth(key, module) == "apikey" {
 		return true
 	}
 	own := key + ".http_module." + module + ".auth.mode"
 	loopback := config.Listener{Network: c.Network, Address: c.Address}.Loopback()
-	if loopback || b.cfg.IsSet(own) || !slices.Contains(apiModules, module) {
+	if loopback || cfg.IsSet(own) || !slices.Contains(apiModules, module) {
 		return false
 	}
-	b.log.Warn(module+" requires an API key on this listener, because other machines can reach it; to allow access without a key, set "+own+" = noauth",
+	log.Warn(module+" requires an API key on this listener, because other machines can reach it; to allow access without a key, set "+own+" = noauth",
 		"listener", key)
 	return true
 }
@@ -86,12 +89,6 @@ func (k httpKeys) Check(ctx context.Context, remote, key, scope string) (web.Cal
 	return web.Caller{Key: &found}, nil
 }
 
-// connectCaller returns the admin API for the sender of an HTTP request. Without api_keys the
-// sender is an administrator.
-func (b *Broker) connectCaller(c web.Caller, remote string) grpc.ClientConnInterface {
-	return b.connectIdentity(cmp.Or(identifyCaller(c), admin.Identity{Name: "HTTP without an API key", Role: adminRole}), remote)
-}
-
 // identifyCaller returns the zero value for a caller without credentials.
 func identifyCaller(c web.Caller) admin.Identity {
 	switch {
@@ -101,19 +98,4 @@ func identifyCaller(c web.Caller) admin.Identity {
 		return admin.AccountIdentity(*c.Account)
 	}
 	return admin.Identity{}
-}
-
-// auditRefusedRequest implements web.Config.OnRefused.
-func (b *Broker) auditRefusedRequest(c web.Caller, remote, route string, reason error) {
-	b.httpAdmin.AuditRefusal(admin.Refusal{Caller: identifyCaller(c), Remote: remote, Route: route, Reason: reason})
-}
-
-// connectIdentity returns the admin API for an identified caller with the address remote,
-// host:port.
-func (b *Broker) connectIdentity(id admin.Identity, remote string) grpc.ClientConnInterface {
-	var from net.Addr = &net.UnixAddr{Net: "unix"}
-	if address, err := netip.ParseAddrPort(remote); err == nil {
-		from = net.TCPAddrFromAddrPort(address)
-	}
-	return b.httpAdmin.Connect(id, from)
 }

@@ -179,7 +179,7 @@ func TestAPIsWantKeysOffLoopback(t *testing.T) {
 		{"default", "0.0.0.0:1", "vmq_metrics_http", false},
 	} {
 		l := &listener.Config{Key: listener.Key{Type: "http", Name: c.name}, Network: "tcp", Address: c.address}
-		if got := b.wantsKey(l, c.module); got != c.want {
+		if got := wantsKey(l, c.module, b.cfg, b.log); got != c.want {
 			t.Errorf("%+v: %v", c, got)
 		}
 	}

@@ -10,8 +10,8 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/admin/web"
 	"github.com/mqadmin/mqadmin/internal/base/redact"
+	"github.com/mqadmin/mqadmin/internal/cluster/replica"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
-	"github.com/mqadmin/mqadmin/internal/engine/listener"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
@@ -21,12 +21,13 @@ import (
 
 // httpPublisher passes the messages from one HTTP listener to the sessions.
 type httpPublisher struct {
-	b *Broker
+	sessions *session.Manager
+	replica  *replica.Primary
+	hooks    *hook.Registry
+	chain    *hook.Chain
+	settings *liveSettings
+	plugins  *pluginHost
 	httppub.Settings
-}
-
-func (b *Broker) httpPublisher(c *listener.Config) httpPublisher {
-	return httpPublisher{b, httppub.ReadSettings(b.cfg, c.Key.String())}
 }
 
 // noClientID is the client id of a request that names none, as in VerneMQ.
@@ -34,17 +35,17 @@ const noClientID = "none"
 
 // publish publishes a message as if its client had connected for it.
 func (p httpPublisher) publish(ctx context.Context, m *web.Publication) error {
-	if strings.HasPrefix(m.Topic, session.DelayPrefix) && !p.b.settings.load().DelayedPublish {
+	if strings.HasPrefix(m.Topic, session.DelayPrefix) && !p.settings.load().DelayedPublish {
 		return web.ErrReserved
 	}
-	if !p.b.plugins.has(httppub.Name) {
+	if !p.plugins.has(httppub.Name) {
 		return web.ErrPublishOff
 	}
-	if p.b.replica.IsRecovering() {
+	if p.replica.IsRecovering() {
 		return fmt.Errorf("%w: the node is fetching its message store", web.ErrUnavailable)
 	}
 	r := session.Request{
-		Register: p.newRegisterHook(ctx, m), LoginChain: p.b.chain,
+		Register: p.newRegisterHook(ctx, m), LoginChain: p.chain,
 		Publish: &packet.Publish{Topic: m.Topic, Payload: m.Payload, QoS: m.QoS, Retain: m.Retain},
 	}
 	if len(m.User) > 0 {
@@ -52,11 +53,11 @@ func (p httpPublisher) publish(ctx context.Context, m *web.Publication) error {
 	}
 	if len(p.AuthPlugins) > 0 {
 		var err error
-		if r.LoginChain, err = p.b.hooks.Chain(p.AuthPlugins, nil); err != nil {
+		if r.LoginChain, err = p.hooks.Chain(p.AuthPlugins, nil); err != nil {
 			return fmt.Errorf("vmq_http_pub.mqtt_auth.auth_plugin: %w", err)
 		}
 	}
-	switch err := p.b.sessions.PublishRequest(ctx, r); {
+	switch err := p.sessions.PublishRequest(ctx, r); {
 	case errors.Is(err, session.ErrLoginRefused):
 		return web.ErrLogin // the cause is in the log
 	case errors.Is(err, session.ErrPublishRefused):

@@ -18,7 +18,7 @@ import (
 // failJob lets an MQTT worker answer each attempt at a job of a new group with a request, and returns the dead letter.
 func failJob(t *testing.T, b *Broker, group string, qos byte, action string, texts ...string) (letter *pb.GroupJob) {
 	t.Helper()
-	conn := b.connectIdentity(admin.Identity{Name: "test", Role: adminRole}, "")
+	conn := b.adminServers.connectIdentity(admin.Identity{Name: "test", Role: adminRole}, "")
 	groups := pb.NewGroupServiceClient(conn)
 	settings := &pb.GroupSettings{DeliveryLimit: new(int64(2)), RetryDelay: durationpb.New(0)}
 	_, err := groups.AddGroup(t.Context(), &pb.AddGroupRequest{Name: group, Topic: group, Settings: settings})

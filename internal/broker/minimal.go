@@ -57,7 +57,7 @@ type webConsole struct{}
 
 var errNoConsole = errors.New("the console " + leftOut)
 
-func newWebConsole(*Broker) webConsole { return webConsole{} }
+func newWebConsole(consoleDeps) webConsole { return webConsole{} }
 
 func (webConsole) newPages(modules []web.Module) (http.Handler, error) {
 	if slices.ContainsFunc(modules, isConsoleModule) {

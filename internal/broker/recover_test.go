@@ -22,12 +22,12 @@ func TestAPanicInACallEndsThatCallOnly(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer log.Close()
-	b := &Broker{log: log}
-	_, err = b.recoverUnary(context.Background(), nil, &grpc.UnaryServerInfo{FullMethod: "/x/Y"}, func(context.Context, any) (any, error) { panic("boom") })
+	g := panicGuard{log}
+	_, err = g.recoverUnary(context.Background(), nil, &grpc.UnaryServerInfo{FullMethod: "/x/Y"}, func(context.Context, any) (any, error) { panic("boom") })
 	if status.Code(err) != codes.Internal {
 		t.Errorf("unary: %v", err)
 	}
-	err = b.recoverStream(nil, nil, &grpc.StreamServerInfo{FullMethod: "/x/Z"}, func(any, grpc.ServerStream) error { panic("boom") })
+	err = g.recoverStream(nil, nil, &grpc.StreamServerInfo{FullMethod: "/x/Z"}, func(any, grpc.ServerStream) error { panic("boom") })
 	if status.Code(err) != codes.Internal {
 		t.Errorf("stream: %v", err)
 	}

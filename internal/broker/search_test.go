@@ -92,7 +92,7 @@ func TestReceiversOfATopic(t *testing.T) {
 		for id, filter := range map[string]string{"a": "lab/+", "b": "$share/g/lab/#", "c": "other"} {
 			enter(t, b, id, packet.Connect{CleanStart: true}).watch(filter)
 		}
-		conn := b.connectIdentity(admin.Identity{Name: "test", Role: adminRole}, "")
+		conn := b.adminServers.connectIdentity(admin.Identity{Name: "test", Role: adminRole}, "")
 		for name, want := range map[string]string{
 			"lab/t": "a lab/+, b $share/g/lab/#", "lab/t/1": "b $share/g/lab/#",
 			"lab/+": "a lab/+, b $share/g/lab/#", "lab/#": "b $share/g/lab/#", "x": "",

@@ -32,5 +32,6 @@ func (b *Broker) openServices() error {
 		replica: b.replica, listeners: b.listeners, started: b.started, runState: b.runState, plugins: b.plugins, listenerSet: b.listenerSet,
 		health: b.health, hasClusterPort: len(b.clusterPorts) > 0, onServing: onServing,
 	}
+	b.consoleLinks = consoleLinks{cfg: b.cfg, console: b.console, name: b.name, listeners: b.listeners}
 	return nil
 }

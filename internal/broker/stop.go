@@ -49,8 +49,8 @@ func (b *Broker) drain(isPlanned bool) {
 	if err := b.meta.Resign(ctx); err != nil && !b.runState.hasLeft() {
 		b.log.Warn("cannot notify the cluster of this shutdown; the other nodes will pause briefly until they notice that this node is down", "error", err)
 	}
-	b.admin.Shutdown(ctx)
-	b.httpAdmin.Shutdown(ctx)
+	b.adminServers.direct.Shutdown(ctx)
+	b.adminServers.http.Shutdown(ctx)
 }
 
 // finishTimeout is the time that clients get for their open exchanges, at a stop and at every other planned end of their connections.

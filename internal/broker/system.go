@@ -139,7 +139,7 @@ func (f closerFunc) Close() error { return f() }
 
 // ConnectAdmin returns the admin API for a caller within this process. It may be called once Run has reported to its caller.
 func (b *Broker) ConnectAdmin(id admin.Identity) grpc.ClientConnInterface {
-	return b.httpAdmin.Connect(id, nil)
+	return b.adminServers.http.Connect(id, nil)
 }
 
 // Parts are the working parts of a Broker, for tests that look inside a

@@ -44,7 +44,7 @@ func startWorkerSite(t *testing.T, lines ...string) workerSite {
 	address, err := machine.FreeAddress()
 	failIf(t, err)
 	s := workerSite{Broker: serveBroker(t, append(lines, "admin.listener = "+address, "admin.certfile = "+certFile, "admin.keyfile = "+keyFile)...)}
-	groups := pb.NewGroupServiceClient(s.connectIdentity(admin.Identity{Name: "test", Role: adminRole}, ""))
+	groups := pb.NewGroupServiceClient(s.adminServers.connectIdentity(admin.Identity{Name: "test", Role: adminRole}, ""))
 	for _, name := range []string{"billing", "mail", "payroll"} {
 		_, err := groups.AddGroup(t.Context(), &pb.AddGroupRequest{Name: name, Topic: name})
 		failIf(t, err)
@@ -162,7 +162,7 @@ func TestWorkerKeyTakesOnlyItsGroups(t *testing.T) {
 	if _, err := mail.Recv(); status.Code(err) != codes.Unauthenticated {
 		t.Errorf("the call for the lost group: %v", err)
 	}
-	messages := pb.NewMessageServiceClient(s.connectIdentity(admin.Identity{Name: "test", Role: adminRole}, ""))
+	messages := pb.NewMessageServiceClient(s.adminServers.connectIdentity(admin.Identity{Name: "test", Role: adminRole}, ""))
 	_, err = messages.PublishMessage(t.Context(), &pb.PublishMessageRequest{Topic: "billing", Qos: 1, Payload: []byte("17")})
 	failIf(t, err)
 	if resp, err := billing.Recv(); string(resp.GetJob().GetPayload()) != "17" {
