@@ -5,14 +5,16 @@ import (
 	"net"
 	"strconv"
 	"strings"
+
+	"github.com/mqadmin/mqadmin/internal/config"
 )
 
 // announcedAddress returns the address under which other nodes dial a cluster port that listens on
 // an address. A port on all addresses is announced with the host of nodename, which operators pass
 // to `cluster join`, or else with an address of this machine, as a wildcard address would lead
 // another machine to itself.
-func (b *Broker) announcedAddress(listens string) (string, error) {
-	if set := b.cfg.String("cluster.announced_address"); set != "" {
+func announcedAddress(listens string, cfg *config.Config, nodeName string, addresses func() ([]net.Addr, error)) (string, error) {
+	if set := cfg.String("cluster.announced_address"); set != "" {
 		if err := checkAnnounced(set); err != nil {
 			return "", err
 		}
@@ -22,10 +24,10 @@ func (b *Broker) announcedAddress(listens string) (string, error) {
 	if err != nil || !isWildcard(host) {
 		return listens, nil //nolint:nilerr // an address without a port is announced unchanged
 	}
-	_, named, _ := strings.Cut(b.name, "@")
+	_, named, _ := strings.Cut(nodeName, "@")
 	named = strings.Trim(named, "[]")
 	if named == "" || isWildcard(named) || isLoopback(named) {
-		if own := ownAddress(b.sys.Addresses); own != "" {
+		if own := ownAddress(addresses); own != "" {
 			named = own
 		}
 	}

@@ -41,8 +41,7 @@ func TestAnnouncedAddress(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		b := &Broker{cfg: cfg, name: c.name, sys: &System{Addresses: c.machine}}
-		got, err := b.announcedAddress(c.listens)
+		got, err := announcedAddress(c.listens, cfg, c.name, c.machine)
 		if got != c.want || (err == nil) != (c.want != "") {
 			t.Errorf("%s listening on %s, set %q: %q, %v; want %q", c.name, c.listens, c.set, got, err, c.want)
 		}

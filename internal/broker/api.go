@@ -2,12 +2,14 @@ package broker
 
 import (
 	"context"
+	"net"
 	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin"
 	"github.com/mqadmin/mqadmin/internal/admin/search"
 	"github.com/mqadmin/mqadmin/internal/broker/adapter"
+	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/plugin/webhooks"
 )
@@ -20,12 +22,16 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 	finder := b.finder()
 	removed := removedBridges{live: b.live, id: b.id, meta: b.meta, queues: b.queues, bridgeSessions: b.bridgeSessions, plugins: b.plugins}
 	settings := adapter.Settings{Live: b.live, Meta: b.meta, Log: b.log.Logger, ApplyShared: b.settingsSync.applySettings}
+	processes := peerProcesses{sys: b.sys, port: b.port, meta: b.meta}
 	messages := adminMessages{cfg: b.cfg, name: b.name, queues: b.queues, sessions: b.sessions, local: b.local}
 	restart := &restartCheck{cfg: b.cfg, live: b.live, reread: b.reread, sys: b.sys, id: b.id, name: b.name, port: b.port, meta: b.meta, started: b.started}
 	doctorRun := checkup{signOn: b.signOn, adminServers: b.adminServers, consoleLinks: b.consoleLinks}
+	limits := limitReport{
+		quotas: b.quotas, meta: b.meta, router: b.router, sessions: b.sessions, listeners: b.listeners, diskMonitor: b.diskMonitor, settings: b.settings,
+	}
 	provisioner := b.users.newService()
 	return admin.Config{
-		Name: b.name, IsWitness: b.cfg.IsWitness(), Node: b.node(), Peers: b.peers(), PeerProcesses: peerProcesses{b},
+		Name: b.name, IsWitness: b.cfg.IsWitness(), Node: b.node(), Peers: b.peers(), PeerProcesses: processes,
 		Cluster: b.members.Directory, Joiner: b.members.Joiner, Leaver: b.members.Leaver, Recovery: b.members.Recovery, Owners: b.cluster,
 		Sessions: finder, LocalSessions: b.sessions, Queues: b.queues, Routes: finder,
 		QueueImports: b.router, Finalizer: b.members.Finalizer, IsFinalized: b.meta.IsFinalized,
@@ -34,7 +40,7 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 		Losses:   b.losses, Events: b.events, Bans: b.bans, History: b.history, Metrics: b.metrics, Traces: b.tracer, Unmatched: b.unmatched,
 		Groups: b.groups, Delayed: b.groups.Delayed(), GroupMonitor: b.groupMonitor, Declarations: b.declarations(),
 		Sinks: b.sinks, Workers: b.workers, ListTakenOver: b.standIns.ListTakenOver,
-		Clock: b.clock, Settings: settings, Backups: b.backups, Budget: b.budget, ListFullLimits: b.listFullLimits,
+		Clock: b.clock, Settings: settings, Backups: b.backups, Budget: b.budget, ListFullLimits: limits.listFull,
 		Users: provisioner, Manifests: provisioner, Access: b.users, MaxUploadBytes: int(b.cfg.Bytes("admin.max_upload_size")),
 		Jobs: &admin.Jobs{
 			Sessions: b.cluster, Cordon: b.cordon, Remover: b.members.Leaver, Replacer: b.members.Replacer,
@@ -43,7 +49,7 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 			BeginFinish: b.sessions.BeginFinish,
 		},
 		Listeners: adapter.Listeners{
-			Manager: b.listeners, Configure: b.listenerSet.configure, OnChange: b.files.refresh, ClusterPorts: b.clusterListeners(),
+			Manager: b.listeners, Configure: b.listenerSet.configure, OnChange: b.files.refresh, ClusterPorts: describeClusterPorts(b.cfg, b.clusterPorts),
 			Log: b.log.Logger,
 		},
 		Plugins:      adapter.Plugins{All: b.plugins.listStates, Turn: b.plugins.switchPlugin},
@@ -88,12 +94,12 @@ func (b *Broker) node() adapter.Node {
 	}
 }
 
-// clusterListeners are those of the settings, with their addresses.
-func (b *Broker) clusterListeners() (out []adapter.ClusterPort) {
-	for _, l := range b.cfg.Listeners() {
+// describeClusterPorts returns the cluster ports of the settings, with their addresses.
+func describeClusterPorts(cfg *config.Config, bound []net.Listener) (out []adapter.ClusterPort) {
+	for _, l := range cfg.Listeners() {
 		if l.Cluster() {
 			l.MaxConnections = limit(l.MaxConnections)
-			out = append(out, adapter.ClusterPort{Listener: l, Bound: b.clusterPorts[len(out)].Addr().String()})
+			out = append(out, adapter.ClusterPort{Listener: l, Bound: bound[len(out)].Addr().String()})
 		}
 	}
 	return out

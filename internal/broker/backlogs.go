@@ -5,14 +5,14 @@ import (
 	"iter"
 	"log/slog"
 	"slices"
-	"strings"
 	"time"
 
-	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
-	"github.com/mqadmin/mqadmin/internal/config"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/engine/diskshare"
+	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/logging"
 )
@@ -21,47 +21,35 @@ func (b *Broker) openDiskMonitor() {
 	b.diskMonitor = diskshare.NewMonitor(diskshare.Config{
 		Limits: &b.diskLimits, Store: b.store, MeasureOwn: b.holder.MeasureDisk, MeasureHolder: b.replica.MeasureHolder, ChooseReserve: b.settings.chooseReserve,
 		Backlogs:  []iter.Seq[diskshare.Backlog]{b.queues.EachBacklog, b.groups.EachBacklog, b.outboxes.EachBacklog},
-		Histories: histories{b}, Metrics: b.metrics, Logger: slog.New(logging.LimitRepeated(b.log.With("part", "msgstore").Handler())),
+		Histories: histories{groups: b.groups, meta: b.meta},
+		Metrics:   b.metrics, Logger: slog.New(logging.LimitRepeated(b.log.With("part", "msgstore").Handler())),
 	})
 }
 
 // histories implements diskshare.Histories.
-type histories struct{ b *Broker }
-
-func (h histories) Limit(bytes int64) int64 { return h.b.groups.LimitHistories(bytes) }
-
-func (h histories) Exist() bool {
-	return h.b.groups.HasHistory() || slices.ContainsFunc(h.b.meta.Declarations(), (*groupinfo.Declaration).IsHistory)
+type histories struct {
+	groups *group.Manager
+	meta   *meta.Store
 }
 
-// listLargeBacklogs returns the largest backlog, if the disks will soon have no room for it.
-func (b *Broker) listLargeBacklogs() []*pb.FullLimit {
-	s := b.diskMonitor.Status()
-	if s.Largest.Bytes == 0 {
-		return nil
-	}
-	kind := pb.FullLimit_KIND_SESSION_BACKLOG
-	if s.Largest.Kind == diskshare.Group {
-		kind = pb.FullLimit_KIND_GROUP_BACKLOG
-	}
-	return []*pb.FullLimit{{
-		Kind: kind, Name: config.ReservedSpace, Used: s.Used, Limit: s.Total(),
-		Consumer: strings.ToValidUTF8(s.Largest.Name, "?"), Mountpoint: s.Largest.Mountpoint, Consumed: s.Largest.Bytes,
-	}}
+func (h histories) Limit(bytes int64) int64 { return h.groups.LimitHistories(bytes) }
+
+func (h histories) Exist() bool {
+	return h.groups.HasHistory() || slices.ContainsFunc(h.meta.Declarations(), (*groupinfo.Declaration).IsHistory)
 }
 
 // applyStoredQuota applies user_quota.max_stored_bytes until ctx ends.
-func (b *Broker) applyStoredQuota(ctx context.Context) {
+func applyStoredQuota(ctx context.Context, queues *queue.Manager, metadata *meta.Store, settings *liveSettings, logger *logging.Logger) {
 	const restPerQueue = 20 * time.Microsecond
-	log := slog.New(logging.LimitRepeated(b.log.With("part", "queue").Handler()))
+	log := slog.New(logging.LimitRepeated(logger.With("part", "queue").Handler()))
 	findUser := func(id message.SessionID) string {
-		if s, ok := b.meta.Session(id); ok {
+		if s, ok := metadata.Session(id); ok {
 			return s.CountedUser()
 		}
 		return ""
 	}
-	for cadence.Sleep(ctx, max(time.Second, time.Duration(b.queues.Len())*restPerQueue)) {
-		for _, user := range b.queues.ApplyStoredQuota(b.settings.readStoredQuota(), findUser) {
+	for cadence.Sleep(ctx, max(time.Second, time.Duration(queues.Len())*restPerQueue)) {
+		for _, user := range queues.ApplyStoredQuota(settings.readStoredQuota(), findUser) {
 			log.Warn("the longest queues of a user are full because of user_quota.max_stored_bytes", "user", user)
 		}
 	}

@@ -7,18 +7,18 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/cluster/ban"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
 // banned has the bans of the cluster for the sessions. It follows them as a meta.Observer.
 type banned struct {
 	ban.List
-	b *Broker
 	// added has an element while clients may be connected that are banned now.
 	added chan struct{}
 }
 
-func newBanned(b *Broker) *banned { return &banned{b: b, added: make(chan struct{}, 1)} }
+func newBanned() *banned { return &banned{added: make(chan struct{}, 1)} }
 
 // Apply implements meta.Observer.
 func (d *banned) Apply(_ uint64, events []state.Event) {
@@ -45,11 +45,11 @@ func (d *banned) Reset(_ uint64, v *state.View) {
 func (d *banned) Quorum(bool) {}
 
 // run disconnects clients that are banned.
-func (d *banned) run(ctx context.Context) {
+func (d *banned) run(ctx context.Context, sessions *session.Manager) {
 	for {
 		select {
 		case <-d.added:
-			d.b.sessions.CloseBanned()
+			sessions.CloseBanned()
 		case <-ctx.Done():
 			return
 		}

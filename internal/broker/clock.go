@@ -9,8 +9,13 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/steady"
+	"github.com/mqadmin/mqadmin/internal/cluster"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
+	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/observe/logging"
 	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
 )
@@ -30,7 +35,8 @@ const (
 
 // clockKeeper carries the steady clock of a node from one process to the next.
 type clockKeeper struct {
-	b     *Broker
+	clock *steady.Clock
+	disk  vfs.FS
 	path  string
 	log   *slog.Logger
 	saved steady.Record
@@ -38,7 +44,7 @@ type clockKeeper struct {
 
 // openClock continues the steady clock of the previous process.
 func (b *Broker) openClock() {
-	k := &clockKeeper{b: b, path: filepath.Join(b.cfg.String("data_dir"), clockFile)}
+	k := &clockKeeper{disk: b.sys.Disk.FS(), path: filepath.Join(b.cfg.String("data_dir"), clockFile)}
 	k.log = slog.New(logging.LimitRepeated(b.log.With("file", k.path).Handler()))
 	encoded, err := atomicfile.Read(b.sys.Disk.FS(), k.path)
 	if err == nil {
@@ -47,21 +53,22 @@ func (b *Broker) openClock() {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		k.log.Warn("cannot read the time at which this node stopped; expiry continues from the system clock", "error", err)
 	}
-	b.clock, b.clockKeeper = steady.New(k.saved, b.sys.WallClock, b.log.With("part", "clock")), k
+	k.clock = steady.New(k.saved, b.sys.WallClock, b.log.With("part", "clock"))
+	b.clock, b.clockKeeper = k.clock, k
 }
 
 // confirm gives the other members the chance to tell this node how long it was down. Nothing may expire before it returns.
-func (k *clockKeeper) confirm(ctx context.Context) (waited time.Duration) {
-	clock, began := k.b.clock, time.Now()
+func (k *clockKeeper) confirm(ctx context.Context, metadata *meta.Store, c *cluster.Cluster) (waited time.Duration) {
+	clock, began := k.clock, time.Now()
 	defer clock.Confirm()
-	if clock.IsConfirmed() || len(k.b.meta.Members()) <= 1 {
+	if clock.IsConfirmed() || len(metadata.Members()) <= 1 {
 		return 0
 	}
 	ctx, cancel := context.WithTimeout(ctx, clockTimeout)
 	var comparing sync.WaitGroup
 	comparing.Go(func() {
 		defer cancel()
-		k.b.cluster.CompareClocks(ctx)
+		c.CompareClocks(ctx)
 	})
 	for !clock.IsConfirmed() && cadence.Pause(ctx, time.Millisecond) {
 	}
@@ -72,11 +79,11 @@ func (k *clockKeeper) confirm(ctx context.Context) (waited time.Duration) {
 
 // watch notices steps of the wall clock, and saves the clock after each change, for the last time when ctx ends.
 func (k *clockKeeper) watch(ctx context.Context) {
-	k.save(k.b.clock.Record())
+	k.save(k.clock.Record())
 	for isRunning := true; isRunning; {
 		isRunning = cadence.Sleep(ctx, checkClockEvery)
-		k.b.clock.Check()
-		r := k.b.clock.Record()
+		k.clock.Check()
+		r := k.clock.Record()
 		hasChanged := r.WallAhead != k.saved.WallAhead || r.Origin != k.saved.Origin || r.SetBack != k.saved.SetBack
 		if hasChanged || !isRunning || r.Time.Sub(k.saved.Time) >= saveClockEvery {
 			k.save(r)
@@ -85,7 +92,7 @@ func (k *clockKeeper) watch(ctx context.Context) {
 }
 
 func (k *clockKeeper) save(r steady.Record) {
-	if err := atomicfile.Replace(k.b.sys.Disk.FS(), k.path, r.Encode()); err != nil {
+	if err := atomicfile.Replace(k.disk, k.path, r.Encode()); err != nil {
 		k.log.Warn("cannot save the time; if the system clock is set, data can expire at the wrong time after a restart", "error", err)
 		return
 	}
@@ -93,13 +100,13 @@ func (k *clockKeeper) save(r steady.Record) {
 }
 
 // compare keeps the clocks of the members equal. A node whose clock has taken the time of one member passes it on to the others.
-func (k *clockKeeper) compare(ctx context.Context) {
-	last, comparedAt := k.b.clock.Read(), time.Now()
+func (k *clockKeeper) compare(ctx context.Context, port *peer.Port) {
+	last, comparedAt := k.clock.Read(), time.Now()
 	for cadence.Sleep(ctx, checkClockEvery) {
-		r := k.b.clock.Read()
+		r := k.clock.Read()
 		if r.Origin != last.Origin || r.SetBack != last.SetBack || time.Since(comparedAt) >= compareClocksEvery {
 			last, comparedAt = r, time.Now()
-			k.b.port.CompareClocks(ctx)
+			port.CompareClocks(ctx)
 		}
 	}
 }

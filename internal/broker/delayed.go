@@ -1,8 +1,22 @@
 package broker
 
-// mayReleaseDelayed implements router.Gate. A restore loads delayed messages before their subscribers are complete.
-func (b *Broker) mayReleaseDelayed() (isOpen, allowNetsplit bool) {
-	isOpen, allowNetsplit = b.sessions.HandlesPublishes()
-	isServing := b.runState.isOpen.Load() && b.cluster.Failover.Phase().ServesClients()
-	return isOpen && isServing && b.meta.UnfinishedRestore() == 0 && !b.meta.Stage().HasGivenUpView(), allowNetsplit
+import (
+	"github.com/mqadmin/mqadmin/internal/cluster"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
+	"github.com/mqadmin/mqadmin/internal/engine/session"
+)
+
+// delayGate holds delayed messages back while the node cannot route them to all subscribers.
+type delayGate struct {
+	meta     *meta.Store
+	sessions *session.Manager
+	cluster  *cluster.Cluster
+	runState *runState
+}
+
+// mayRelease implements router.Gate. A restore loads delayed messages before their subscribers are complete.
+func (g delayGate) mayRelease() (isOpen, allowNetsplit bool) {
+	isOpen, allowNetsplit = g.sessions.HandlesPublishes()
+	isServing := g.runState.isOpen.Load() && g.cluster.Failover.Phase().ServesClients()
+	return isOpen && isServing && g.meta.UnfinishedRestore() == 0 && !g.meta.Stage().HasGivenUpView(), allowNetsplit
 }

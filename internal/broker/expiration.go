@@ -7,19 +7,25 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/cluster"
 	"github.com/mqadmin/mqadmin/internal/config"
+	"github.com/mqadmin/mqadmin/internal/engine/group"
+	"github.com/mqadmin/mqadmin/internal/engine/outbox"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/engine/session"
+	"github.com/mqadmin/mqadmin/internal/observe/logging"
 )
 
 // followExpiration applies persistent_client_expiration to the sessions that are offline, now and
 // after each change.
-func (b *Broker) followExpiration() {
+func followExpiration(live *config.Live, queues *queue.Manager) {
 	var mu sync.Mutex // keeps the first call from overwriting a later value
 	apply := func(_, _ *config.Config) {
 		mu.Lock()
 		defer mu.Unlock()
-		b.queues.SetDefaultExpiry(expirySeconds(b.live.Config().Duration("persistent_client_expiration")))
+		queues.SetDefaultExpiry(expirySeconds(live.Config().Duration("persistent_client_expiration")))
 	}
-	b.live.Follow(apply)
+	live.Follow(apply)
 	apply(nil, nil)
 }
 
@@ -36,19 +42,30 @@ func readLifetime(c *config.Config, key string) time.Duration {
 	return 0
 }
 
-// sweepExpired deletes expired messages that no client reads, until ctx ends. Its first run reads every backlog, so it begins only
+// expirySweeper deletes expired messages from queues, outboxes and groups.
+type expirySweeper struct {
+	log      *logging.Logger
+	outboxes *outbox.Manager
+	groups   *group.Manager
+	queues   *queue.Manager
+	sessions *session.Manager
+	cluster  *cluster.Cluster
+	settings *liveSettings
+}
+
+// run deletes expired messages that no client reads, until ctx ends. Its first run reads every backlog, so it begins only
 // when default_message_expiry is set or a message has an expiry.
-func sweepExpired(ctx context.Context, b *Broker) {
+func (s expirySweeper) run(ctx context.Context) {
 	for sweeps := 0; cadence.Sleep(ctx, sweepInterval); {
-		isNeeded := sweeps > 0 || b.settings.routing.Load().MessageExpiry != 0 || b.queues.HasExpiring() || b.sessions.HasSeenExpiry()
+		isNeeded := sweeps > 0 || s.settings.routing.Load().MessageExpiry != 0 || s.queues.HasExpiring() || s.sessions.HasSeenExpiry()
 		// A node that is catching up may have messages that another node has delivered.
-		if !isNeeded || !b.cluster.Failover.Phase().ServesClients() {
+		if !isNeeded || !s.cluster.Failover.Phase().ServesClients() {
 			continue
 		}
 		sweeps++
-		b.outboxes.DropExpired(ctx)
-		if err := errors.Join(b.queues.DropExpired(ctx), b.groups.DropExpired(ctx)); err != nil && ctx.Err() == nil {
-			b.log.Warn("could not delete all expired messages from the queues; retrying", "error", err)
+		s.outboxes.DropExpired(ctx)
+		if err := errors.Join(s.queues.DropExpired(ctx), s.groups.DropExpired(ctx)); err != nil && ctx.Err() == nil {
+			s.log.Warn("could not delete all expired messages from the queues; retrying", "error", err)
 		}
 	}
 }

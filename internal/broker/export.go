@@ -26,7 +26,7 @@ func (b *Broker) exportMetrics(ctx context.Context, group *errgroup.Group) {
 		Settings: b.settings.graphiteSettings, Samples: b.metrics.Samples,
 		Dial: b.sys.Dial, Metrics: b.metrics, Logger: b.log.With("part", "graphite"),
 	})
-	group.Go(func() error { b.keepHistory(ctx); return nil })
+	group.Go(func() error { keepHistory(ctx, b.history); return nil })
 	group.Go(func() error { b.groupMonitor.Run(ctx); return nil })
 	group.Go(func() error { b.console.recordCharts(ctx); return nil })
 	group.Go(func() error { tree.Run(ctx); return nil })
@@ -56,11 +56,11 @@ func newHistory(r *metrics.Registry) *metrics.History {
 }
 
 // keepHistory takes samples until ctx ends.
-func (b *Broker) keepHistory(ctx context.Context) {
+func keepHistory(ctx context.Context, history *metrics.History) {
 	tick := time.NewTicker(historyInterval)
 	defer tick.Stop()
 	for {
-		b.history.Take(time.Now())
+		history.Take(time.Now())
 		select {
 		case <-tick.C:
 		case <-ctx.Done():

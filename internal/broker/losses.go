@@ -9,8 +9,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/observe/logging"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
 	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
 )
 
@@ -34,7 +37,7 @@ func (b *Broker) openLosses() {
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	var saving sync.WaitGroup
-	saving.Go(func() { b.saveLosses(ctx, path, log) })
+	saving.Go(func() { saveLosses(ctx, path, log, b.losses, b.sys.Disk.FS()) })
 	b.onClose(func() {
 		stop()
 		saving.Wait()
@@ -42,17 +45,17 @@ func (b *Broker) openLosses() {
 }
 
 // saveLosses writes the counts whenever they have changed, for the last time when ctx ends.
-func (b *Broker) saveLosses(ctx context.Context, path string, log *slog.Logger) {
+func saveLosses(ctx context.Context, path string, log *slog.Logger, losses *loss.Ledger, disk vfs.FS) {
 	var saved uint64
 	for isRunning := true; isRunning; {
 		isRunning = cadence.Sleep(ctx, saveLossesEvery)
-		changes := b.losses.Changes()
+		changes := losses.Changes()
 		if changes == saved {
 			continue
 		}
-		encoded, err := b.losses.Encode()
+		encoded, err := losses.Encode()
 		if err == nil {
-			err = atomicfile.Replace(b.sys.Disk.FS(), path, encoded)
+			err = atomicfile.Replace(disk, path, encoded)
 		}
 		if err != nil {
 			log.Warn("cannot save the counts of lost messages", "error", err)

@@ -8,7 +8,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-func newAnnouncer(b *Broker) *presence.Announcer {
+func (b *Broker) newAnnouncer() *presence.Announcer {
 	return presence.New(presence.Config{
 		Clock: b.clock,
 		Self:  b.id.node, Name: b.name, Metadata: b.meta, IsLinked: b.port.IsUp,

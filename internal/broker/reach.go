@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/cluster/reach"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -19,27 +20,37 @@ func (b *Broker) configureReach() {
 	if limit > 0 { // by then, the leader has declared a member down that is cut off from it too
 		limit = max(limit, b.cfg.Duration("netsplit_grace")+time.Second)
 	}
-	b.reach.Configure(reach.Config{Self: b.id.node, Meta: b.meta, Port: b.port, Host: reachHost{b}, Log: b.log.With("part", "cluster"), Limit: limit})
+	host := reachHost{settings: b.settings, sessions: b.sessions}
+	b.reach.Configure(reach.Config{Self: b.id.node, Meta: b.meta, Port: b.port, Host: host, Log: b.log.With("part", "cluster"), Limit: limit})
 }
 
-func (b *Broker) isCutOff() bool { return b.reach.Service() != reach.Open }
+// metadataGate applies the decisions of the reach.Monitor to the metadata.
+type metadataGate struct {
+	port  *peer.Port
+	reach *reach.Monitor
+}
 
-// dialForMetadata is meta.Config.Dial. A node that has withdrawn must change nothing, although it could still call the leader.
-func (b *Broker) dialForMetadata(ctx context.Context, node message.NodeID) (grpc.ClientConnInterface, error) {
-	if b.reach.Service() == reach.Withdrawn {
+func (g metadataGate) isCutOff() bool { return g.reach.Service() != reach.Open }
+
+// dial is meta.Config.Dial. A node that has withdrawn must change nothing, although it could still call the leader.
+func (g metadataGate) dial(ctx context.Context, node message.NodeID) (grpc.ClientConnInterface, error) {
+	if g.reach.Service() == reach.Withdrawn {
 		return nil, errCutOff
 	}
-	return b.port.Conn(ctx, node)
+	return g.port.Conn(ctx, node)
 }
 
 // reachHost implements reach.Host.
-type reachHost struct{ b *Broker }
+type reachHost struct {
+	settings *liveSettings
+	sessions *session.Manager
+}
 
 func (h reachHost) ServesAlone() bool {
-	s := h.b.settings.load()
+	s := h.settings.load()
 	return s.AllowRegister || s.AllowPublish || s.AllowSubscribe || s.AllowUnsubscribe
 }
 
 func (h reachHost) EvictClients() {
-	h.b.sessions.EvictMovableClients("the node cannot reach other nodes of its cluster")
+	h.sessions.EvictMovableClients("the node cannot reach other nodes of its cluster")
 }

@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/neterr"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 )
 
 // This file has the evidence from which a repeated "node stop" concludes that the node has already stopped.
@@ -25,10 +27,14 @@ func (b *Broker) markStopped(isStopped bool) {
 const portProbeTimeout = 2 * time.Second
 
 // peerProcesses implements admin.PeerProcesses.
-type peerProcesses struct{ b *Broker }
+type peerProcesses struct {
+	sys  *System
+	port *peer.Port
+	meta *meta.Store
+}
 
 func (p peerProcesses) findMember(name string) state.Member {
-	for _, m := range p.b.meta.Members() {
+	for _, m := range p.meta.Members() {
 		if m.Name == name {
 			return *m
 		}
@@ -41,13 +47,13 @@ func (p peerProcesses) Incarnation(name string) uint32 { return p.findMember(nam
 
 // IsPortClosed implements admin.PeerProcesses.
 func (p peerProcesses) IsPortClosed(ctx context.Context, name string) bool {
-	address, ok := p.b.port.Address(p.findMember(name).ID)
+	address, ok := p.port.Address(p.findMember(name).ID)
 	if !ok {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, portProbeTimeout)
 	defer cancel()
-	conn, err := p.b.sys.Dial(ctx, "tcp", address)
+	conn, err := p.sys.Dial(ctx, "tcp", address)
 	if err == nil {
 		_ = conn.Close()
 	}

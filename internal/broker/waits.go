@@ -9,6 +9,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/replica"
 	"github.com/mqadmin/mqadmin/internal/engine/waits"
+	"github.com/mqadmin/mqadmin/internal/observe/logging"
 )
 
 const (
@@ -18,16 +19,16 @@ const (
 )
 
 // logWaits warns of each wait that may last until an operator ends it.
-func logWaits(ctx context.Context, b *Broker) {
+func logWaits(ctx context.Context, node string, list func() waits.List, log *logging.Logger) {
 	var logged waits.List
 	for since := time.Now(); cadence.Sleep(ctx, waitPoll); {
 		if time.Since(since) >= waitReminder {
 			logged, since = nil, time.Now()
 		}
-		present := slices.DeleteFunc(b.listWaits(), func(w waits.Wait) bool { return !w.NeedsProof && w.Kind != waits.HeldWork || !w.CanBeReleased() })
-		for i, w := range waitreport.DescribeAll(b.name, present) {
+		present := slices.DeleteFunc(list(), func(w waits.Wait) bool { return !w.NeedsProof && w.Kind != waits.HeldWork || !w.CanBeReleased() })
+		for i, w := range waitreport.DescribeAll(node, present) {
 			if !slices.ContainsFunc(logged, present[i].IsSameAs) {
-				b.log.Warn("work waits for an unreachable node", "reason", w.GetText(), "help", w.GetHelp(), "command", w.GetCommand())
+				log.Warn("work waits for an unreachable node", "reason", w.GetText(), "help", w.GetHelp(), "command", w.GetCommand())
 			}
 		}
 		logged = present

@@ -13,8 +13,12 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/config"
+	"github.com/mqadmin/mqadmin/internal/engine/group"
+	"github.com/mqadmin/mqadmin/internal/engine/outbox"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 	"github.com/mqadmin/mqadmin/internal/plugin/users"
 )
 
@@ -30,19 +34,30 @@ func canRunPlugin(cfg *config.Config, name string) bool {
 	return !cfg.IsWitness() || name == users.Name
 }
 
-// checkWitnessIsEmpty refuses to start a witness with sessions or messages, which it would never deliver.
-func (b *Broker) checkWitnessIsEmpty() error {
-	if !b.cfg.IsWitness() {
+// witnessCheck has the parts in which a former data node may have left data.
+type witnessCheck struct {
+	cfg      *config.Config
+	id       *identity
+	name     string
+	outboxes *outbox.Manager
+	groups   *group.Manager
+	meta     *meta.Store
+	queues   *queue.Manager
+}
+
+// checkEmpty refuses to start a witness with sessions or messages, which it would never deliver.
+func (c witnessCheck) checkEmpty() error {
+	if !c.cfg.IsWitness() {
 		return nil
 	}
 	registered := 0
-	for s := range b.meta.Sessions {
-		if s.Durable && s.Owner == b.id.node {
+	for s := range c.meta.Sessions {
+		if s.Durable && s.Owner == c.id.node {
 			registered++
 		}
 	}
-	sessions, jobs := max(registered, b.queues.Len()), b.groups.CountDelayed()
-	for _, r := range b.groups.Reports() {
+	sessions, jobs := max(registered, c.queues.Len()), c.groups.CountDelayed()
+	for _, r := range c.groups.Reports() {
 		jobs += r.Waiting + r.Retrying + r.InFlight + r.DeadLetters
 	}
 	var contents string
@@ -51,25 +66,25 @@ func (b *Broker) checkWitnessIsEmpty() error {
 		contents = plural.Count(sessions, "durable session")
 	case jobs > 0:
 		contents = "jobs, dead letters or delayed messages"
-	case b.outboxes.FindWaiting() != 0 || b.outboxes.Size(0) > 0:
+	case c.outboxes.FindWaiting() != 0 || c.outboxes.Size(0) > 0:
 		contents = "messages for other nodes"
 	default:
 		return nil
 	}
 	return fmt.Errorf("this node cannot become a witness, because it has %s. To keep that data, start the node with cluster.role = data, join it to "+
-		"the cluster, and move the data to the other nodes with \"mqadmin cluster remove node=%s\". Otherwise give the witness an empty data_dir", contents, b.name)
+		"the cluster, and move the data to the other nodes with \"mqadmin cluster remove node=%s\". Otherwise give the witness an empty data_dir", contents, c.name)
 }
 
-func (b *Broker) measureWitnesses() {
-	b.metrics.Gauge("node_witness", "The value is 1 if this node is a witness, which votes but accepts no clients.", func() int64 {
-		if b.cfg.IsWitness() {
+func measureWitnesses(r *metrics.Registry, cfg *config.Config, metadata *meta.Store, port *peer.Port, self message.NodeID) {
+	r.Gauge("node_witness", "The value is 1 if this node is a witness, which votes but accepts no clients.", func() int64 {
+		if cfg.IsWitness() {
 			return 1
 		}
 		return 0
 	})
-	b.metrics.Gauge("cluster_witnesses_unreachable", "Number of witnesses to which this node has no link.", func() (n int64) {
-		for _, m := range b.meta.Members() {
-			if m.Witness && m.ID != b.id.node && !b.port.IsUp(m.ID) {
+	r.Gauge("cluster_witnesses_unreachable", "Number of witnesses to which this node has no link.", func() (n int64) {
+		for _, m := range metadata.Members() {
+			if m.Witness && m.ID != self && !port.IsUp(m.ID) {
 				n++
 			}
 		}
@@ -120,11 +135,11 @@ type dataLinks struct {
 // Linked implements router.Links.
 func (l dataLinks) Linked() []message.NodeID { return l.meta.OmitWitnesses(l.Port.Linked()) }
 
-func (b *Broker) chooseSessionRouter() session.Router {
-	if b.cfg.IsWitness() {
-		return refusingRouter{b.router, newWitnessError(b.name)}
+func chooseSessionRouter(cfg *config.Config, node string, r session.Router) session.Router {
+	if cfg.IsWitness() {
+		return refusingRouter{r, newWitnessError(node)}
 	}
-	return b.router
+	return r
 }
 
 // refusingRouter accepts no message from any source, because a witness would keep it without a second copy.
