@@ -2,6 +2,8 @@ package chaos
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -82,18 +84,20 @@ func (l *retryLoad) checkSink(ctx context.Context) {
 type topicBacklog struct {
 	*traffic
 	isCatchingUp atomic.Bool
+	processed    *readings
 }
 
+// startTopicBacklog starts only the publishers.
 func (r *ring) startTopicBacklog(ctx context.Context) *topicBacklog {
 	b := &topicBacklog{traffic: r.declareWorkQueue(ctx, "policy=by_topic", "retry-delay=100ms", "on-reject=retry")}
-	processed := &readings{values: map[string][]string{}, failed: map[string]bool{}}
+	b.processed = &readings{values: map[string][]string{}, failed: map[string]bool{}}
 	for _, s := range b.subs {
 		s.version = packet.V5
 		s.rejects = func(m *packet.Publish) bool {
 			if !b.isCatchingUp.Load() {
 				time.Sleep(250 * time.Millisecond)
 			}
-			return processed.process(m)
+			return b.processed.process(m)
 		}
 	}
 	for _, n := range slices.Repeat(r.listDataNodes(), 3) {
@@ -102,15 +106,36 @@ func (r *ring) startTopicBacklog(ctx context.Context) *topicBacklog {
 	for _, p := range b.pubs {
 		p.window, p.interval = 2, 300*time.Millisecond
 	}
-	b.begin(ctx)
+	b.send(ctx)
 	return b
 }
 
-// catchUp lets the workers finish the backlog. The publishers must have stopped.
+// expectAllWaiting expects every acknowledged job in the group. The publishers must have stopped.
+func (b *topicBacklog) expectAllWaiting(ctx context.Context) {
+	acked := int64(b.count().Acked)
+	b.await(ctx, func(ctx context.Context) error {
+		if g, err := b.nodes[0].ReadGroup(ctx, b.name); g.GetWaiting() != acked {
+			return errors.Join(fmt.Errorf("want %d waiting jobs: %v", acked, g), err)
+		}
+		return nil
+	})
+}
+
+// catchUp lets the workers finish the backlog, and expects each job once and in the order of its topic. The publishers must have stopped.
 func (b *topicBacklog) catchUp(ctx context.Context) {
 	if g, err := b.nodes[0].Group(ctx, b.name); g.GetWaiting() == 0 {
 		b.t.Errorf("the by_topic group has no backlog: %v, %v", g, err)
 	}
 	b.isCatchingUp.Store(true)
 	b.awaitEmpty(ctx, b.name)
+	processed := b.processed.take()
+	for _, p := range b.pubs {
+		got := processed[p.topic()]
+		for i, n := range p.kept() {
+			if want := string(p.payload(n)); i >= len(got) || got[i] != want {
+				b.t.Errorf("want %q at position %d of %d, got %q", want, i, len(got), got[min(i, len(got)):min(i+5, len(got))])
+				break
+			}
+		}
+	}
 }

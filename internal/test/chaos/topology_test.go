@@ -35,11 +35,14 @@ func (top topology) listSettings() [][]string {
 	}
 }
 
-// form starts a cluster of the programs in a directory.
-func (top topology) form(t *testing.T, seed uint64, programs string) *ring {
+// form starts a cluster of the programs in a directory. With tuning, the data nodes have those settings instead of spreadsJobs.
+func (top topology) form(t *testing.T, seed uint64, programs string, tuning ...string) *ring {
 	t.Helper()
 	var configs []clustertest.Config
 	for i, settings := range top.listSettings() {
+		if len(tuning) > 0 && !slices.Contains(settings, clustertest.WitnessRole) {
+			settings = tuning
+		}
 		configs = append(configs, clustertest.Config{Bin: programs, Name: fmt.Sprintf("n%d@127.0.0.1", i+1), Settings: settings})
 	}
 	r := formRing(t.Context(), t, seed, configs)

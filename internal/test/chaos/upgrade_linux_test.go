@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -15,18 +17,24 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/databasetest"
 )
 
-// TestRollingUpgrade upgrades the nodes of the former release one after the other, goes back, upgrades them again, and finalizes. The load
-// has QoS 1 and 2 for single subscribers, shared groups, retries, a by_topic backlog and a sink. No message may be lost, and
-// none of QoS 2 may arrive twice.
-func TestRollingUpgrade(t *testing.T) {
+// TestSystemRollingUpgrade upgrades the nodes of the former release one after the other, goes back, upgrades them again, and finalizes.
+// Stored users send QoS 1 and 2 to single subscribers, shared groups, retries, by_topic backlogs, a history and sinks. No message may be lost
+// or refused, none of QoS 2 may arrive twice, and no login may be denied.
+func TestSystemRollingUpgrade(t *testing.T) {
 	programs, s, results := findFormerRelease(t), chooseSeed(t), map[topology]outcome{}
+	database := databasetest.Postgres(t)
 	for _, top := range upgradeCases {
 		var sum outcome
 		for i := range repeat(max(*labRuns, 1)) {
 			t.Run(string(top), func(t *testing.T) {
-				sum.add(top.form(t, s+uint64(i), programs).upgradeUnderLoad(t.Context()))
+				ctx, r := t.Context(), top.form(t, s+uint64(i), programs, top.listProductionSettings()...)
+				archive := r.startArchive(ctx, database)
+				r.checkUpgradeAdvice(ctx, top)
+				sum.add(r.expectNoRefusal(r.upgradeUnderLoad(ctx, archive.traffic)))
+				archive.check(ctx)
 			})
 		}
 		results[top] = sum
@@ -46,16 +54,17 @@ func formMixedRing(t *testing.T, seed uint64, programs ...string) *ring {
 	return r
 }
 
-// upgradeUnderLoad has subscribers and a group that keep changing nodes, and others that are offline until the end.
-func (r *ring) upgradeUnderLoad(ctx context.Context) (sum outcome) {
+// upgradeUnderLoad has subscribers and a group that keep changing nodes, and others that are offline until the end. It also
+// ends and checks the given loads.
+func (r *ring) upgradeUnderLoad(ctx context.Context, loads ...*traffic) (sum outcome) {
 	hopping, settle := context.WithCancel(ctx)
 	defer settle()
-	var loads []*traffic
 	for _, isShared := range []bool{false, true} {
 		loads = append(loads, r.startUpgradeLoad(ctx, hopping, isShared, true), r.startUpgradeLoad(ctx, hopping, isShared, false))
 	}
-	work, backlog := r.startRetryLoad(ctx), r.startTopicBacklog(ctx)
-	loads = append(loads, work.traffic, backlog.traffic)
+	work, slow, waiting := r.startRetryLoad(ctx), r.startTopicBacklog(ctx), r.startTopicBacklog(ctx)
+	slow.receive(ctx) // the workers of the other backlog connect after the last step
+	loads = append(loads, work.traffic, slow.traffic, waiting.traffic)
 	time.Sleep(calmTime)
 	for _, programs := range []string{clustertest.Bin(), r.nodes[0].Bin, clustertest.Bin()} {
 		for _, n := range r.others(nil) {
@@ -69,7 +78,10 @@ func (r *ring) upgradeUnderLoad(ctx context.Context) (sum outcome) {
 	for _, f := range loads {
 		f.stopSending()
 	}
-	backlog.catchUp(ctx)
+	slow.catchUp(ctx)
+	waiting.expectAllWaiting(ctx)
+	waiting.receive(ctx)
+	waiting.catchUp(ctx)
 	r.awaitEmpty(ctx, work.name)
 	defer work.checkSink(ctx)
 	for _, f := range loads {
@@ -81,6 +93,48 @@ func (r *ring) upgradeUnderLoad(ctx context.Context) (sum outcome) {
 		sum.add(r.expectExact(o))
 	}
 	return sum
+}
+
+// expectNoRefusal fails the test if a message or a login was refused.
+func (r *ring) expectNoRefusal(o outcome) outcome {
+	if o.Refused > 0 || o.Acked != o.Sent {
+		r.t.Errorf("a message was refused: %+v", o)
+	}
+	r.h.refusedLogins.Range(func(reason, id any) bool {
+		if reason != packet.ServerUnavailable { // the answer of a node that is starting or stopping
+			r.t.Errorf("the login of %s was refused: %v", id, reason)
+		}
+		return true
+	})
+	return o
+}
+
+// listProductionSettings returns what a pair in production has besides the files of "broker init".
+func (top topology) listProductionSettings() []string {
+	if top == threeNodes {
+		return nil
+	}
+	return append(clustertest.PairTuning(), "allow_anonymous = on")
+}
+
+// checkUpgradeAdvice runs the new mqadmin against each node of the former release.
+func (r *ring) checkUpgradeAdvice(ctx context.Context, top topology) {
+	want := map[string]bool{
+		"sink_ids": true, "new_sinks": true, "new_groups": true, "silent_node": top == plainPair, "stored_user_passwords": top != threeNodes,
+		"reserved_space": top != threeNodes, "stored_user_rules": false, "bridge_qos": false,
+	}
+	for i, n := range r.nodes {
+		args := []string{"--socket", n.Socket(), "cluster", "check-upgrade", "--jq", ".changes[].change"}
+		if i == 1 {
+			args = append(args, "--node", r.nodes[0].Name)
+		}
+		result := clustertest.Run(ctx, filepath.Join(clustertest.Bin(), "mqadmin"), args...)
+		for name, isNamed := range want {
+			if result.Code != 0 || slices.Contains(strings.Fields(result.Stdout), name) != isNamed {
+				r.t.Fatalf("on %s, want exit code 0 and %s = %v: %+v", n.Name, name, isNamed, result)
+			}
+		}
+	}
 }
 
 // install restarts a node with the programs in a directory, and lets the load run for a while.

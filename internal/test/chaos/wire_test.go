@@ -65,6 +65,8 @@ type referee struct {
 	// abandoned has the IDs of the clients that have given up waiting for a CONNACK. Such a CONNECT can arrive late, and take the
 	// session from the client's next connection.
 	abandoned sync.Map
+	// refusedLogins has the ID of one client for each reason with which a CONNACK has refused a login.
+	refusedLogins sync.Map
 }
 
 func newReferee(cluster *clustertest.Installation) *referee {
@@ -127,6 +129,9 @@ func (h *referee) connect(ctx context.Context, addr string, hello *packet.Connec
 	connack, err := c.nc.Connect(hello)
 	if connack != nil {
 		c.checkReasons(connack, connack.Reason)
+		if connack.Reason.Failed() {
+			h.refusedLogins.Store(connack.Reason, c.id)
+		}
 	} else if ctx.Err() != nil {
 		h.abandoned.Store(c.id, true)
 	}
