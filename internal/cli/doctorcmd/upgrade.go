@@ -72,7 +72,8 @@ func concludeUpgradeCheck(c *upgradecheck.Cluster) string {
 	}
 	switch {
 	case len(former) > 0 || len(upgraded) == 0:
-		sentences = append(sentences, `The cluster does not know your scripts, alerts, Helm values and Go programs. For those, read "Before you upgrade" in CHANGELOG.md.`)
+		sentences = append(sentences, "The cluster does not know your scripts, alerts, Helm values and Go programs.",
+			`For those, read "Before you upgrade" in CHANGELOG.md.`)
 	case c.IsFinalizePending(upgradecheck.ToRelease):
 		sentences = append(sentences, `To complete the upgrade, run "mqadmin cluster finalize".`)
 	}
