@@ -57,13 +57,14 @@ func (k *checker) hasRepeatedStep(d duplicate, match func(first, again step) boo
 		return false
 	}
 	steps := append(k.listSteps(d.delivery, d.second.At), d.first.asStep(), d.second.asStep())
+	records := slices.Concat(k.listRecords(&d.from.Client, accepted, d.First().At), k.listRecords(&d.first.by.Client, sent, d.first.Completed))
 	for _, r := range listFates(k.Returns, d.delivery) {
 		if r.At <= d.second.At {
 			steps = append(steps, step{action: returned, at: r.At, node: r.Node, client: r.Client})
+			records = append(records, k.listReturnRecords(d.to.find(r.Client), r.At)...)
 		}
 	}
-	records := slices.Concat(steps, k.listRecords(&d.from.Client, accepted, d.First().At), k.listRecords(&d.first.by.Client, sent, d.first.Completed))
-	return slices.ContainsFunc(records, func(first step) bool {
+	return slices.ContainsFunc(slices.Concat(steps, records), func(first step) bool {
 		return slices.ContainsFunc(steps, func(again step) bool { return again.repeats(first) && match(first, again) })
 	})
 }
@@ -78,6 +79,18 @@ func (k *checker) listRecords(c *record.Client, a action, since record.Time) (st
 		}
 	}
 	return slices.CompactFunc(steps, func(a, b step) bool { return a.node == b.node })
+}
+
+// listReturnRecords is listRecords for a job that has returned from a member. Only the queue of that member can refuse a further offer of it.
+func (k *checker) listReturnRecords(member *record.Subscriber, since record.Time) []step {
+	if !member.Durable {
+		return nil
+	}
+	steps := k.listRecords(&member.Client, returned, since)
+	for i := range steps {
+		steps[i].client = member.ID
+	}
+	return steps
 }
 
 // repeats reports whether a step repeats the action of an earlier step. Queueing a message again counts only if the message has been

@@ -161,6 +161,18 @@ func listDuplicateExamples() []example {
 			func(s story) { s.Outages[0].From = 95 * sec },
 		},
 		{
+			"twice/destroyed", // the member has not taken the record of the returned job to the node that is lost
+			func(s story) {
+				s.dispatch().lackCopy("n3", 85*sec).disturb("n3", lostDisk...).enqueue("m9", "n2", 103*sec).receive("m9", 103*sec)
+				other := &record.Subscriber{Client: newClient("other", "n1"), Group: "g", Receipts: s.sub.Receipts[9:10]}
+				s.Nodes, s.sub.Durable, s.Subscribers = 3, true, append(s.Subscribers, other)
+				s.sub.Receipts = slices.Concat(s.sub.Receipts[:9], s.sub.Receipts[10:])
+				s.Returns = []record.Entry{{At: 100*sec + ms, Node: "n2", Client: "sub", Payload: "m9"}}
+				s.Placements = []record.Placement{{At: 100*sec + ms, SeenBy: "n3", Client: "sub", Owner: "n3"}}
+			},
+			func(s story) { s.Placements = nil },
+		},
+		{
 			"twice/split-brain", // a crash is no split brain
 			func(s story) { s.disturb("n1", record.Cut).move().repeat("m9") },
 			func(s story) { s.Faults = nil; s.disturb("n2", record.Down) },
