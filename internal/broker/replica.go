@@ -47,7 +47,7 @@ func (b *Broker) openStandIns() {
 		Self: b.id.node, FS: b.sys.Disk.FS(), Meta: b.meta, Port: b.port, Holder: b.holder, Network: b.router, Txns: b.txns, Groups: b.groups,
 		Outboxes: b.outboxes, Upgrade: b.upgrader.newConverter(b.meta),
 		Budget: b.budget, Clock: b.clock, Losses: b.losses, Logger: b.log.With("part", "replica"),
-		ReassignsOnReconnect: b.settings.reassignsOnReconnect, StoreID: uint64(b.store.Lineage().Store),
+		ReassignsOnReconnect: b.settings.reassignsOnReconnect, HasOutlived: b.replica.HasOutlived, StoreID: uint64(b.store.Lineage().Store),
 	})
 }
 

@@ -47,6 +47,8 @@ type Config struct {
 	Upgrade func(*msgstore.Store, message.NodeID) error
 	// ReassignsOnReconnect returns message_store.reassign_on_reconnect.
 	ReassignsOnReconnect func() bool
+	// HasOutlived is replica.Primary.HasOutlived.
+	HasOutlived func(message.NodeID) bool
 	// Txns, Outboxes and Groups are this node's own.
 	Txns     *txn.Manager
 	Outboxes *outbox.Manager
@@ -101,7 +103,9 @@ func (s *Service) ReadQueue(ctx context.Context, owner message.NodeID, req *clus
 	if s.isReachable(ctx, node) {
 		return nil, errStillReachable
 	}
-	in, record, err := s.find(ctx, replica.TakeoverRequest{Node: node})
+	// A restart makes the replica stale, although the client would have got its session from it before. Without the session, the
+	// owner would accept the client's resent QoS 2 messages a second time.
+	in, record, err := s.find(ctx, replica.TakeoverRequest{Node: node, AcceptsStale: s.cfg.HasOutlived(node)})
 	if err != nil {
 		return nil, err
 	}

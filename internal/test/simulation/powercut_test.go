@@ -1,6 +1,7 @@
 package simulation_test
 
 import (
+	"errors"
 	"testing"
 	"time"
 
@@ -71,6 +72,85 @@ func TestStaleCopyLosesNothing(t *testing.T) {
 		expect(c, f.sub, f.sent[:5:5]...)
 		startNode(c, f.home)
 		c.AwaitSettled()
+		expectOnly(c, f.sub, f.sent...)
+	})
+}
+
+// The second node outlives the first, and restarts before any client has needed the copy. It must then use the copy as it would have before.
+func TestRestartedSurvivorKnowsAResentPublish(t *testing.T) {
+	t.Parallel()
+	for name, end := range map[string]func(*simulation.Node){"power cut": (*simulation.Node).PowerOff, "stop": func(n *simulation.Node) { n.Stop() }} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			bubble(t, pairWith(), func(c *simulation.Cluster) {
+				former, survivor := c.Nodes[0], c.Nodes[1]
+				awaitCopies(c)
+				pub, sub := connect(c, "pub", 5, true, former), connect(c, "sub", 5, true, survivor)
+				subscribe(c, sub, "t", 2)
+				leaveBeforePubrec(c, pub, sub)
+				former.PowerOff()
+				c.Split(c.Nodes[:1], c.Nodes[1:]) // the host refuses no connection
+				time.Sleep(5 * time.Second)
+				end(survivor)
+				sub.Drop()
+				startNode(c, survivor)
+				reconnectAll(c, survivor, sub, pub)
+				publish(c, pub, "t", "next", 2, false)
+				expectOnly(c, sub, "once", "next")
+
+				c.Heal()
+				startNode(c, former)
+				c.AwaitSettled()
+				expectOnly(c, sub, "once", "next")
+			})
+		})
+	}
+}
+
+// The first node outlives the second, and delivers what the copy still has. No number of restarts makes that copy usable.
+func TestNodeThatStoppedFirstLeavesTheCopyAlone(t *testing.T) {
+	t.Parallel()
+	bubble(t, pairWith(), func(c *simulation.Cluster) {
+		f, first := newFailover(c, c.Nodes[0]), c.Nodes[1]
+		first.Stop()
+		f.reconnect(f.home)
+		time.Sleep(5 * time.Second)
+		f.home.PowerOff()
+		f.sub.Drop()
+		startNode(c, first)
+		time.Sleep(10 * time.Second)
+		powerCycle(c, first)
+		reconnectAll(c, first, f.sub)
+		if !showMember(c, first, f.home).GetCopyStale() {
+			c.T.Error("the copy is no longer shown as stale")
+		}
+		expectOnly(c, f.sub, f.sent...)
+	})
+}
+
+// The second node has no current copy of its own store when it fails, so it has been alone although its partner was running.
+func TestNodeWithoutACurrentCopyHasNotOutlivedItsPartner(t *testing.T) {
+	t.Parallel()
+	bubble(t, pairWith(), func(c *simulation.Cluster) {
+		f, first := newFailover(c, c.Nodes[0]), c.Nodes[1]
+		f.home.FailStore(0, 100)
+		writer := connect(c, "writer", 5, true, first)
+		publish(c, writer, "other", "alone", 2, false)
+		c.Await("the copy is behind", func() error {
+			if r, _ := first.Parts().Meta.Replica(first.Parts().Node); !r.Behind {
+				return errors.New("it is current")
+			}
+			return nil
+		})
+		time.Sleep(time.Second)
+		first.PowerOff()
+		f.home.FailStore(0, 0)
+		f.reconnect(f.home)
+		time.Sleep(5 * time.Second)
+		f.home.PowerOff()
+		f.sub.Drop()
+		startNode(c, first)
+		reconnectAll(c, first, f.sub)
 		expectOnly(c, f.sub, f.sent...)
 	})
 }
