@@ -51,6 +51,11 @@ func listEdits() []edit {
 		prepend("sync/mutex.go", "Lock", "replayBeforeLock()"),
 		prepend("sync/rwmutex.go", "RLock", "replayBeforeLock()"),
 
+		// A select adds its timers to the heap in the order of their addresses, and each one then draws its place among equal timers.
+		replace("runtime/select.go", "\t\t\tblockTimerChan(c)", "", 1),
+		replace("runtime/select.go", "// wait for someone to wake us up",
+			"for _, i := range pollorder { if c := scases[i].c; c.timer != nil { blockTimerChan(c) } }", 1),
+
 		// Random numbers.
 		replace("runtime/rand.go", "Init(*seed)", "Init([32]byte{})", 1),
 		replace("runtime/rand.go", "cheaprand = uint32(rand())", "cheaprand = uint32(bootstrapRand())", 1),

@@ -26,7 +26,7 @@ func TestDisorder(t *testing.T) {
 		observe := func(value any) { Observe("", "", fmt.Appendf(nil, "%500v", value)) }
 		for i := range 100 {
 			wg.Go(func() {
-				time.Sleep(rand.N[time.Duration](10) * time.Second)
+				observe(raceTimers(rand.N[time.Duration](10) * time.Second))
 				mu.Lock()
 				defer mu.Unlock()
 				pooled := pool.Get().(*int)
@@ -54,6 +54,21 @@ func TestDisorder(t *testing.T) {
 			t.Errorf("the maps have %d and %d of 100 keys", len(byAddress), len(byName))
 		}
 	})
+}
+
+// raceTimers waits for two timers that are due together, and returns the number of the one that has won. The order of their
+// addresses depends on a flag that must not change the history.
+func raceTimers(d time.Duration) int {
+	first, second := time.After(d), time.After(d)
+	if *trace != "" {
+		first, second = second, first
+	}
+	select {
+	case <-first:
+		return 1
+	case <-second:
+		return 2
+	}
 }
 
 func TestOnlyTheScheduleChangesAHistory(t *testing.T) {
