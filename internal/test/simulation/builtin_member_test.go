@@ -70,7 +70,9 @@ func (b *builtInMember) work(ctx context.Context) {
 	})
 	for {
 		jobs, err := m.Receive(ctx, 1)
-		if err != nil || !b.node.Running() { // a killed process runs on for a moment
+		present, isRunning := b.node.Inspect()
+		isKilled := !isRunning || present.Workers != parts.Workers // a killed process runs on for a moment, even beside its successor
+		if err != nil || isKilled {
 			return
 		}
 		r := record.Receipt{Payload: string(simulation.Unpad(jobs[0].Payload)), QoS: 1, At: now(), Node: c.Node, Connection: number}
