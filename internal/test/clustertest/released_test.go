@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/mqadmin/mqadmin/api/worker"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 )
@@ -26,7 +27,7 @@ import (
 func TestReleasedData(t *testing.T) {
 	t.Parallel()
 	skipShort(t)
-	const lastFormat = 8
+	const lastFormat = 9
 	for format := 1; format <= lastFormat; format++ {
 		dir := t.TempDir()
 		if err := unpack(fmt.Sprintf("testdata/released/format-%d.tar.gz", format), dir); err != nil {
@@ -36,7 +37,9 @@ func TestReleasedData(t *testing.T) {
 			nodes := newArchivedCluster(t, dir)
 			startTogether(t, nodes...)()
 			checkReleased(t, nodes, format, dir, true)
-			mustAdmin(t, nodes[1], "cluster", "finalize", "--must-change")
+			if format < lastFormat {
+				mustAdmin(t, nodes[1], "cluster", "finalize", "--must-change")
+			}
 		})
 		if format >= 3 {
 			t.Run(fmt.Sprint("backup ", format), func(t *testing.T) {
@@ -121,6 +124,36 @@ func checkReleased(t *testing.T, nodes []*clustertest.Node, format int, dir stri
 		checkReleasedLargeMessage(t, nodes[2])
 		checkReleasedHistory(t, nodes[1])
 		awaitWaitingJobs(t, nodes[0], "plant", 3) // a paused Kafka sink
+	}
+	if format >= 9 {
+		expectOutput(t, nodes[1], "jobs/invoices/#", "api-key", "show")
+		checkReleasedCopies(t, nodes[2])
+	}
+}
+
+// checkReleasedCopies expects a copy of each of the six messages of the history, with an ID of its own.
+func checkReleasedCopies(t *testing.T, n *clustertest.Node) {
+	const copies = 6
+	awaitWaitingJobs(t, n, "recount", copies)
+	conn, err := n.DialAdmin()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	ctx, stop := context.WithTimeout(t.Context(), patience)
+	defer stop()
+	originals := map[string]bool{}
+	err = worker.Run(ctx, worker.Config{Conn: conn, Group: "recount", Concurrency: 1}, func(_ context.Context, job *worker.Job) error {
+		if job.OriginalID == "" || job.OriginalID == job.ID {
+			t.Errorf("the copy %q has the ID %q and the original ID %q", job.Payload, job.ID, job.OriginalID)
+		}
+		if originals[job.OriginalID] = true; len(originals) == copies {
+			stop()
+		}
+		return nil
+	})
+	if err != nil || len(originals) != copies {
+		t.Errorf("the worker got copies of %d messages, want %d: %v", len(originals), copies, err)
 	}
 }
 
