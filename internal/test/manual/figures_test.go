@@ -61,7 +61,7 @@ func (r row) compareWithFlashMQ() float64 {
 	return own / other
 }
 
-const flashMQ = "FlashMQ 1.26"
+const flashMQ = "FlashMQ 1.27"
 
 // The README quotes the measured performance, including the workload in which this broker is furthest behind.
 func TestReadmeFiguresEqualTheirTable(t *testing.T) {
