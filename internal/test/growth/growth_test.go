@@ -24,9 +24,10 @@ var unmeasuredCommands = map[string]string{
 		listener stop, log level, log show config, metrics reset, node cordon, node ping, node start, node uncordon, plugin disable,
 		plugin enable, plugin show, script load, script reload, script show, script unload, tls check, tls clear-pem-cache, tls show, trace stop_all,
 		webhooks cache clear, webhooks cache show, webhooks deregister, webhooks register, webhooks show, whoami`,
-	"needs no broker":                    `completion bash, completion fish, completion powershell, completion zsh`,
-	"runs for as long as its user wants": `cluster wait, group wait, group work, node profile, sub, trace client, trace topic`,
-	"needs another system":               `migrate, sink inspect, sink test`,
+	"needs no broker":                     `completion bash, completion fish, completion powershell, completion zsh`,
+	"runs for as long as its user wants":  `cluster wait, group wait, group work, node profile, sub, trace client, trace topic`,
+	"needs nodes of the previous release": `cluster check-upgrade`,
+	"needs another system":                `migrate, sink inspect, sink test`,
 	"needs a node that is new, down or stopping; internal/test/scale and make latency measure the moves": `restore, cluster finalize,
 		cluster force-leave, cluster join, cluster leave, cluster remove, cluster replace, node release-held, node stop`,
 }
