@@ -2,8 +2,9 @@ package broker
 
 import (
 	"fmt"
-	"sync"
 	"sync/atomic"
+
+	"github.com/mqadmin/mqadmin/internal/base/latch"
 )
 
 // runState records how far Run has come, and receives the reasons to end it.
@@ -12,23 +13,21 @@ type runState struct {
 	isOpen    atomic.Bool // the MQTT listeners were started
 	isDamaged atomic.Bool // Run ends for a repair
 
-	left    chan struct{} // closed when the node has left its cluster
-	leave   sync.Once
-	stopped chan struct{} // closed when an operator has stopped the node
-	stop    sync.Once
+	left    latch.Latch // the node has left its cluster
+	stopped latch.Latch // an operator has stopped the node
+	failed  latch.Latch // an error has ended Run
 	fatal   chan error
-	failed  chan struct{} // closed when an error ends Run
 }
 
-func newRunState() *runState {
-	return &runState{left: make(chan struct{}), stopped: make(chan struct{}), fatal: make(chan error, 1), failed: make(chan struct{})}
-}
+func newRunState() *runState { return &runState{fatal: make(chan error, 1)} }
 
 // markLeft ends Run, because the node has left its cluster.
-func (r *runState) markLeft() { r.leave.Do(func() { close(r.left) }) }
+func (r *runState) markLeft() { r.left.Close() }
+
+func (r *runState) hasLeft() bool { return r.left.IsClosed() }
 
 // requestStop ends Run at an operator's request.
-func (r *runState) requestStop() { r.stop.Do(func() { close(r.stopped) }) }
+func (r *runState) requestStop() { r.stopped.Close() }
 
 // hasFailed reports whether an error is about to end Run.
 func (r *runState) hasFailed() bool { return len(r.fatal) > 0 }
@@ -38,15 +37,6 @@ func (r *runState) fail(err error) {
 	select {
 	case r.fatal <- err:
 	default:
-	}
-}
-
-func (r *runState) hasLeft() bool {
-	select {
-	case <-r.left:
-		return true
-	default:
-		return false
 	}
 }
 
