@@ -59,7 +59,7 @@ func checkUpgrade(ctx context.Context, f *command.Factory) error {
 	return nil
 }
 
-// concludeUpgradeCheck says how far the upgrade has come, and what the check does not cover.
+// concludeUpgradeCheck returns the last paragraph of the report. It says which nodes are upgraded, and what remains to be done by hand.
 func concludeUpgradeCheck(c *upgradecheck.Cluster) string {
 	former, upgraded := c.ListRunning(upgradecheck.FromRelease), c.ListRunning(upgradecheck.ToRelease)
 	var sentences []string

@@ -34,7 +34,7 @@ type listing[V any] struct {
 	expiry   *time.Timer
 }
 
-// renew returns what is known about each segment for a selection, and keeps that for another listingLifetime.
+// renew returns what earlier pages of a listing have found in each segment. The caller adds to the map, which is kept for listingLifetime.
 func (all listings[S, V]) renew(txns *txn.Manager, selection S) map[*segment]V {
 	l := all[selection]
 	if l == nil {

@@ -122,8 +122,8 @@ const (
 	WholeNode
 )
 
-// Finish finishes the connections of a scope, and waits for their end. When ctx ends, it no longer waits for open exchanges. Except for
-// WholeNode, the listeners must be closed meanwhile. serverReference is as for BeginFinish.
+// Finish lets the clients of a scope complete their open exchanges, disconnects them, and waits until they are gone. When ctx ends, it
+// stops waiting for the exchanges. Except for WholeNode, the listeners must be closed meanwhile. serverReference is as for BeginFinish.
 func (m *Manager) Finish(ctx context.Context, scope Scope, reason packet.Reason, serverReference string) {
 	f := m.beginFinish(ctx, reason, serverReference)
 	if scope == WholeNode {

@@ -13,7 +13,7 @@ type collection struct {
 	operations []operation
 }
 
-// kind says what an operation does, and so how its output may grow.
+// kind classifies an operation. It determines whether the output must grow with the collection.
 type kind int
 
 const (
