@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
@@ -25,8 +26,11 @@ const versionTimeout = 3 * time.Second
 // Finalize raises the level of the cluster, and reports whether that was still to do. It needs a quorum, also for a dry run.
 func (f *Finalizer) Finalize(ctx context.Context, isDryRun bool) (wasPending bool, err error) {
 	store := f.node.Meta
-	if err := store.Sync(ctx); err != nil || !store.IsFinalizePending() {
+	if err := store.Sync(ctx); err != nil {
 		return false, err
+	}
+	if !store.IsFinalizePending() {
+		return false, f.checkNotOutdated()
 	}
 	for _, m := range sortMembers(store.Members()) {
 		if err := f.checkUpgraded(ctx, m); err != nil {
@@ -43,6 +47,19 @@ func (f *Finalizer) Finalize(ctx context.Context, isDryRun bool) (wasPending boo
 	return true, nil
 }
 
+// checkNotOutdated fails if this node has nothing to finalize only because it is not upgraded yet, while another member is.
+func (f *Finalizer) checkNotOutdated() error {
+	view := f.node.Meta.View()
+	if slices.ContainsFunc(view.Members(), func(m *state.Member) bool { return m.Level > view.Level() }) {
+		return newNotUpgradedError(f.node.Name, f.node.Version)
+	}
+	return nil
+}
+
+func newNotUpgradedError(node, version string) error {
+	return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH, fmt.Sprintf("%s runs version %s; upgrade all nodes first", node, version))
+}
+
 // checkUpgraded asks the running process of a member for its version. The metadata is not enough: a member that is down or starting
 // may have the previous release again, which would stop at the new level.
 func (f *Finalizer) checkUpgraded(ctx context.Context, m *state.Member) error {
@@ -57,8 +74,7 @@ func (f *Finalizer) checkUpgraded(ctx context.Context, m *state.Member) error {
 		return cmp.Or[error](ctx.Err(), apierror.New(pb.ErrorReason_ERROR_REASON_NODE_DOWN,
 			m.Name+" is unreachable, so its version is unknown; start that node or remove it from the cluster", "node", m.Name))
 	case resp.GetSelf().GetLevel() < state.Level:
-		return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH,
-			fmt.Sprintf("%s runs version %s; upgrade all nodes first", m.Name, resp.GetSelf().GetVersion()))
+		return newNotUpgradedError(m.Name, resp.GetSelf().GetVersion())
 	}
 	return nil
 }
