@@ -46,7 +46,8 @@ func subjects() []subject {
 		{"retained messages, stored and sent to a subscriber", 1000, nothing, retainMany},
 		{"messages queued for a client that returns", 2000, nothing, queueMany},
 		{"durable sessions that connect twice", 300, nothing, connectTwice},
-		{"members of a shared group, 100 messages for each", 50, nothing, fillGroup},
+		// A group of 50 is unusually cheap for each member, so it would make a linear cost look worse.
+		{"members of a shared group, 100 messages for each", 500, nothing, fillGroup},
 		{"routes, listed", 10_000, makeRoutes, listRoutes},
 	}
 }
