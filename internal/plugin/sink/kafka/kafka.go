@@ -115,7 +115,7 @@ func (t *target) Rehearse(ctx context.Context) (string, error) {
 	return t.runTest(ctx, (*producer).rehearseWrite)
 }
 
-// topicTest checks that the producer can write to a topic that it has found. It returns a sentence that tells the user what was checked.
+// topicTest checks that the sink may write to its Kafka topic. The returned sentence tells the user what was checked.
 type topicTest func(p *producer, ctx context.Context, topic *kmsg.MetadataResponseTopic) (string, error)
 
 func (t *target) runTest(ctx context.Context, last topicTest) (string, error) {
