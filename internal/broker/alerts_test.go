@@ -350,8 +350,10 @@ func (l *alertLab) strandJob() {
 	publisher.read()
 	other.port.SetIsolated(true)
 	l.t.Cleanup(func() { other.port.SetIsolated(false) })
-	l.awaitMetric("cluster_stranded_jobs")
 	poll.Until(l.t, "the loss of the majority", func() bool { return !l.meta.Status().NetsplitSince.IsZero() })
+	// When the netsplit begins, the node is not ready for a moment, and reports no stranded jobs.
+	l.awaitMetric("node_ready")
+	l.awaitMetric("cluster_stranded_jobs")
 }
 
 func (l *alertLab) addPeer(settings ...string) *Broker {
