@@ -104,7 +104,7 @@ func loseDisk(ctx context.Context, t *testing.T, seed uint64) outcome {
 	queue.fetch(ctx)
 	took := time.Since(killed)
 	live.advance(ctx)
-	o := combine(r.expectOrdered(live.staying.finish(ctx)), r.expectExact(live.moving.finish(ctx)),
+	o := combine(r.expectOrdered(live.staying.finish(ctx)), r.expectOrdered(live.moving.finish(ctx)),
 		r.expectExact(group.finish(ctx)), r.expectOrdered(queue.finish(ctx)))
 	o.Slowest = took
 	return o
@@ -121,9 +121,7 @@ func loseDiskOfTwo(ctx context.Context, t *testing.T, seed uint64) outcome {
 	r.destroy(victim)
 	queue.fetch(ctx)
 	live.advance(ctx)
-	o := combine(live.staying.finish(ctx), live.moving.finish(ctx), queue.finish(ctx))
-	r.expectExact(o)
-	return o
+	return r.expectOrdered(combine(live.staying.finish(ctx), live.moving.finish(ctx), queue.finish(ctx)))
 }
 
 // returnWithDisk alternates between the two moments at which a killed node returns.
@@ -181,7 +179,7 @@ func returnDuringTransfer(ctx context.Context, t *testing.T, seed uint64) outcom
 func (r *ring) finishReturn(ctx context.Context, live liveLoad, queue backlog) outcome {
 	r.awaitSettled(ctx)
 	live.advance(ctx)
-	return combine(r.expectExact(live.staying.finish(ctx)), r.expectExact(live.moving.finish(ctx)), r.expectOrdered(queue.finish(ctx)))
+	return combine(r.expectOrdered(live.staying.finish(ctx)), r.expectOrdered(live.moving.finish(ctx)), r.expectOrdered(queue.finish(ctx)))
 }
 
 // awaitSettled waits until the nodes see each other, all copies are current, and no session has messages on another node.
@@ -214,6 +212,7 @@ func cutApart(ctx context.Context, t *testing.T, seed uint64) outcome {
 	f.send(ctx)
 	f.advance(ctx, 15)
 
+	hasYielded := r.watchYields(ctx)
 	r.h.add("FAULT the nodes are cut apart")
 	restore := r.cutAll(relays)
 	defer restore()
@@ -237,6 +236,9 @@ func cutApart(ctx context.Context, t *testing.T, seed uint64) outcome {
 	took := time.Since(healed)
 	o := combine(f.finish(ctx), queues[0].finish(ctx), queues[1].finish(ctx))
 	r.expectCounted(ctx, o, a, b)
+	if !hasYielded() && o.Disordered > 0 {
+		t.Errorf("messages arrived out of order, and no node has counted that in order_yielded: %+v", o)
+	}
 	o.Slowest = took
 	return o
 }

@@ -204,13 +204,11 @@ func (r *ring) holderOf(ctx context.Context, owner *clustertest.Node) *clusterte
 func (r *ring) sumCounter(ctx context.Context, name string, nodes ...*clustertest.Node) (sum int) {
 	r.t.Helper()
 	for _, n := range nodes {
-		metrics, err := n.ReadMetrics(ctx, name)
+		count, err := readCounter(ctx, name, n)
 		if err != nil {
 			r.t.Fatal(err)
 		}
-		for _, m := range metrics {
-			sum += int(m.GetValue())
-		}
+		sum += count
 	}
 	return sum
 }

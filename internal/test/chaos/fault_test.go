@@ -13,9 +13,9 @@ type fault struct {
 	name string
 	// inject does it once under load, or around a queue that waits, and counts.
 	inject func(ctx context.Context, r *ring) outcome
-	// parts: the former owner of a session is dead when that moves, so that only
-	// the parts of its queue have their order.
-	parts bool
+	// mayYield: the former owner of a session is dead when that moves. Its second copy may not have caught up with an earlier
+	// fault or with the flood, so messages may be out of order if a node has counted that it stopped waiting for them.
+	mayYield bool
 }
 
 // outcome is the result of a fault.
@@ -41,7 +41,7 @@ func (o *outcome) add(p outcome) {
 
 func faults() []fault {
 	return []fault{
-		{name: "`kill -9` of the subscriber's node", inject: subscriberNode, parts: true},
+		{name: "`kill -9` of the subscriber's node", inject: subscriberNode, mayYield: true},
 		{name: "`kill -9` of the publisher's node", inject: publisherNode},
 		{name: "`kill -9` of the leader, clients on the others", inject: leaderNode},
 		{name: "`kill -9` of the node of one member of a shared group", inject: memberNode},
@@ -49,11 +49,11 @@ func faults() []fault {
 		{name: "a session with 10,000 queued messages moves", inject: func(ctx context.Context, r *ring) outcome { return move(ctx, r, 10_000, false) }},
 		{
 			name:   "a session with 1,000 queued messages moves while its old node is down",
-			inject: func(ctx context.Context, r *ring) outcome { return move(ctx, r, 1000, true) }, parts: true,
+			inject: func(ctx context.Context, r *ring) outcome { return move(ctx, r, 1000, true) }, mayYield: true,
 		},
 		{
 			name:   "a session with 10,000 queued messages moves while its old node is down",
-			inject: func(ctx context.Context, r *ring) outcome { return move(ctx, r, 10_000, true) }, parts: true,
+			inject: func(ctx context.Context, r *ring) outcome { return move(ctx, r, 10_000, true) }, mayYield: true,
 		},
 	}
 }
@@ -72,9 +72,11 @@ func TestFaults(t *testing.T) {
 		var sum outcome
 		for i := range repeat(*runs) {
 			r.changesAccounts = i%2 == 1
+			hasYielded := r.watchYields(ctx)
 			o := f.inject(ctx, r)
 			sum.add(o)
-			if o.Lost > 0 || o.Twice > 0 || o.Disordered > 0 && !f.parts {
+			mayOvertake := hasYielded() && f.mayYield
+			if o.Lost > 0 || o.Twice > 0 || o.Disordered > 0 && !mayOvertake {
 				t.Errorf("%s, run %d: %+v\n%s", f.name, i+1, o, o.Wrong)
 			}
 			r.whole(ctx)

@@ -82,11 +82,12 @@ func TestNetworkFaults(t *testing.T) {
 
 // underLoad runs disturb while every node has two publishers and a subscriber that stay, and two more
 // subscribers change nodes. Nothing may be lost, and QoS 2 may repeat only after session present = 0, or if
-// one of two nodes cannot know that the other has delivered the message.
+// one of two nodes cannot know that the other has delivered the message. Only such a pair may deliver messages out of order,
+// and only if a node has counted that it stopped waiting for older ones.
 func (l *lab) underLoad(name string, disturb func(context.Context)) outcome {
 	ctx, cancel := context.WithTimeout(l.t.Context(), 10*patience)
 	defer cancel()
-	countUncertain := l.watchUncertain(ctx)
+	countUncertain, hasYielded := l.watchUncertain(ctx), l.watchYields(ctx)
 	f := l.traffic(false)
 	for _, n := range l.nodes {
 		f.subscriber(ctx, n).addrs = addresses{n.MQTT}
@@ -116,12 +117,13 @@ func (l *lab) underLoad(name string, disturb func(context.Context)) outcome {
 	time.Sleep(calmTime)
 	settle()
 	o := f.end(ctx)
-	l.t.Logf("%s: %d acknowledged, %d lost, %d twice", name, o.Acked, o.Lost, o.Twice)
-	mayRepeat := countUncertain()
-	if len(l.nodes) == setup.PairSize {
+	mayRepeat, isYielded, isPair := countUncertain(), hasYielded(), len(l.nodes) == setup.PairSize
+	l.t.Logf("%s: %d acknowledged, %d lost, %d twice, %d out of order; order_yielded has risen: %t", name, o.Acked, o.Lost, o.Twice, o.Disordered, isYielded)
+	if isPair {
 		mayRepeat += len(hoppers) * len(l.nodes) // when the fault begins, each node may have an offer for each of them without an answer
 	}
-	if o.Lost > 0 || o.Twice > mayRepeat || o.Acked == 0 {
+	mayOvertake := isPair && isYielded
+	if o.Lost > 0 || o.Twice > mayRepeat || o.Disordered > 0 && !mayOvertake || o.Acked == 0 {
 		l.t.Errorf("%s: %+v", name, o)
 	}
 	return o

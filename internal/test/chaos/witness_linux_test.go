@@ -79,28 +79,35 @@ func (l witnessLab) storeBacklog(ctx context.Context, n *clustertest.Node, jobs,
 	return f
 }
 
-// runWithJobs runs disturb while each data node has a worker and a publisher that stay, and a publisher that moves. It returns a row of
-// the results, which ends with the cells of disturb.
+// runWithJobs runs disturb while each data node has a worker and a publisher that stay, and a publisher that moves. Workers
+// have no common order, so each data node also has an ordinary subscriber, which moves. It returns a row of the results, which ends with the
+// cells of disturb.
 func (l witnessLab) runWithJobs(name string, disturb func(context.Context) []string) []string {
 	ctx, cancel := context.WithTimeout(l.t.Context(), 5*patience)
 	defer cancel()
 	l.t.Log(name)
-	f := l.declareJobs(ctx)
+	f, ordinary := l.declareJobs(ctx), l.traffic(false)
+	ordinary.root = f.root
 	for i, n := range l.nodes[:2] {
+		ordinary.subscriber(ctx, n)
 		f.subscriber(ctx, n).addrs = addresses{n.MQTT}
 		f.addJobPublisher(n.MQTT).interval = 50 * time.Millisecond
 		f.addJobPublisher(n.MQTT, l.nodes[1-i].MQTT).interval = 50 * time.Millisecond
 	}
+	ordinary.receive(ctx)
+	ordinary.pubs = f.pubs
 	f.begin(ctx)
 	time.Sleep(time.Second)
 	cells := disturb(ctx)
 	l.whole(ctx)
 	time.Sleep(time.Second)
 	o := l.finishExactly(ctx, name, f)
+	l.expectOrdered(ordinary.end(ctx))
 	return append([]string{name, fmt.Sprint(o.Acked), fmt.Sprint(o.Lost), fmt.Sprint(o.Twice)}, cells...)
 }
 
-// finishExactly waits until no node has a job of the group left, which could be a repeat, and then requires each job once.
+// finishExactly waits until no node has a job of the group left, which could be a repeat, and then requires each job once. A single
+// worker must get them in order. With a witness, no single fault excuses another order, even if a node has counted it in order_yielded.
 func (l witnessLab) finishExactly(ctx context.Context, name string, f *traffic) outcome {
 	f.stopSending()
 	l.await(ctx, func(ctx context.Context) error {
@@ -111,7 +118,7 @@ func (l witnessLab) finishExactly(ctx context.Context, name string, f *traffic) 
 		return err
 	})
 	o := f.end(ctx)
-	if o.Lost > 0 || o.Twice > 0 || o.Acked == 0 {
+	if o.Lost > 0 || o.Twice > 0 || o.Disordered > 0 || o.Acked == 0 {
 		l.t.Errorf("%s: %+v", name, o)
 	}
 	return o
