@@ -20,7 +20,7 @@ type checker struct {
 	*record.Run
 	rules      rules
 	troubles   []trouble
-	hasOverlap bool                         // of faults; see overlap.go
+	overlaps   []record.Interval            // of faults; see overlap.go
 	placements map[string][]placement       // by client
 	arrivals   map[string][]arrival         // by payload, in the order of time
 	steps      map[string][]step            // likewise
@@ -36,7 +36,7 @@ func newChecker(r *record.Run) *checker {
 	if r.IsExact {
 		k.rules.lost, k.rules.twice = nil, nil
 	}
-	k.troubles, k.hasOverlap = k.listTroubles(), k.findOverlap()
+	k.troubles, k.overlaps = k.listTroubles(), listOverlaps(r)
 	return k
 }
 
@@ -55,7 +55,7 @@ func Run(r *record.Run) Result {
 			k.checkOrder(flow)
 		}
 		k.checkLastValues(deliveries)
-		if to.isGroup() && !k.hasOverlap {
+		if to.isGroup() {
 			k.checkCounts(k.findGroup(to), deliveries)
 		}
 	}

@@ -15,12 +15,8 @@ type swap struct {
 
 // listFlows returns the sequences of delivered messages whose order is promised: those of one publisher, topic and QoS
 // at one subscriber. Nothing orders QoS 0 across a publisher's connections, and a group has an order only by_topic.
-// Unless the run is strict, that holds only among the jobs that have passed through the same partitions. No order is promised if
-// faults overlap.
+// Unless the run is strict, that holds only among the jobs that have passed through the same partitions.
 func (k *checker) listFlows(deliveries []delivery) (flows [][]delivery) {
-	if k.hasOverlap {
-		return nil
-	}
 	type key struct {
 		from, to, topic, route string
 		qos                    byte
@@ -49,7 +45,7 @@ func (k *checker) listFlows(deliveries []delivery) (flows [][]delivery) {
 	return flows
 }
 
-// checkOrder compares each message with the later one that arrived first.
+// checkOrder compares each message with the later one that arrived first. No order is promised while faults overlap.
 func (k *checker) checkOrder(flow []delivery) {
 	earliest := flow[len(flow)-1]
 	for _, d := range slices.Backward(flow) {
@@ -60,9 +56,13 @@ func (k *checker) checkOrder(flow []delivery) {
 		if slices.ContainsFunc(d.copies, func(a arrival) bool { return a.by == d.copies[0].by && a.Position < earliest.copies[0].Position }) {
 			continue // a client that delivers at PUBREL has got a duplicate late, which checkDuplicates judges
 		}
+		s := swap{d, earliest}
+		if k.isInOverlap(s) {
+			continue
+		}
 		f := d.describe(record.KindOrder, "%s got %s after %s", d.copies[0].by.ID, d.Payload, earliest.Payload)
 		f.Payloads = append(f.Payloads, earliest.Payload)
-		k.judge(findExcuses(k, swap{d, earliest}, k.rules.order), f)
+		k.judge(findExcuses(k, s, k.rules.order), f)
 	}
 }
 

@@ -1,40 +1,63 @@
 package check
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/mqadmin/mqadmin/internal/test/simulation/record"
 )
 
-// The manual promises neither order nor exact counts while faults overlap, and a message may then take any time. In a run with
-// overlapping faults, the checker therefore skips order and counts, and reports a slow message only if it stays stuck after the last fault.
+// The manual promises no order while faults overlap, and a message may then take any time. This file says when that was the case.
+// Everything that happened before or after those times is checked as in any other run. Counts need no such gap, because the rules in
+// counts.go already permit one count for each job whose outcome a fault has hidden or destroyed.
 
-// findOverlap reports whether a fault has begun before the cluster had recovered from another one. A clock that was set stays wrong, so
-// that fault overlaps all later ones.
-func (k *checker) findOverlap() bool {
-	if !k.MayOverlap {
-		return false
+// listOverlaps returns the times in which faults have overlapped, in order and without common moments. An overlap begins with a fault that
+// comes before the cluster has recovered from another one, and ends when it has recovered from both. A clock that was set stays wrong, so
+// each later fault is an overlap, but the calm times between those faults are not.
+func listOverlaps(r *record.Run) []record.Interval {
+	if !r.MayOverlap {
+		return nil
 	}
-	for i, earlier := range k.Faults {
-		until := k.findRecovery(earlier.To)
-		if earlier.Has(record.ClockStep) {
-			until = record.Never
-		}
-		overlaps := func(f record.Fault) bool {
+	k := checker{Run: r}
+	var all []record.Interval
+	for i, earlier := range r.Faults {
+		recovered := k.findRecovery(earlier.To)
+		for _, f := range r.Faults[i+1:] {
 			isSame := f.Kind == earlier.Kind && f.From == earlier.From // a blackout has an entry for each node
-			return !isSame && f.From < until
-		}
-		if slices.ContainsFunc(k.Faults[i+1:], overlaps) {
-			return true
+			if !isSame && (f.From < recovered || earlier.Has(record.ClockStep)) {
+				all = append(all, record.Interval{From: f.From, To: max(recovered, k.findRecovery(f.To))})
+			}
 		}
 	}
-	return false
+	return mergeIntervals(all)
 }
 
-// findCalm returns the time at which the cluster had recovered from all faults.
-func (k *checker) findCalm() (calm record.Time) {
-	for _, f := range k.Faults {
-		calm = max(calm, k.findRecovery(f.To))
+func mergeIntervals(all []record.Interval) (merged []record.Interval) {
+	slices.SortFunc(all, func(a, b record.Interval) int { return cmp.Compare(a.From, b.From) })
+	for _, in := range all {
+		if last := len(merged) - 1; last >= 0 && in.From <= merged[last].To {
+			merged[last].To = max(merged[last].To, in.To)
+		} else {
+			merged = append(merged, in)
+		}
 	}
-	return calm
+	return merged
 }
+
+// hasOverlap reports whether faults have overlapped at some time in an interval.
+func (k *checker) hasOverlap(from, to record.Time) bool {
+	return slices.ContainsFunc(k.overlaps, func(o record.Interval) bool { return o.Overlaps(from, to) })
+}
+
+// listCalms returns the times before, between and after the overlaps. The first begins at 0.
+func (k *checker) listCalms() (calms []record.Interval) {
+	var from record.Time
+	for _, o := range k.overlaps {
+		calms, from = append(calms, record.Interval{From: from, To: o.From}), o.To
+	}
+	return append(calms, record.Interval{From: from, To: record.Never})
+}
+
+// isInOverlap reports whether faults have overlapped between the publication of a message and the arrival of the one that has overtaken
+// it. A later overlap cannot have caused the swap, even if the message was still missing then.
+func (k *checker) isInOverlap(s swap) bool { return k.hasOverlap(s.First().At, s.later.copies[0].At) }

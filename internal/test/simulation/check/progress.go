@@ -19,7 +19,7 @@ type delay struct {
 	due  record.Time
 }
 
-// checkProgress reports a message that has kept an idle subscriber waiting. If faults overlap, only the time after the last one counts.
+// checkProgress reports a message that has kept an idle subscriber waiting. The time in which faults overlap does not count.
 // The workload ends with new connections, which would otherwise hide a queue that is stuck.
 func (k *checker) checkProgress(d delivery, all []delivery) {
 	if len(d.copies) == 0 || d.copies[0].At < d.Acknowledged+Patience || k.detectsSlowly() {
@@ -29,23 +29,33 @@ func (k *checker) checkProgress(d delivery, all []delivery) {
 	if len(d.withheld) > 0 {
 		arrived = min(arrived, d.withheld[0].At)
 	}
-	kind, since := record.KindLate, record.Time(0)
-	if k.hasOverlap {
-		kind, since = record.KindStuck, k.findCalm()+d.Delay // a wrong clock can make the delay begin again
-	}
-	turns, wait := k.listOlderAttempts(d, all), Patience+takeoverCommits*k.SlowCommit
+	turns := k.listOlderAttempts(d, all)
 	for _, s := range d.to {
-		due := k.findDueSince(since, d, s, wait)
-		for _, turn := range turns {
-			if since < turn && turn <= due && due < arrived {
-				due = k.findDueSince(turn, d, s, wait)
+		for _, calm := range k.listCalms() {
+			due := k.findDueInCalm(calm, d, s, turns, arrived)
+			if due < min(arrived, calm.To) && !k.belongsToOther(d, s, due) {
+				f := d.describe(record.KindLate, "%s had room for %s until %.3f, but it arrived at %.3f", s.ID, d.Payload, due.Seconds(), arrived.Seconds())
+				k.judge(findExcuses(k, delay{d, s, due}, k.rules.late), f)
+				break
 			}
 		}
-		if due < arrived && !k.belongsToOther(d, s, due) {
-			f := d.describe(kind, "%s had room for %s until %.3f, but it arrived at %.3f", s.ID, d.Payload, due.Seconds(), arrived.Seconds())
-			k.judge(findExcuses(k, delay{d, s, due}, k.rules.late), f)
+	}
+}
+
+// findDueInCalm returns the time at which a message was due at a subscriber, counted from the beginning of a calm. The count begins
+// again at each of the turns that listOlderAttempts returns.
+func (k *checker) findDueInCalm(calm record.Interval, d delivery, s *record.Subscriber, turns []record.Time, arrived record.Time) record.Time {
+	since, wait := calm.From, Patience+takeoverCommits*k.SlowCommit
+	if since > 0 && d.First().At < since {
+		since += d.Delay // a wrong clock can make the delay begin again
+	}
+	due := k.findDueSince(since, d, s, wait)
+	for _, turn := range turns {
+		if since < turn && turn <= due && due < arrived {
+			due = k.findDueSince(turn, d, s, wait)
 		}
 	}
+	return due
 }
 
 // listOlderAttempts returns the times at which the older jobs of a topic have arrived while a job with by_topic was waiting. Each

@@ -51,7 +51,7 @@ func inventFaults(r *record.Run, report func(invention, Result)) {
 		}
 		for _, flow := range k.listFlows(deliveries) {
 			for i, later := range flow[1:] {
-				if d := flow[i]; d.copies[0].Position < later.copies[0].Position {
+				if d := flow[i]; d.copies[0].Position < later.copies[0].Position && !k.isInOverlap(swap{d, later}) {
 					try(inventedSwap, func() { k.checkOrder([]delivery{d.replaceCopies(placeAfter(later.copies[0])), later}) })
 				}
 			}

@@ -20,6 +20,7 @@ const (
 // Tally sums the results of runs, and measures the sensitivity of the checker on those that passed. Its zero value is empty.
 type Tally struct {
 	runs, failed, overlapping, messages, wills int
+	inOverlaps                                 int              // messages that were published while faults overlapped
 	usage                                      map[string]usage // by the name of the rule
 	// invented has all runs, and planned those with only planned stops.
 	invented, planned samples
@@ -57,11 +58,17 @@ func (t *Tally) Add(r *record.Run, result Result) {
 		*t = Tally{usage: map[string]usage{}, invented: samples{}, planned: samples{}}
 	}
 	t.runs++
+	k := checker{Run: r, overlaps: listOverlaps(r)}
 	for _, p := range r.Publishers {
 		t.messages += len(p.Messages)
+		for _, m := range p.Messages {
+			if k.hasOverlap(m.First().At, m.First().At) {
+				t.inOverlaps++
+			}
+		}
 	}
 	t.wills += len(r.Devices)
-	if (&checker{Run: r}).findOverlap() {
+	if len(k.overlaps) > 0 {
 		t.overlapping++
 	}
 	t.countUsage(result)
@@ -117,7 +124,8 @@ func (t *Tally) CheckSensitivity() error {
 
 func (t *Tally) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%d runs, %d failed, %d with overlapping faults, %d messages, %d wills\n", t.runs, t.failed, t.overlapping, t.messages, t.wills)
+	fmt.Fprintf(&b, "%d runs, %d failed, %d with overlapping faults, %d messages (%d during an overlap), %d wills\n",
+		t.runs, t.failed, t.overlapping, t.messages, t.inOverlaps, t.wills)
 	fmt.Fprintf(&b, "%-22s %-10s %8s %8s %8s\n", "rule", "label", "used", "alone", "in runs")
 	for _, r := range listRules() {
 		u := t.usage[r.Name]
