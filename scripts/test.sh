@@ -138,7 +138,7 @@ run_short_tests() {
 run_other_tests() {
 	local status=0
 	$go run ./scripts/replay -go "$go" || return
-	export go flags work
+	export go flags work REPLAY_REQUIRED=1 # a test that needs the overlay fails if it is empty
 	export -f compile run_package is_replayed
 	# The pipes only start the lanes together. Tests in a background job would ignore Ctrl-C.
 	{ run_lane virtual 2 "$cores" 19 >&3 | run_lane in-process 1 1 0 >&3 | run_lane processes 2 1 0; } 3>&1 || status=1

@@ -47,6 +47,22 @@ func Test(t *testing.T, seed uint64, body func(*testing.T)) {
 	}
 }
 
+// requiredVariable is set by scripts/test.sh, which always applies the overlay to the packages that use it.
+const requiredVariable = "REPLAY_REQUIRED"
+
+// RequireOverlay ends a test that makes no sense without the overlay. It skips the test in a plain "go test". It fails the test if the
+// overlay was asked for, because scripts/replay writes an empty one for a toolchain that it does not know.
+func RequireOverlay(t *testing.T) {
+	t.Helper()
+	switch {
+	case IsExact():
+	case os.Getenv(requiredVariable) != "":
+		t.Fatal(`the replay overlay is empty, so no seed can be repeated; "go run ./scripts/replay" says why`)
+	default:
+		t.Skip("needs the overlay; make simulations applies it")
+	}
+}
+
 // delegated has the tests whose process has run. It has run all their bubbles.
 var delegated sync.Map
 

@@ -72,9 +72,7 @@ func raceTimers(d time.Duration) int {
 }
 
 func TestOnlyTheScheduleChangesAHistory(t *testing.T) {
-	if !IsExact() {
-		t.Skip("needs the overlay; make simulations applies it")
-	}
+	RequireOverlay(t)
 	run := func(flags ...string) string {
 		outcome := Process{Test: "TestDisorder", Flags: flags}.Run()
 		if outcome.Err != nil {

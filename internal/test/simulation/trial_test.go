@@ -205,9 +205,7 @@ func watchProgress(ctx context.Context, p *plan, count *atomic.Int64) {
 
 // TestSeedsReplay notices a new source of chance in the broker, a library or Go. It does not judge the findings.
 func TestSeedsReplay(t *testing.T) {
-	if !replay.IsExact() {
-		t.Skip("needs the overlay; make simulations applies it")
-	}
+	replay.RequireOverlay(t)
 	runSeeds(t, *replaySeeds, 0, func(t *testing.T, seed uint64) {
 		x, dir := newTrial(*selectedWorkload, seed), t.TempDir()
 		first := x.run(t, "-history="+dir)
