@@ -28,7 +28,7 @@ for name; do
 	expected=${failure:-$expected}
 	for ((first = 1; first <= seeds && ${#verdict} == 0; first += batch)); do
 		"$work/simulation.test" -test.run "^${workload:-TestPairWorkload}\$" -first-seed $first -seeds $batch -basic-seeds $batch -pair-seeds $batch -restart-seeds $batch -clock-seeds $batch \
-			-product-seeds $batch -strict-seeds $batch -history "${HISTORY:-$work}/$name" >"$work/log" 2>&1 || true
+			-product-seeds $batch -overlap-seeds $batch -strict-seeds $batch -history "${HISTORY:-$work}/$name" >"$work/log" 2>&1 || true
 		verdict=$(grep -Eo -m1 "$expected" "$work/log") || true
 	done
 	if [ -n "$verdict" ]; then

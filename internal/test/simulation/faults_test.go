@@ -38,7 +38,7 @@ func (w *workload) disturb() {
 		}
 	}
 	wg.Wait()
-	time.Sleep(max(time.Until(begin.Add(busyTime)), time.Second))
+	time.Sleep(max(time.Until(begin.Add(busyTime)), time.Second+w.plan.afterLoad))
 	w.markEnded()
 }
 

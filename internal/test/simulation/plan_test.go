@@ -158,6 +158,8 @@ type plan struct {
 	slowVoter *slowVoter
 	// isSequential plans begin a fault only when the cluster has recovered from the previous one.
 	isSequential bool
+	// afterLoad is the time for which the clients continue after the last step, in addition to the usual second.
+	afterLoad time.Duration
 	// lifetime is the expiry of messages and durable sessions in seconds, or 0 for none. clockErrors is as in simulation.Options.
 	lifetime    uint32
 	clockErrors []time.Duration
@@ -246,6 +248,8 @@ func newPlan(seed uint64) plan {
 	p.actions = drawSteps(rng, pick(rng, 0, 0, 0, 1, 1, 2), p.nodes, actionKinds)
 	p.badStarts = p.count(faultBadDisk) > 0 || len(p.actions) > 0 && rng.IntN(2) == 0
 	p.failedStarts = drawFailedStarts(seed)
+	// Messages after the recovery show whether the order holds again. They can also move a queue that is stuck, so half of the seeds have none.
+	p.afterLoad = pick(rand.New(rand.NewPCG(seed, 79)), 0, 10*time.Second)
 	return p
 }
 
@@ -284,6 +288,20 @@ func newPairPlan(seed uint64) plan {
 	rng := rand.New(rand.NewPCG(seed, 97))
 	p := drawCluster(rng, seed, true)
 	p.drawSequence(rng, 2, 14*time.Second, faultKill, faultKill, faultPowerOff, faultRestart, faultRestart, faultBlackout, faultIsolate, faultPause, faultTear)
+	return p
+}
+
+// newOverlapPlan draws a plan with two short faults that overlap at its beginning, so that most of its messages come after the recovery.
+// Even seeds use the pair.
+func newOverlapPlan(seed uint64) plan {
+	rng := rand.New(rand.NewPCG(seed, 78))
+	p := drawCluster(rng, seed, seed%2 == 0)
+	// Two faults that end a node could choose the same one, and the second would then not happen.
+	p.faults = slices.Concat(drawSteps(rng, 1, p.nodes, []stepKind{faultKill, faultPowerOff, faultIsolate}),
+		drawSteps(rng, 1, p.nodes, []stepKind{faultIsolate, faultCutLink, faultPause}))
+	for i := range p.faults {
+		p.faults[i].at, p.faults[i].lasts = time.Duration(i+1)*time.Second, between(rng, 2*time.Second, 5*time.Second)
+	}
 	return p
 }
 

@@ -22,6 +22,7 @@ var (
 	restartSeeds = flag.Uint64("restart-seeds", defaultRestartSeeds, "number of workloads with only planned stops to run")
 	clockSeeds   = flag.Uint64("clock-seeds", defaultRestartSeeds, "number of workloads with wrong clocks to run")
 	productSeeds = flag.Uint64("product-seeds", defaultRestartSeeds, "number of workloads with hardware, a work queue and only planned stops to run")
+	overlapSeeds = flag.Uint64("overlap-seeds", defaultRestartSeeds, "number of workloads that begin with two overlapping faults to run")
 	budget       = flag.Duration("budget", 0, "real time for which each workload test starts new seeds; overrides the numbers of seeds")
 	firstSeed    = flag.Uint64("first-seed", 1, "the seed of the first workload")
 )
@@ -34,6 +35,7 @@ var workloads = map[string]func(seed uint64) plan{
 	"pair":    newPairPlan,
 	"restart": newRestartPlan,
 	"clock":   newClockPlan,
+	"overlap": newOverlapPlan,
 	"strict":  newStrictPlan,
 	"witness": newWitnessPlan,
 }
@@ -64,6 +66,9 @@ func TestRestartWorkload(t *testing.T) {
 
 // TestClockWorkload runs them with expiries, on nodes whose clocks differ and are set forwards and backwards.
 func TestClockWorkload(t *testing.T) { runWorkloads(t, "clock", *clockSeeds) }
+
+// TestOverlapWorkload runs them long after two faults have overlapped, when all promises hold again.
+func TestOverlapWorkload(t *testing.T) { runWorkloads(t, "overlap", *overlapSeeds) }
 
 // runSeeds runs a subtest for each of count seeds on all processors. With a limit, it starts seeds for that long instead.
 func runSeeds(t *testing.T, count uint64, limit time.Duration, run func(t *testing.T, seed uint64)) {
