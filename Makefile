@@ -41,7 +41,7 @@ demo: build ## Start a three-node cluster, check that no message is lost, and ke
 test: ## Run the unit tests, the command scripts and one real pair; TEST_FLAGS=-count=1 passes flags to go test
 	GO="$(GO)" scripts/test.sh short .
 
-faults: ## Open the released data, and run one test with real processes for each kind of fault
+faults: ## Open the released data, run one test with real processes for each kind of fault, and simulate a few random clusters
 	$(TEST_AREA)
 
 # scripts/areas.txt assigns each slow test to one of these targets, and docs/contributing.md says which change needs which.

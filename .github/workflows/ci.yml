@@ -5,13 +5,14 @@ on:
     branches: [main]
   pull_request:
   schedule:
-    - cron: "17 4 * * 1" # finds vulnerabilities that were published since the last commit
+    - cron: "17 4 * * 1" # runs the job "weekly", and finds vulnerabilities that were published since the last commit
+  workflow_dispatch:
 
 permissions:
   contents: read
 
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}
+  group: ${{ github.workflow }}-${{ github.ref }}-${{ github.event_name }} # a push must not wait for the weekly jobs
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
@@ -44,6 +45,25 @@ jobs:
           .ci/run ${{ matrix.stage }}
       - name: Let the runner save the cache
         run: sudo chown -R "$USER" /var/tmp/ci-cache
+
+  # These checks take too long for each push, and new seeds can have findings that no recent commit has caused.
+  weekly:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix:
+        target: [soak STEPS=simulation MINUTES=30, sabotage, bench-growth]
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: 1.27.x
+      - run: make ${{ matrix.target }} # a failed seed prints the command that repeats it
 
   vulnerabilities:
     runs-on: ubuntu-latest

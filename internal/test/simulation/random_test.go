@@ -1,6 +1,7 @@
 package simulation_test
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"runtime"
@@ -16,7 +17,7 @@ import (
 )
 
 var (
-	seeds        = flag.Uint64("seeds", 0, "number of random workloads to run")
+	seeds        = flag.Uint64("seeds", 0, "number of random workloads to run; 0 runs a few, if they can be replayed")
 	basicSeeds   = flag.Uint64("basic-seeds", defaultSeeds, "number of basic workloads to run")
 	pairSeeds    = flag.Uint64("pair-seeds", defaultPairSeeds, "number of workloads on two nodes to run")
 	restartSeeds = flag.Uint64("restart-seeds", defaultRestartSeeds, "number of workloads with only planned stops to run")
@@ -40,12 +41,15 @@ var workloads = map[string]func(seed uint64) plan{
 	"witness": newWitnessPlan,
 }
 
+// fixedRandomSeeds is the number of seeds that TestRandomWorkload runs without -seeds and -budget.
+const fixedRandomSeeds = 8
+
 // TestRandomWorkload runs the plan of each seed and checks the promises in DESIGN.md.
 func TestRandomWorkload(t *testing.T) {
 	if *seeds == 0 && *budget == 0 {
-		t.Skip("runs in make soak, or with -seeds or -budget")
+		replay.RequireOverlay(t) // the same code must get the same verdict in every run of CI
 	}
-	runWorkloads(t, "random", *seeds)
+	runWorkloads(t, "random", cmp.Or(*seeds, fixedRandomSeeds))
 }
 
 // TestProductWorkload runs the hardware and the work queue of TestRandomWorkload during rolling restarts.
