@@ -52,6 +52,10 @@ func startOlderBroker(t *testing.T) (b *olderBroker, socket string) {
 	g := grpc.NewServer()
 	pb.RegisterBanServiceServer(g, b)
 	pb.RegisterClusterServiceServer(g, b)
+	for _, desc := range []grpc.ServiceDesc{pb.BanService_ServiceDesc, pb.ClusterService_ServiceDesc} { // as release 0.8 does
+		desc.ServiceName = Revision5Prefix + desc.ServiceName
+		g.RegisterService(&desc, b)
+	}
 	go func() { _ = g.Serve(l) }() // ends with Stop
 	t.Cleanup(g.Stop)
 	return b, socket

@@ -11,7 +11,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 )
@@ -42,9 +41,6 @@ func (k keyService) CreateApiKey(ctx context.Context, req *pb.CreateApiKeyReques
 	r := apikey.Request{
 		Secret: req.GetSecret(), Scope: req.GetScope(), Role: req.GetKeyRole(), Expires: expires, CreatedBy: callerName(ctx), Name: req.GetName(),
 		Groups: req.GetGroups(), Topics: req.GetTopics(),
-	}
-	if len(r.Topics) > 0 && !k.s.cfg.IsFinalized() {
-		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH, apikey.TopicsNeedFinalize)
 	}
 	plan, err := k.s.cfg.Keys.PlanCreate(r)
 	secret, key := "", plan.Key

@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"context"
 	"strings"
 
 	"google.golang.org/grpc"
@@ -43,10 +42,8 @@ func refuseUnknownFieldsIn(field protoreflect.FieldDescriptor, value protoreflec
 	return err
 }
 
-// guardPrefixes precede the names of services that older nodes do not serve. The programs of release 0.8 send all but the last.
-var guardPrefixes = []string{
-	client.DryRunPrefix, client.RevisionPrefix, client.Revision3Prefix, client.Revision4Prefix, client.Revision5Prefix, client.Revision6Prefix,
-}
+// guardPrefixes precede the names under which clients send their changes, so that a broker that would ignore a field refuses them.
+var guardPrefixes = []string{client.Revision5Prefix, client.Revision6Prefix}
 
 // guardedNames registers each service under its own name and with each of guardPrefixes.
 type guardedNames struct{ grpc.ServiceRegistrar }
@@ -83,16 +80,4 @@ func (s describedServices) GetServiceInfo() map[string]grpc.ServiceInfo {
 		}
 	}
 	return services
-}
-
-// guardedPeers makes sure that a node of the previous release refuses a request with a newer field instead of ignoring that field.
-type guardedPeers struct{ Peers }
-
-// Conn implements Peers.
-func (p guardedPeers) Conn(ctx context.Context, name string) (grpc.ClientConnInterface, error) {
-	conn, err := p.Peers.Conn(ctx, name)
-	if err != nil {
-		return nil, err
-	}
-	return client.GuardDryRuns(conn), nil
 }

@@ -90,13 +90,10 @@ func (c historyCopy) runOnNodes(ctx context.Context) (*pb.CopyHistoryResult, err
 
 // prepareRecords adds the records of an unfinished copy to the request. It reports whether a success of this call finishes that copy.
 func (c historyCopy) prepareRecords(ctx context.Context, down []*pb.NodeFailure) (isLastPart bool) {
-	switch {
-	case !c.v.s.cfg.IsFinalized():
-		return false
-	case c.req.GetRestart() && !c.req.GetDryRun():
-		c.runStep(ctx, pb.CopyStep_COPY_STEP_FORGET, down)
-		return true
-	case c.req.GetRestart():
+	if c.req.GetRestart() {
+		if !c.req.GetDryRun() {
+			c.runStep(ctx, pb.CopyStep_COPY_STEP_FORGET, down)
+		}
 		return true
 	}
 	isLastPart = true
@@ -188,11 +185,7 @@ func (c historyCopy) listWarnings(sum *pb.CopyHistoryResult, unanswered []*pb.No
 	warn(sum.GetExpired(), "skipped %s whose expiry interval has ended")
 	warn(sum.GetMissed(), "missed %s that expired, were dropped or moved to another node during the copy")
 	warn(sum.GetCopiedBefore(), "continued an interrupted copy, which had added %s; to add those again, use --restart")
-	advice := "repeat the command to continue"
-	if !c.v.s.cfg.IsFinalized() {
-		advice = "until the cluster is finalized, a repeated copy adds the earlier ones again"
-	}
-	warn(sum.GetLeft(), "stopped with %s left; "+advice)
+	warn(sum.GetLeft(), "stopped with %s left; repeat the command to continue")
 	for _, f := range omitTakenOver(slices.Clone(unanswered), sum.GetTakenOverNodes()) {
 		warnings = append(warnings, fmt.Sprintf("the part of %s is missing or incomplete, and it may have added more than is counted; "+
 			"when that node is back, repeat the copy with from-node=%[1]s", f.GetNode()))
@@ -206,7 +199,7 @@ func (c historyCopy) runHere(ctx context.Context, onCopied func(total int)) *pb.
 	defer context.AfterFunc(c.v.s.stopping, cancel)() // so that the count still reaches the caller
 	groups, order := c.v.s.cfg.Groups, groupinfo.Copy{
 		From: groupspec.KeyOf(c.req), To: groupinfo.Key{Mountpoint: c.req.GetMountpoint(), Name: c.req.GetTo(), Filter: c.req.GetToTopic()},
-		Period: c.period, Topic: c.filter, IsDryRun: c.req.GetDryRun(), IsRecorded: c.v.s.cfg.IsFinalized(), Earlier: c.req.GetRecords(),
+		Period: c.period, Topic: c.filter, IsDryRun: c.req.GetDryRun(), Earlier: c.req.GetRecords(),
 	}
 	if c.req.GetStep() == pb.CopyStep_COPY_STEP_INSPECT {
 		record, isInterrupted := groups.FindCopy(order)

@@ -53,8 +53,6 @@ type Config struct {
 	Activity      Activity
 	Metrics       Metrics
 	Finalizer     Finalizer
-	// IsFinalized reports whether the cluster has the formats of this release.
-	IsFinalized func() bool
 	// History is shown with the metrics; nil: there is none.
 	History History
 	Peers   Peers // nil: a node alone
@@ -205,9 +203,6 @@ func New(cfg Config) (*Server, error) {
 	}
 	if cfg.Node == nil || cfg.Sessions == nil || cfg.LocalSessions == nil || cfg.Retained == nil || cfg.Routes == nil || cfg.Metrics == nil || cfg.Logger == nil {
 		return nil, errors.New("admin: Node, Sessions, LocalSessions, Retained, Routes, Metrics and Logger are required")
-	}
-	if cfg.Peers != nil {
-		cfg.Peers = guardedPeers{cfg.Peers}
 	}
 	if cfg.CallTimeout == 0 {
 		cfg.CallTimeout = time.Minute

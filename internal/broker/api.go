@@ -34,7 +34,7 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 		Name: b.name, IsWitness: b.cfg.IsWitness(), Node: b.node(), Peers: b.peers(), PeerProcesses: processes,
 		Cluster: b.members.Directory, Joiner: b.members.Joiner, Leaver: b.members.Leaver, Recovery: b.members.Recovery, Owners: b.cluster,
 		Sessions: finder, LocalSessions: b.sessions, Queues: b.queues, Routes: finder,
-		QueueImports: b.router, Finalizer: b.members.Finalizer, IsFinalized: b.meta.IsFinalized,
+		QueueImports: b.router, Finalizer: b.members.Finalizer,
 		Retained: adapter.Retained{Meta: b.meta, Router: b.router, NextID: func() message.ID { return b.nextIDs(1) }},
 		Activity: adapter.Activity{Name: b.name, Metrics: b.metrics, Sessions: b.sessions, Queues: b.queues, CPUTime: cpuTime},
 		Losses:   b.losses, Events: b.events, Bans: b.bans, History: b.history, Metrics: b.metrics, Traces: b.tracer, Unmatched: b.unmatched,

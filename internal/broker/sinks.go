@@ -18,8 +18,7 @@ func (b *Broker) newSinks() *sink.Set {
 		AreAllNodesUp: func() bool {
 			return !slices.ContainsFunc(b.meta.DataNodes(), func(m *state.Member) bool { return m.ID != b.id.node && !b.port.IsUp(m.ID) })
 		},
-		IsFinalized: b.meta.IsFinalized,
-		Openers:     map[string]sink.Opener{sinkspec.Postgres: openPostgres, sinkspec.HTTP: webhook.New, sinkspec.Kafka: openKafka},
+		Openers: map[string]sink.Opener{sinkspec.Postgres: openPostgres, sinkspec.HTTP: webhook.New, sinkspec.Kafka: openKafka},
 		Join: func(ctx context.Context, o worker.Options) (sink.Member, error) {
 			return b.workers.Join(ctx, o)
 		},

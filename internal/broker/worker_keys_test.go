@@ -106,7 +106,7 @@ func TestWorkerKeyOpensNoOtherCall(t *testing.T) {
 		if m.Name() == "ShowIdentity" {
 			want, wantStatus = codes.OK, http.StatusOK
 		}
-		for _, prefix := range []string{"", apiclient.DryRunPrefix, apiclient.Revision5Prefix} {
+		for _, prefix := range []string{"", apiclient.Revision5Prefix, apiclient.Revision6Prefix} {
 			name := "/" + prefix + string(m.Parent().FullName()) + "/" + string(m.Name())
 			if err := s.conn.Invoke(t.Context(), name, &emptypb.Empty{}, &emptypb.Empty{}); status.Code(err) != want {
 				t.Errorf("%s: %v", name, err)

@@ -13,12 +13,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/reflect/protodesc"
 	"google.golang.org/protobuf/reflect/protoreflect"
-	"google.golang.org/protobuf/types/descriptorpb"
 
-	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/effect"
 	"github.com/mqadmin/mqadmin/internal/admin/rest"
 	"github.com/mqadmin/mqadmin/internal/base/pipe"
@@ -130,42 +126,6 @@ func TestEveryChangingCallHasADryRun(t *testing.T) {
 	for _, r := range rest.Routes() {
 		if isChanging(r) && effect.DryRunField(r.Call.Input()) == nil {
 			t.Errorf("%s has no field dry_run; add it, or add the call to readingPosts if it changes nothing", r.Call.Input().Name())
-		}
-	}
-}
-
-// A broker of release 0.8 ignores the fields that it does not know.
-func TestNewRequestFieldsHaveARevision(t *testing.T) {
-	data, err := os.ReadFile("../../proto/released.binpb")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var set descriptorpb.FileDescriptorSet
-	if err := proto.Unmarshal(data, &set); err != nil {
-		t.Fatal(err)
-	}
-	released, err := protodesc.NewFiles(&set)
-	if err != nil {
-		t.Fatal(err)
-	}
-	isReleased := func(d protoreflect.Descriptor) bool {
-		_, err := released.FindDescriptorByName(d.FullName())
-		return err == nil
-	}
-	var check func(protoreflect.MessageDescriptor)
-	check = func(m protoreflect.MessageDescriptor) {
-		for i := range m.Fields().Len() {
-			switch field := m.Fields().Get(i); {
-			case !isReleased(field) && !proto.HasExtension(field.Options(), pb.E_Revision):
-				t.Errorf("released brokers would ignore %s; add the option [(revision) = 6]", field.FullName())
-			case isReleased(field) && field.Message() != nil && field.Message().ParentFile().Package() == m.ParentFile().Package():
-				check(field.Message())
-			}
-		}
-	}
-	for _, r := range rest.Routes() {
-		if isReleased(r.Call) {
-			check(r.Call.Input())
 		}
 	}
 }

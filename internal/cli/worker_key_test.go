@@ -4,7 +4,6 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
 	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 )
@@ -22,7 +21,6 @@ func TestWorkerScripts(t *testing.T) {
 		t.Fatal(err)
 	}
 	nodes := []*realNode{newRealNode(t, 1, "admin.listener = "+address, "admin.certfile = "+certFile, "admin.keyfile = "+keyFile), newRealNode(t, 2)}
-	nodes[1].firstLevel = state.LevelOfPreviousRelease
 	for _, n := range nodes {
 		n.start(t)
 	}

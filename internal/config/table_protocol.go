@@ -94,14 +94,12 @@ func protocolSettings() []Setting {
 		{
 			Key: "allow_wide_subscriptions", Type: TypeFlag, Default: off, Runtime: true, Connect: true,
 			Doc: "Accept a topic filter of which the ACL rules allow only some topics, and deliver only those, as mosquitto does. " +
-				"The broker then checks each message before it is sent, and counts the withheld ones as not_authorized. " +
-				"After an upgrade, the setting has no effect until you run `mqadmin cluster finalize`.",
+				"The broker then checks each message before it is sent, and counts the withheld ones as not_authorized.",
 		},
 		{
 			Key: "origin_properties", Form: fixedPatterns, check: checkFixedPatterns, Runtime: true,
 			Doc: "On these topics, the broker adds the user properties origin-client-id, origin-username and origin-time to each message. " +
-				"It removes properties of those names that the publisher has sent. " +
-				"After an upgrade, the setting has no effect until you run `mqadmin cluster finalize`.",
+				"It removes properties of those names that the publisher has sent.",
 		},
 		{
 			Key: "max_subscription_suspension", Type: TypeDuration, Unit: Seconds, Words: []string{infinity}, Min: 1000, Max: 365 * 24 * 3600 * 1000,

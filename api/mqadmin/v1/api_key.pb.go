@@ -559,7 +559,7 @@ var File_mqadmin_v1_api_key_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_api_key_proto_rawDesc = "" +
 	"\n" +
 	"\x18mqadmin/v1/api_key.proto\x12\n" +
-	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\"\xbb\x02\n" +
+	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\"\xb5\x02\n" +
 	"\x13CreateApiKeyRequest\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x19\n" +
 	"\bkey_role\x18\x02 \x01(\tR\akeyRole\x129\n" +
@@ -570,8 +570,8 @@ const file_mqadmin_v1_api_key_proto_rawDesc = "" +
 	"\n" +
 	"expires_in\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\texpiresIn\x12\x17\n" +
 	"\adry_run\x18\a \x01(\bR\x06dryRun\x12\x16\n" +
-	"\x06groups\x18\b \x03(\tR\x06groups\x12\x1c\n" +
-	"\x06topics\x18\t \x03(\tB\x04\xe8\xc1\x18\x06R\x06topics\"\x85\x01\n" +
+	"\x06groups\x18\b \x03(\tR\x06groups\x12\x16\n" +
+	"\x06topics\x18\t \x03(\tR\x06topics\"\x85\x01\n" +
 	"\x14CreateApiKeyResponse\x12\x1b\n" +
 	"\x06secret\x18\x01 \x01(\tB\x03\x80\x01\x01R\x06secret\x12$\n" +
 	"\x03key\x18\x02 \x01(\v2\x12.mqadmin.v1.ApiKeyR\x03key\x12*\n" +

@@ -318,15 +318,15 @@ var File_mqadmin_v1_audit_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_audit_proto_rawDesc = "" +
 	"\n" +
 	"\x16mqadmin/v1/audit.proto\x12\n" +
-	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18mqadmin/v1/options.proto\"\xfe\x01\n" +
+	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18mqadmin/v1/options.proto\"\xf2\x01\n" +
 	"\x10ShowAuditRequest\x12\x14\n" +
 	"\x05limit\x18\x01 \x01(\rR\x05limit\x120\n" +
 	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x16\n" +
 	"\x06caller\x18\x03 \x01(\tR\x06caller\x12\x16\n" +
 	"\x06method\x18\x04 \x01(\tR\x06method\x12\x16\n" +
-	"\x06failed\x18\x05 \x01(\bR\x06failed\x126\n" +
-	"\x05until\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe8\xc1\x18\x06R\x05until\x12\"\n" +
-	"\targuments\x18\a \x01(\tB\x04\xe8\xc1\x18\x06R\targuments\"E\n" +
+	"\x06failed\x18\x05 \x01(\bR\x06failed\x120\n" +
+	"\x05until\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12\x1c\n" +
+	"\targuments\x18\a \x01(\tR\targuments\"E\n" +
 	"\x11ShowAuditResponse\x120\n" +
 	"\aentries\x18\x01 \x03(\v2\x16.mqadmin.v1.AuditEntryR\aentries\"\xb9\x02\n" +
 	"\n" +

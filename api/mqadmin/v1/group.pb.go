@@ -4026,7 +4026,7 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\x12ShowGroupsResponse\x12)\n" +
 	"\x06groups\x18\x01 \x03(\v2\x11.mqadmin.v1.GroupR\x06groups\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x123\n" +
-	"\bfailures\x18\x03 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\xb5\x01\n" +
+	"\bfailures\x18\x03 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\xaf\x01\n" +
 	"\x13InspectGroupRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -4035,8 +4035,8 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"mountpoint\x12\x18\n" +
 	"\ahistory\x18\x04 \x01(\bR\ahistory\x12\x1d\n" +
 	"\n" +
-	"local_only\x18\x05 \x01(\bR\tlocalOnly\x12\x1b\n" +
-	"\x06job_id\x18\x06 \x01(\tB\x04\xe8\xc1\x18\x06R\x05jobId\"\xf6\x02\n" +
+	"local_only\x18\x05 \x01(\bR\tlocalOnly\x12\x15\n" +
+	"\x06job_id\x18\x06 \x01(\tR\x05jobId\"\xf6\x02\n" +
 	"\x14InspectGroupResponse\x12'\n" +
 	"\x05group\x18\x01 \x01(\v2\x11.mqadmin.v1.GroupR\x05group\x121\n" +
 	"\amembers\x18\x02 \x03(\v2\x17.mqadmin.v1.GroupMemberR\amembers\x125\n" +

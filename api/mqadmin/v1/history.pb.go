@@ -947,7 +947,7 @@ var File_mqadmin_v1_history_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_history_proto_rawDesc = "" +
 	"\n" +
 	"\x18mqadmin/v1/history.proto\x12\n" +
-	"mqadmin.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\x1a\x17mqadmin/v1/retain.proto\"W\n" +
+	"mqadmin.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x16mqadmin/v1/query.proto\x1a\x17mqadmin/v1/retain.proto\"W\n" +
 	"\n" +
 	"HistoryGap\x12\x1f\n" +
 	"\vage_seconds\x18\x01 \x01(\x01R\n" +
@@ -994,7 +994,7 @@ const file_mqadmin_v1_history_proto_rawDesc = "" +
 	"\bwarnings\x18\x05 \x03(\tR\bwarnings\x12\x1e\n" +
 	"\n" +
 	"incomplete\x18\x06 \x01(\bR\n" +
-	"incomplete\"\xee\x03\n" +
+	"incomplete\"\xdc\x03\n" +
 	"\x12CopyHistoryRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -1010,10 +1010,10 @@ const file_mqadmin_v1_history_proto_rawDesc = "" +
 	"\adry_run\x18\n" +
 	" \x01(\bR\x06dryRun\x12\x1d\n" +
 	"\n" +
-	"local_only\x18\v \x01(\bR\tlocalOnly\x12\x1e\n" +
-	"\arestart\x18\f \x01(\bB\x04\xe8\xc1\x18\x06R\arestart\x12.\n" +
-	"\x04step\x18\r \x01(\x0e2\x14.mqadmin.v1.CopyStepB\x04\xe8\xc1\x18\x06R\x04step\x12\x1e\n" +
-	"\arecords\x18\x0e \x03(\fB\x04\xe8\xc1\x18\x06R\arecordsB\x10\n" +
+	"local_only\x18\v \x01(\bR\tlocalOnly\x12\x18\n" +
+	"\arestart\x18\f \x01(\bR\arestart\x12(\n" +
+	"\x04step\x18\r \x01(\x0e2\x14.mqadmin.v1.CopyStepR\x04step\x12\x18\n" +
+	"\arecords\x18\x0e \x03(\fR\arecordsB\x10\n" +
 	"\x0e_message_topic\"\x96\x01\n" +
 	"\x13CopyHistoryResponse\x12=\n" +
 	"\bprogress\x18\x01 \x01(\v2\x1f.mqadmin.v1.CopyHistoryProgressH\x00R\bprogress\x127\n" +
@@ -1100,7 +1100,6 @@ func file_mqadmin_v1_history_proto_init() {
 		return
 	}
 	file_mqadmin_v1_effect_proto_init()
-	file_mqadmin_v1_options_proto_init()
 	file_mqadmin_v1_query_proto_init()
 	file_mqadmin_v1_retain_proto_init()
 	file_mqadmin_v1_history_proto_msgTypes[2].OneofWrappers = []any{}

@@ -361,10 +361,10 @@ var File_mqadmin_v1_manifest_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_manifest_proto_rawDesc = "" +
 	"\n" +
 	"\x19mqadmin/v1/manifest.proto\x12\n" +
-	"mqadmin.v1\x1a\x18mqadmin/v1/options.proto\x1a\x15mqadmin/v1/user.proto\"i\n" +
+	"mqadmin.v1\x1a\x18mqadmin/v1/options.proto\x1a\x15mqadmin/v1/user.proto\"c\n" +
 	"\x15ExportManifestRequest\x12!\n" +
-	"\fomit_secrets\x18\x01 \x01(\bR\vomitSecrets\x12-\n" +
-	"\x0finclude_secrets\x18\x02 \x01(\bB\x04\xe8\xc1\x18\x06R\x0eincludeSecrets\"~\n" +
+	"\fomit_secrets\x18\x01 \x01(\bR\vomitSecrets\x12'\n" +
+	"\x0finclude_secrets\x18\x02 \x01(\bR\x0eincludeSecrets\"~\n" +
 	"\x16ExportManifestResponse\x12\x1f\n" +
 	"\bmanifest\x18\x01 \x01(\tB\x03\x80\x01\x01R\bmanifest\x12\x1a\n" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\x12'\n" +

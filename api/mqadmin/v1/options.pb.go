@@ -109,14 +109,6 @@ var file_mqadmin_v1_options_proto_extTypes = []protoimpl.ExtensionInfo{
 	},
 	{
 		ExtendedType:  (*descriptorpb.FieldOptions)(nil),
-		ExtensionType: (*bool)(nil),
-		Field:         50204,
-		Name:          "mqadmin.v1.guarded",
-		Tag:           "varint,50204,opt,name=guarded",
-		Filename:      "mqadmin/v1/options.proto",
-	},
-	{
-		ExtendedType:  (*descriptorpb.FieldOptions)(nil),
 		ExtensionType: (*uint32)(nil),
 		Field:         50205,
 		Name:          "mqadmin.v1.revision",
@@ -150,17 +142,10 @@ var (
 	//
 	// optional string column = 50203;
 	E_Column = &file_mqadmin_v1_options_proto_extTypes[2]
-	// No field has this option, because every supported broker knows all dry_run fields.
-	//
-	// optional bool guarded = 50204;
-	E_Guarded = &file_mqadmin_v1_options_proto_extTypes[3]
-	// Marks a request field that a broker of release 0.8 would ignore. A request that sets the field
-	// should be sent to the service under the name of this revision, as in
-	// /r6.mqadmin.v1.GroupService/SetGroup. Such a broker does not serve that name, so it refuses the
-	// call with UNIMPLEMENTED. Later brokers refuse every field that they do not know.
+	// No field has this option, because every supported broker refuses a field that it does not know.
 	//
 	// optional uint32 revision = 50205;
-	E_Revision = &file_mqadmin_v1_options_proto_extTypes[4]
+	E_Revision = &file_mqadmin_v1_options_proto_extTypes[3]
 )
 
 var File_mqadmin_v1_options_proto protoreflect.FileDescriptor
@@ -177,8 +162,7 @@ const file_mqadmin_v1_options_proto_rawDesc = "" +
 	"ROLE_ADMIN\x10\x03:F\n" +
 	"\x04role\x12\x1e.google.protobuf.MethodOptions\x18\x99\x88\x03 \x01(\x0e2\x10.mqadmin.v1.RoleR\x04role:4\n" +
 	"\x04http\x12\x1e.google.protobuf.MethodOptions\x18\x9a\x88\x03 \x01(\tR\x04http:7\n" +
-	"\x06column\x12\x1d.google.protobuf.FieldOptions\x18\x9b\x88\x03 \x01(\tR\x06column:9\n" +
-	"\aguarded\x12\x1d.google.protobuf.FieldOptions\x18\x9c\x88\x03 \x01(\bR\aguarded:;\n" +
+	"\x06column\x12\x1d.google.protobuf.FieldOptions\x18\x9b\x88\x03 \x01(\tR\x06column:;\n" +
 	"\brevision\x12\x1d.google.protobuf.FieldOptions\x18\x9d\x88\x03 \x01(\rR\brevisionB5Z3github.com/mqadmin/mqadmin/api/mqadmin/v1;mqadminv1b\x06proto3"
 
 var (
@@ -203,13 +187,12 @@ var file_mqadmin_v1_options_proto_depIdxs = []int32{
 	1, // 0: mqadmin.v1.role:extendee -> google.protobuf.MethodOptions
 	1, // 1: mqadmin.v1.http:extendee -> google.protobuf.MethodOptions
 	2, // 2: mqadmin.v1.column:extendee -> google.protobuf.FieldOptions
-	2, // 3: mqadmin.v1.guarded:extendee -> google.protobuf.FieldOptions
-	2, // 4: mqadmin.v1.revision:extendee -> google.protobuf.FieldOptions
-	0, // 5: mqadmin.v1.role:type_name -> mqadmin.v1.Role
-	6, // [6:6] is the sub-list for method output_type
-	6, // [6:6] is the sub-list for method input_type
-	5, // [5:6] is the sub-list for extension type_name
-	0, // [0:5] is the sub-list for extension extendee
+	2, // 3: mqadmin.v1.revision:extendee -> google.protobuf.FieldOptions
+	0, // 4: mqadmin.v1.role:type_name -> mqadmin.v1.Role
+	5, // [5:5] is the sub-list for method output_type
+	5, // [5:5] is the sub-list for method input_type
+	4, // [4:5] is the sub-list for extension type_name
+	0, // [0:4] is the sub-list for extension extendee
 	0, // [0:0] is the sub-list for field type_name
 }
 
@@ -225,7 +208,7 @@ func file_mqadmin_v1_options_proto_init() {
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_mqadmin_v1_options_proto_rawDesc), len(file_mqadmin_v1_options_proto_rawDesc)),
 			NumEnums:      1,
 			NumMessages:   0,
-			NumExtensions: 5,
+			NumExtensions: 4,
 			NumServices:   0,
 		},
 		GoTypes:           file_mqadmin_v1_options_proto_goTypes,

@@ -1321,7 +1321,7 @@ var File_mqadmin_v1_sink_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_sink_proto_rawDesc = "" +
 	"\n" +
 	"\x15mqadmin/v1/sink.proto\x12\n" +
-	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x16mqadmin/v1/group.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\"\xfd\x06\n" +
+	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x16mqadmin/v1/group.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\"\xf1\x06\n" +
 	"\fSinkSettings\x12\x17\n" +
 	"\x04type\x18\x01 \x01(\tH\x00R\x04type\x88\x01\x01\x12\x1a\n" +
 	"\x03url\x18\x02 \x01(\tB\x03\x80\x01\x01H\x01R\x03url\x88\x01\x01\x12\x1c\n" +
@@ -1342,9 +1342,9 @@ const file_mqadmin_v1_sink_proto_rawDesc = "" +
 	"\x03key\x18= \x01(\tH\fR\x03key\x88\x01\x01\x12-\n" +
 	"\x10max_record_bytes\x18> \x01(\x03H\rR\x0emaxRecordBytes\x88\x01\x01\x12-\n" +
 	"\x10client_cert_file\x18? \x01(\tH\x0eR\x0eclientCertFile\x88\x01\x01\x12+\n" +
-	"\x0fclient_key_file\x18@ \x01(\tH\x0fR\rclientKeyFile\x88\x01\x01\x12+\n" +
-	"\vcompression\x18A \x01(\tB\x04\xe8\xc1\x18\x06H\x10R\vcompression\x88\x01\x01\x12'\n" +
-	"\ttimestamp\x18B \x01(\tB\x04\xe8\xc1\x18\x06H\x11R\ttimestamp\x88\x01\x01B\a\n" +
+	"\x0fclient_key_file\x18@ \x01(\tH\x0fR\rclientKeyFile\x88\x01\x01\x12%\n" +
+	"\vcompression\x18A \x01(\tH\x10R\vcompression\x88\x01\x01\x12!\n" +
+	"\ttimestamp\x18B \x01(\tH\x11R\ttimestamp\x88\x01\x01B\a\n" +
 	"\x05_typeB\x06\n" +
 	"\x04_urlB\n" +
 	"\n" +

@@ -1859,7 +1859,7 @@ const file_mqadmin_v1_user_proto_rawDesc = "" +
 	"\vall_clients\x18\x02 \x01(\bR\n" +
 	"allClients\x12\x14\n" +
 	"\x05topic\x18\x03 \x01(\tR\x05topic\x12\x16\n" +
-	"\x06access\x18\x04 \x01(\tR\x06access\"\xa4\x02\n" +
+	"\x06access\x18\x04 \x01(\tR\x06access\"\x9e\x02\n" +
 	"\x0eAddUserRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
 	"\bpassword\x18\x02 \x01(\tB\x03\x80\x01\x01R\bpassword\x12\x17\n" +
@@ -1867,16 +1867,16 @@ const file_mqadmin_v1_user_proto_rawDesc = "" +
 	"\tclient_id\x18\x04 \x01(\tR\bclientId\x12'\n" +
 	"\x0fmax_connections\x18\x05 \x01(\tR\x0emaxConnections\x12!\n" +
 	"\fmax_sessions\x18\x06 \x01(\tR\vmaxSessions\x12(\n" +
-	"\x10max_message_rate\x18\a \x01(\tR\x0emaxMessageRate\x121\n" +
-	"\x11generate_password\x18\b \x01(\bB\x04\xe8\xc1\x18\x06R\x10generatePassword\"d\n" +
+	"\x10max_message_rate\x18\a \x01(\tR\x0emaxMessageRate\x12+\n" +
+	"\x11generate_password\x18\b \x01(\bR\x10generatePassword\"d\n" +
 	"\x0fAddUserResponse\x120\n" +
 	"\x06report\x18\x01 \x01(\v2\x18.mqadmin.v1.ChangeReportR\x06report\x12\x1f\n" +
-	"\bpassword\x18\x02 \x01(\tB\x03\x80\x01\x01R\bpassword\"\x95\x01\n" +
+	"\bpassword\x18\x02 \x01(\tB\x03\x80\x01\x01R\bpassword\"\x8f\x01\n" +
 	"\x12SetPasswordRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
 	"\bpassword\x18\x02 \x01(\tB\x03\x80\x01\x01R\bpassword\x12\x17\n" +
-	"\adry_run\x18\x03 \x01(\bR\x06dryRun\x121\n" +
-	"\x11generate_password\x18\x04 \x01(\bB\x04\xe8\xc1\x18\x06R\x10generatePassword\"h\n" +
+	"\adry_run\x18\x03 \x01(\bR\x06dryRun\x12+\n" +
+	"\x11generate_password\x18\x04 \x01(\bR\x10generatePassword\"h\n" +
 	"\x13SetPasswordResponse\x120\n" +
 	"\x06report\x18\x01 \x01(\v2\x18.mqadmin.v1.ChangeReportR\x06report\x12\x1f\n" +
 	"\bpassword\x18\x02 \x01(\tB\x03\x80\x01\x01R\bpassword\"\xd0\x01\n" +

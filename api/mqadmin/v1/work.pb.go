@@ -850,7 +850,7 @@ var File_mqadmin_v1_work_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_work_proto_rawDesc = "" +
 	"\n" +
 	"\x15mqadmin/v1/work.proto\x12\n" +
-	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18mqadmin/v1/options.proto\x1a\x17mqadmin/v1/retain.proto\"\xbd\x03\n" +
+	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18mqadmin/v1/options.proto\x1a\x17mqadmin/v1/retain.proto\"\xa5\x03\n" +
 	"\x0fTakeJobsRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -861,20 +861,20 @@ const file_mqadmin_v1_work_proto_rawDesc = "" +
 	"\x06result\x18\x05 \x01(\v2\x16.mqadmin.v1.WorkResultR\x06result\x12\x14\n" +
 	"\x05drain\x18\x06 \x01(\bR\x05drain\x12,\n" +
 	"\x12stops_overdue_jobs\x18\a \x01(\bR\x10stopsOverdueJobs\x12\x1a\n" +
-	"\bprefetch\x18\b \x01(\bR\bprefetch\x12/\n" +
-	"\x10wants_properties\x18\t \x01(\bB\x04\xe8\xc1\x18\x06R\x0fwantsProperties\x12'\n" +
+	"\bprefetch\x18\b \x01(\bR\bprefetch\x12)\n" +
+	"\x10wants_properties\x18\t \x01(\bR\x0fwantsProperties\x12!\n" +
 	"\freturns_jobs\x18\n" +
-	" \x01(\bB\x04\xe8\xc1\x18\x06R\vreturnsJobs\x12/\n" +
-	"\x10returned_numbers\x18\v \x03(\x04B\x04\xe8\xc1\x18\x06R\x0freturnedNumbers\x12-\n" +
-	"\x0fextended_number\x18\f \x01(\x04B\x04\xe8\xc1\x18\x06R\x0eextendedNumber\"\xc5\x01\n" +
+	" \x01(\bR\vreturnsJobs\x12)\n" +
+	"\x10returned_numbers\x18\v \x03(\x04R\x0freturnedNumbers\x12'\n" +
+	"\x0fextended_number\x18\f \x01(\x04R\x0eextendedNumber\"\xb9\x01\n" +
 	"\n" +
 	"WorkResult\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12\x1a\n" +
-	"\brejected\x18\x03 \x01(\bR\brejected\x12@\n" +
-	"\vretry_delay\x18\x04 \x01(\v2\x19.google.protobuf.DurationB\x04\xe8\xc1\x18\x06R\n" +
-	"retryDelay\x12+\n" +
-	"\x0esucceeded_late\x18\x05 \x01(\bB\x04\xe8\xc1\x18\x06R\rsucceededLate\"\xb8\x01\n" +
+	"\brejected\x18\x03 \x01(\bR\brejected\x12:\n" +
+	"\vretry_delay\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\n" +
+	"retryDelay\x12%\n" +
+	"\x0esucceeded_late\x18\x05 \x01(\bR\rsucceededLate\"\xb8\x01\n" +
 	"\x10TakeJobsResponse\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12%\n" +
 	"\x03job\x18\x02 \x01(\v2\x13.mqadmin.v1.WorkJobR\x03job\x12!\n" +

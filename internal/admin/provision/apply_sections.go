@@ -127,9 +127,6 @@ func (a *applier) planAPIKeys() error {
 		if !a.count(a.report.GetApiKeys(), act) {
 			continue
 		}
-		if len(k.GetTopics()) > 0 && a.view.Level() < state.LevelV09 {
-			return invalidFile(manifestFile, e.Line, apikey.TopicsNeedFinalize)
-		}
 		if err := a.checkKeyExpiry(e.ExpiresAt); err != nil {
 			return invalidFile(manifestFile, e.Line, err.Error())
 		}

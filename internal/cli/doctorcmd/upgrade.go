@@ -25,11 +25,11 @@ func NewUpgradeCheck(f *command.Factory) *cobra.Command {
 		Use:   "check-upgrade",
 		Short: "List the changes of this release that affect the cluster",
 		Long: "Run the mqadmin of the new release against the running cluster, before you install anything. The\n" +
-			"command reads the settings, groups, sinks and users, and changes nothing. It names each changed\n" +
-			"default and upgrade step that applies, and says what to do. Upgraded nodes are skipped.\n\n" +
+			"command changes nothing. It names each changed default and upgrade step that applies, and says\n" +
+			"what to do. Upgraded nodes are skipped.\n\n" +
 			"A change is \"required\" if you have to act first, \"changed\" if the cluster will behave differently,\n" +
-			"and \"possible\" if that depends on something that the cluster does not know. The command sees only\n" +
-			"the workers that have a session now, and none of your scripts or Go programs.\n\n" +
+			"and \"possible\" if that depends on something that the cluster does not know. The command does not\n" +
+			"see your scripts or Go programs.\n\n" +
 			"The command exits with code 8 if a change is required, and with code 3 if a node did not answer.",
 		Example: "  mqadmin cluster check-upgrade\n  mqadmin cluster check-upgrade --jq '.changes[].change'",
 		Args:    kv.NoWords,

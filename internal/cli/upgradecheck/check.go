@@ -3,7 +3,6 @@
 package upgradecheck
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -23,7 +22,7 @@ const (
 	Possible Level = "possible"
 )
 
-// maxListed is the number of names, and of commands, that a finding shows.
+// maxListed is the number of names that a finding shows.
 const maxListed = 5
 
 // Finding is a change that affects a cluster.
@@ -48,10 +47,6 @@ type change struct {
 type impact struct {
 	affected []string
 	steps    []*pb.Step
-	// level replaces that of the change, unless it is empty.
-	level Level
-	// caution is a sentence about the steps. It may be empty.
-	caution string
 }
 
 // Check returns the changes that affect the nodes that are not upgraded yet, the most urgent first.
@@ -61,12 +56,8 @@ func (c *Cluster) Check() (findings []Finding) {
 		if len(found.affected) == 0 {
 			continue
 		}
-		advice := &pb.Problem{Text: ch.text, Help: strings.TrimSpace(ch.help + " " + found.caution), Manual: ch.manual}
-		advice.Steps = found.steps[:min(len(found.steps), maxListed)]
-		if len(found.steps) > maxListed {
-			advice.Help += " Run the check again for the remaining commands."
-		}
-		findings = append(findings, Finding{Name: ch.name, Level: cmp.Or(found.level, ch.level), Affected: found.affected, Advice: advice})
+		advice := &pb.Problem{Text: ch.text, Help: ch.help, Manual: ch.manual, Steps: found.steps}
+		findings = append(findings, Finding{Name: ch.name, Level: ch.level, Affected: found.affected, Advice: advice})
 	}
 	order := []Level{Required, Changed, Possible}
 	slices.SortStableFunc(findings, func(a, b Finding) int { return slices.Index(order, a.Level) - slices.Index(order, b.Level) })

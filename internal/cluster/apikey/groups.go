@@ -13,9 +13,6 @@ import (
 // limit on another one, so that code which does not know the groups grants nothing.
 const Worker = "worker"
 
-// TopicsNeedFinalize is the refusal of a key with topics while a node could go back to a release that lacks them.
-const TopicsNeedFinalize = `a key can have topics only after "mqadmin cluster finalize"`
-
 // NormalizeLimits returns the values of Key.Groups and Key.Topics for a key with this role, or ErrInvalid. The groups need not exist yet.
 func NormalizeLimits(role string, groups, topics []string) (_, _ []string, err error) {
 	switch {

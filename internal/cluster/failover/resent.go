@@ -7,9 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
@@ -81,9 +78,6 @@ func (f *Failover) settleResent(ctx context.Context) {
 		defer mu.Unlock()
 		for i, isAccepted := range resp.GetAccepted()[:min(len(resp.GetAccepted()), len(jobs))] {
 			jobs[i].IsRepeat = jobs[i].IsRepeat || isAccepted
-		}
-		if status.Code(err) == codes.Unimplemented && !f.cfg.Meta.IsFinalized() { // the previous release cannot tell
-			return nil
 		}
 		return err
 	})

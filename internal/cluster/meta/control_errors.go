@@ -14,25 +14,23 @@ import (
 const controlDomain = "meta.mqadmin"
 
 // controlErrors are the errors of Control that the calling member recognizes. A code must not change after a release.
-//
-// Release 0.8 sends and reads only the message of the status. That message is therefore given here, and does not follow the error's text.
 var controlErrors = []struct {
-	err           error
-	code, message string
+	err  error
+	code string
 }{
-	{ErrNoQuorum, "NO_QUORUM", "no quorum"},
-	{state.ErrNoMember, "NO_MEMBER", "no such member"},
-	{ErrNameTaken, "NAME_TAKEN", "another member has this name"},
-	{ErrAddressTaken, "ADDRESS_TAKEN", "another member has this address"},
-	{ErrLastMember, "LAST_MEMBER", "the only member cannot be removed"},
-	{ErrClosed, "CLOSED", "metadata store is closed"},
-	{state.ErrOldMember, "OLD_MEMBER", "a node runs a version that is too old for this; upgrade it first"},
+	{ErrNoQuorum, "NO_QUORUM"},
+	{state.ErrNoMember, "NO_MEMBER"},
+	{ErrNameTaken, "NAME_TAKEN"},
+	{ErrAddressTaken, "ADDRESS_TAKEN"},
+	{ErrLastMember, "LAST_MEMBER"},
+	{ErrClosed, "CLOSED"},
+	{state.ErrOldMember, "OLD_MEMBER"},
 }
 
 func encodeError(err error) error {
 	for _, e := range controlErrors {
 		if errors.Is(err, e.err) {
-			st, _ := status.New(codes.Aborted, e.message).WithDetails(&errdetails.ErrorInfo{Domain: controlDomain, Reason: e.code}) // fails only for OK
+			st, _ := status.New(codes.Aborted, e.err.Error()).WithDetails(&errdetails.ErrorInfo{Domain: controlDomain, Reason: e.code}) // fails only for OK
 			return st.Err()
 		}
 	}
@@ -47,8 +45,7 @@ func decodeError(err error) error {
 		}
 	}
 	for _, e := range controlErrors {
-		isFromPreviousRelease := code == "" && st.Message() == e.message
-		if code == e.code || isFromPreviousRelease {
+		if code == e.code {
 			return e.err
 		}
 	}

@@ -44,11 +44,11 @@ func TestRefusals(t *testing.T) {
 		},
 		{
 			name: "version", kind: KindGRPC, any: true, after: func(one, _ *Port) { one.versions = versionRange{98, 99} }, want: ErrVersion, reason: "version",
-			says: []string{"node2@test", "versions 98 to 99", "versions 6 to 7", "upgrade"},
+			says: []string{"node2@test", "versions 98 to 99", "versions 7 to 8", "upgrade"},
 		},
 		{
 			name: "too old", kind: KindRaft, after: func(one, _ *Port) { one.versions = versionRange{1, 2} }, want: ErrVersion, reason: "version",
-			says: []string{upgradeAdvice, "supports versions 6 to 7"},
+			says: []string{upgradeAdvice, "supports versions 7 to 8"},
 		},
 		{
 			name: "cluster", kind: KindRaft, change: func(c *testConfig) { c.Identity.Cluster = 5 }, want: ErrCluster, reason: "cluster",

@@ -10,12 +10,12 @@ import (
 
 const (
 	// PreviousRelease is the oldest release that can run in one cluster with this one.
-	PreviousRelease = "0.8.0"
+	PreviousRelease = "0.9.0"
 	// previousProtocol is the highest protocol version of PreviousRelease. All earlier releases have lower ones.
-	previousProtocol = 6
+	previousProtocol = 7
 	// currentProtocol is the highest protocol version of this release. Each release has its own, even if no frame has
 	// changed, so that the next one can tell it from PreviousRelease.
-	currentProtocol = 7
+	currentProtocol = 8
 	// upgradeAdvice is the remedy for a node that is older than PreviousRelease.
 	upgradeAdvice = "upgrade the older nodes to release " + PreviousRelease + " one at a time, or stop them all and upgrade them together"
 )

@@ -35,7 +35,7 @@ func TestEachOfferOfABurstGetsItsOwnAnswer(t *testing.T) {
 		truncated.Header = truncated.Header[:4]
 		list := []peer.ReceivedEnvelope{
 			newOffer(1, "a", "b"), newOffer(2, "elsewhere"), newOffer(3, "b", "elsewhere"), newOffer(1, "a"), newOffer(4, "a"), truncated,
-			{Header: []byte{noteFullFilters}},
+			{Header: []byte{noteFullQueues}},
 			newOffer(6, "b"),
 		}
 		got := make([]string, len(list))

@@ -62,11 +62,8 @@ func (a *acceptance) checkQueues() error {
 		}
 	}
 	for i := range a.nodes {
-		switch full := a.r.findFullFilter(a.nodes[i].id, a.m); {
-		case full.clientID != "":
+		if full := a.r.findFullFilter(a.nodes[i].id, a.m); full.filter != "" {
 			return describeFullQueue(message.SessionID{Mountpoint: a.m.Mountpoint, ClientID: full.clientID})
-		case full.filter != "":
-			return &session.FullError{Destination: "the queue of a subscriber of " + full.filter}
 		}
 	}
 	return nil
@@ -84,9 +81,7 @@ func describeFullQueue(id message.SessionID) *session.FullError {
 // lost or late, a queue exceeds its limit.
 const (
 	// noteFullQueues is the first byte of an announcement. No note of package group begins with it.
-	noteFullQueues = 0xff
-	// noteFullFilters replaces it until the cluster is finalized. Such an announcement has no client ids.
-	noteFullFilters  = 0
+	noteFullQueues   = 0xff
 	fullPoll         = 5 * time.Millisecond
 	restPerFullQueue = 100 * time.Microsecond
 	fullRepeat       = time.Second
@@ -114,9 +109,7 @@ func (r *Router) findFullFilter(node message.NodeID, m *message.Message) (found 
 	return found
 }
 
-func isFullAnnouncement(b []byte) bool {
-	return len(b) > 0 && (b[0] == noteFullQueues || b[0] == noteFullFilters)
-}
+func isFullAnnouncement(b []byte) bool { return len(b) > 0 && b[0] == noteFullQueues }
 
 func (r *Router) receiveFullFilters(from message.NodeID, b []byte) error {
 	in := fields.Reader{Rest: b[1:]}
@@ -126,10 +119,7 @@ func (r *Router) receiveFullFilters(from message.NodeID, b []byte) error {
 	}
 	f := &fullFilters{topic.NewIndex[string, fullFilter](), time.Now().Add(fullValidity)}
 	for len(in.Rest) > 0 {
-		mountpoint, full := in.Text(), fullFilter{filter: in.Text()}
-		if b[0] == noteFullQueues {
-			full.clientID = in.Text()
-		}
+		mountpoint, full := in.Text(), fullFilter{filter: in.Text(), clientID: in.Text()}
 		f.index.Set(full.filter, mountpoint, full)
 	}
 	r.fullFilters.Store(from, f)
@@ -172,15 +162,9 @@ func (r *Router) collectFilters(sessions []message.SessionID) map[routeKey]strin
 }
 
 func (r *Router) sendFullFilters(filters map[routeKey]string) {
-	b := []byte{noteFullFilters}
-	if r.cfg.Metadata.IsFinalized() {
-		b[0] = noteFullQueues
-	}
+	b := []byte{noteFullQueues}
 	for k, clientID := range filters {
-		b = fields.AppendStrings(b, k.mountpoint, k.filter)
-		if b[0] == noteFullQueues {
-			b = fields.AppendStrings(b, clientID)
-		}
+		b = fields.AppendStrings(b, k.mountpoint, k.filter, clientID)
 	}
 	for _, node := range r.cfg.Links.Linked() {
 		r.SendNotes(node, b, wake.Waker{}, func() {})

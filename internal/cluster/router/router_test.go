@@ -111,8 +111,6 @@ type fakeMeta struct {
 
 func (f *fakeMeta) Applied() uint64 { f.mu.Lock(); defer f.mu.Unlock(); return f.index }
 
-func (*fakeMeta) IsFinalized() bool { return true }
-
 func (*fakeMeta) Stage() stage.Stage { return stage.Settled }
 
 func (f *fakeMeta) HasCommittedRetainedAt(uint64) bool { return f.settled }

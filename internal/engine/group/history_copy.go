@@ -30,9 +30,7 @@ func (m *Manager) CopyHistory(ctx context.Context, c groupinfo.Copy) (groupinfo.
 		return groupinfo.CopyCounts{}, err
 	}
 	cp := copier{m: m, Copy: c, countYield: sync.OnceFunc(func() { m.yields.Count(disorder.Operator) })}
-	if c.IsRecorded {
-		cp.name, cp.begunAt = nameCopy(c), ticket.Time(m.cfg.Txns.Clock().Wall().UnixMicro())
-	}
+	cp.name, cp.begunAt = nameCopy(c), ticket.Time(m.cfg.Txns.Clock().Wall().UnixMicro())
 	for _, record := range c.Earlier {
 		cp.earlier.read(&fields.Reader{Rest: record})
 	}
@@ -45,7 +43,7 @@ func (m *Manager) CopyHistory(ctx context.Context, c groupinfo.Copy) (groupinfo.
 		cp.counts.Left, cp.counts.Missed = r.countLeft()+len(entries), r.missed
 		c.OnProgress(cp.counts)
 	}
-	if err == nil && c.IsRecorded && !c.IsDryRun {
+	if err == nil && !c.IsDryRun {
 		m.cfg.Txns.Do(func(tx *txn.Tx) { m.endCopy(tx, cp.name) })
 	}
 	return cp.counts, err
@@ -57,7 +55,7 @@ type copier struct {
 	m          *Manager
 	counts     groupinfo.CopyCounts
 	countYield func()
-	// name is that of the copyRecord, and begunAt is msgstore.Job.CopiedAt. Both are zero unless the copy is recorded.
+	// name is that of the copyRecord, and begunAt is msgstore.Job.CopiedAt.
 	name    message.SessionID
 	begunAt ticket.Time
 	earlier copyRecord
@@ -89,7 +87,7 @@ func (c *copier) addAll(ctx context.Context, entries []historyEntry) (left []his
 		c.m.cfg.Txns.Do(func(tx *txn.Tx) {
 			var rest []historyEntry
 			rest, err = c.addWhileRoom(tx, entries)
-			if added := entries[:len(entries)-len(rest)]; c.IsRecorded && len(added) > 0 {
+			if added := entries[:len(entries)-len(rest)]; len(added) > 0 {
 				c.m.recordCopied(tx, c.name, added)
 			}
 			entries = rest

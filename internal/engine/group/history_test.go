@@ -250,7 +250,7 @@ func TestInterruptedCopyContinues(t *testing.T) {
 			c.declareHistory(time.Hour, 0)
 			c.declare(groupinfo.Declaration{MaxMessages: 4})
 			a.record("1", "2", "3", "4", "5")
-			order := groupinfo.Copy{From: historyKey, To: workKey, IsRecorded: true}
+			order := groupinfo.Copy{From: historyKey, To: workKey}
 			_, err := a.copyHistory(order)
 			expectEqual(c.t, "the error", err, groupinfo.ErrHalfFull)
 			c.declare(groupinfo.Declaration{})

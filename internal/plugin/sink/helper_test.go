@@ -191,7 +191,7 @@ func storeAll(context.Context, []Job) Outcome { return Outcome{Verdict: Stored} 
 // startNode runs a Set until the end of the test.
 func startNode(t *testing.T, g *fakeGroup, target fakeTarget) *Set {
 	s := NewSet(Config{
-		Join: g.join, Log: slog.New(slog.DiscardHandler), Metrics: metrics.New(), IsFinalized: func() bool { return true },
+		Join: g.join, Log: slog.New(slog.DiscardHandler), Metrics: metrics.New(),
 		AreAllNodesUp: func() bool { return !g.hasNodeDown.Load() },
 		Declarations: func() (all []*groupinfo.Declaration) {
 			g.change(func() { all = append(all, g.declaration) })

@@ -29,8 +29,6 @@ type Config struct {
 	Join         func(context.Context, worker.Options) (Member, error)
 	// AreAllNodesUp reports whether this node has a link to every other node that can have jobs.
 	AreAllNodesUp func() bool
-	// IsFinalized reports whether all nodes can store the settings of this release.
-	IsFinalized func() bool
 	// Openers has the targets by their type.
 	Openers map[string]Opener
 	Log     *slog.Logger
@@ -171,14 +169,6 @@ func (s *Set) Check(d *groupinfo.Declaration) error {
 		return err
 	}
 	target.Close()
-	const needsUpgrade = `cannot be set until the upgrade is complete; run "mqadmin cluster finalize"`
-	switch {
-	case s.cfg.IsFinalized():
-	case d.Sink.Compression != "":
-		return &groupinfo.FieldError{Field: "compression", Rule: needsUpgrade}
-	case d.Sink.Timestamp != "":
-		return &groupinfo.FieldError{Field: "timestamp", Rule: needsUpgrade}
-	}
 	return nil
 }
 

@@ -53,16 +53,6 @@ func storeUnless(check func() error) func(context.Context, []Job) Outcome {
 	}
 }
 
-func TestNewSettingsNeedAFinalizedCluster(t *testing.T) {
-	open := func(string, groupinfo.Sink) (Target, error) { return fakeTarget{}, nil }
-	s := NewSet(Config{Openers: map[string]Opener{"": open}, IsFinalized: func() bool { return false }})
-	for _, definition := range []groupinfo.Sink{{}, {Compression: "none"}, {Timestamp: "received"}} {
-		if err := s.Check(&groupinfo.Declaration{Sink: definition}); (err == nil) != (definition == groupinfo.Sink{}) {
-			t.Errorf("%+v: %v", definition, err)
-		}
-	}
-}
-
 func TestTargetKeepsTheOrderWithAnyBatch(t *testing.T) {
 	for _, batch := range []int{1, 500} {
 		synctest.Test(t, func(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 )
 
 // refusedRelease is the latest release from which no rolling upgrade is possible.
-const refusedRelease = "0.7.0"
+const refusedRelease = "0.8.0"
 
 var refusedBin = flag.String("refused-bin", "", "directory with the programs of "+refusedRelease+"; without it they are built from git")
 
@@ -105,10 +105,10 @@ func TestUpgradeOfAClusterWithALaggingMember(t *testing.T) {
 	t.Log("an upgraded follower gives the cluster the formats of the former release, and can go back")
 	leader := r.leader(ctx)
 	follower := r.others(leader)[0]
-	addGroup := []string{"group", "add", "name=new", "topic=new/#", "history=1h"}
-	r.awaitText(ctx, leader, "cluster finalize", addGroup...)
+	isPending := []string{"cluster", "show", "--jq", ".finalize_pending"}
+	r.awaitText(ctx, leader, "true", isPending...)
 	r.install(ctx, follower, clustertest.Bin())
-	mustRun(ctx, t, leader, addGroup...)
+	r.awaitText(ctx, leader, "false", isPending...)
 	r.install(ctx, follower, former)
 	r.receiveAll(ctx, loads)
 }

@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -32,7 +31,7 @@ func TestSystemRollingUpgrade(t *testing.T) {
 			t.Run(string(top), func(t *testing.T) {
 				ctx, r := t.Context(), top.form(t, s+uint64(i), programs, top.listProductionSettings()...)
 				archive := r.startArchive(ctx, database)
-				r.checkUpgradeAdvice(ctx, top)
+				r.checkUpgradeAdvice(ctx)
 				sum.add(r.expectNoRefusal(r.upgradeUnderLoad(ctx, archive.traffic)))
 				archive.check(ctx)
 			})
@@ -118,21 +117,15 @@ func (top topology) listProductionSettings() []string {
 }
 
 // checkUpgradeAdvice runs the new mqadmin against each node of the former release.
-func (r *ring) checkUpgradeAdvice(ctx context.Context, top topology) {
-	want := map[string]bool{
-		"sink_ids": true, "new_sinks": true, "new_groups": true, "silent_node": top == plainPair, "stored_user_passwords": top != threeNodes,
-		"reserved_space": top != threeNodes, "stored_user_rules": false, "bridge_qos": false,
-	}
+func (r *ring) checkUpgradeAdvice(ctx context.Context) {
 	for i, n := range r.nodes {
 		args := []string{"--socket", n.Socket(), "cluster", "check-upgrade", "--jq", ".changes[].change"}
 		if i == 1 {
 			args = append(args, "--node", r.nodes[0].Name)
 		}
 		result := clustertest.Run(ctx, filepath.Join(clustertest.Bin(), "mqadmin"), args...)
-		for name, isNamed := range want {
-			if result.Code != 0 || slices.Contains(strings.Fields(result.Stdout), name) != isNamed {
-				r.t.Fatalf("on %s, want exit code 0 and %s = %v: %+v", n.Name, name, isNamed, result)
-			}
+		if result.Code != 0 || strings.TrimSpace(result.Stdout) != "" {
+			r.t.Fatalf("on %s, want exit code 0 and no change: %+v", n.Name, result)
 		}
 	}
 }

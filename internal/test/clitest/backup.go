@@ -12,7 +12,7 @@ import (
 // sendEmptyBackup answers CreateBackup with a valid file, because mqadmin checks what it receives.
 func sendEmptyBackup(stream grpc.ServerStream) error {
 	var file bytes.Buffer
-	w, err := backupfile.NewWriter(&file, &backupfile.Header{}, true)
+	w, err := backupfile.NewWriter(&file, &backupfile.Header{})
 	if err != nil {
 		return err
 	}

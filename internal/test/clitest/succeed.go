@@ -35,7 +35,7 @@ func serveAnyCall(t testing.TB, onCall func(method string, req proto.Message), r
 	t.Helper()
 	return connect(t, grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
 		path, _ := grpc.MethodFromServerStream(stream)
-		path = strings.NewReplacer("/"+client.Revision5Prefix, "/", "/"+client.Revision6Prefix, "/").Replace(path)
+		path = strings.Replace(path, "/"+client.Revision6Prefix, "/", 1)
 		found, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(strings.ReplaceAll(path[1:], "/", ".")))
 		method, ok := found.(protoreflect.MethodDescriptor)
 		if !ok {

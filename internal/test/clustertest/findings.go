@@ -83,9 +83,6 @@ func (n *Node) isReady(ctx context.Context) bool {
 	return err == nil && len(metrics) == 1 && metrics[0].GetValue() == 1
 }
 
-// abandonedLogins counts the clients that have hung up before their password was checked.
-const abandonedLogins = "auth_password_unchecked"
-
 // checkDenials finds the denials that a client cannot see: those at QoS 0, and all that Paho for Python takes for a success. The counters
 // end with the process, so those of a node that is killed are not checked.
 func (in *Installation) checkDenials(n *Node) {
@@ -94,26 +91,15 @@ func (in *Installation) checkDenials(n *Node) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), probeTime)
 	defer cancel()
-	metrics, err := n.ReadMetrics(ctx, "mqtt_publish_auth_error", "mqtt_subscribe_auth_error", "mqtt_connack_sent", abandonedLogins)
+	metrics, err := n.ReadMetrics(ctx, "mqtt_publish_auth_error", "mqtt_subscribe_auth_error", "mqtt_connack_sent")
 	if err != nil {
 		in.t.Logf("the denials of %s are unknown: %v", n.Name, err)
-	}
-	var excused int64
-	if i := slices.IndexFunc(metrics, func(m *pb.Metric) bool { return m.GetName() == abandonedLogins }); i >= 0 {
-		if n.Bin != Bin() { // former releases count each of them as not_authorized
-			excused = metrics[i].GetValue()
-		}
-		metrics = slices.Delete(metrics, i, i+1)
 	}
 	for _, m := range metrics {
 		hasLabel := func(value string) bool {
 			return slices.ContainsFunc(m.GetLabels(), func(l *pb.Label) bool { return l.GetValue() == value })
 		}
 		isConnack := m.GetName() == "mqtt_connack_sent"
-		if isConnack && hasLabel("not_authorized") && m.GetValue() <= excused {
-			excused -= m.GetValue()
-			continue
-		}
 		isDenial := !isConnack || hasLabel("not_authorized") || hasLabel("bad_username_or_password")
 		if isDenial && m.GetValue() > 0 {
 			in.Report("%s has denied clients a permission that they have: %s%v = %d", n.Name, m.GetName(), m.GetLabels(), m.GetValue())

@@ -37,9 +37,7 @@ func TestReleasedData(t *testing.T) {
 			nodes := newArchivedCluster(t, dir)
 			startTogether(t, nodes...)()
 			checkReleased(t, nodes, format, dir, true)
-			if format < lastFormat {
-				mustAdmin(t, nodes[1], "cluster", "finalize", "--must-change")
-			}
+			mustAdmin(t, nodes[1], "cluster", "finalize", "--must-change")
 		})
 		if format >= 3 {
 			t.Run(fmt.Sprint("backup ", format), func(t *testing.T) {
@@ -57,7 +55,7 @@ func TestReleasedData(t *testing.T) {
 func TestReleasedDataWithALostMember(t *testing.T) {
 	t.Parallel()
 	skipShort(t)
-	for _, format := range []int{4, 7} {
+	for _, format := range []int{4, 8} {
 		t.Run(fmt.Sprint("format ", format), func(t *testing.T) {
 			dir := t.TempDir()
 			if err := unpack(fmt.Sprintf("testdata/released/format-%d.tar.gz", format), dir); err != nil {

@@ -60,7 +60,7 @@ func sample() records {
 func write(t testing.TB, r records) ([]byte, *pb.BackupContents) {
 	t.Helper()
 	var file bytes.Buffer
-	w, err := NewWriter(&file, &Header{Created: 1700000000000, Cluster: 9, Version: "1", Nodes: []string{"n1"}, MissingNodes: []string{"n2"}}, true)
+	w, err := NewWriter(&file, &Header{Created: 1700000000000, Cluster: 9, Version: "1", Nodes: []string{"n1"}, MissingNodes: []string{"n2"}})
 	for _, p := range r.Provision {
 		err = errors.Join(err, w.AddProvision(p))
 	}

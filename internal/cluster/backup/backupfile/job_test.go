@@ -41,26 +41,22 @@ func TestFileKeepsEveryFieldOfAJob(t *testing.T) {
 	var whole storedjob.Job
 	fill(reflect.ValueOf(&whole).Elem(), new(uint64))
 	whole.Request = 2 // it has two bits
-	former := whole.WithoutAttempt()
-	former.CopiedAt = 0 // only a finalized cluster sets it
-	for isFinalized, job := range map[bool]storedjob.Job{true: whole, false: former} {
-		var file bytes.Buffer
-		w, err := NewWriter(&file, &Header{}, isFinalized)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := w.AddQueued(Queued{Message: &message.Message{Topic: "t"}, Entry: Entry{Group: "g", Filter: "t", Job: job}, WithoutSession: true}); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := w.Finish(); err != nil {
-			t.Fatal(err)
-		}
-		var read storedjob.Job
-		if _, err := Read(&file, Visitor{OnQueued: func(q Queued) error { read = q.Entry.Job; return nil }}); err != nil {
-			t.Fatal(err)
-		}
-		if diff := cmp.Diff(job, read); diff != "" {
-			t.Errorf("finalized: %v; the job differs (-saved +read):\n%s", isFinalized, diff)
-		}
+	var file bytes.Buffer
+	w, err := NewWriter(&file, &Header{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := w.AddQueued(Queued{Message: &message.Message{Topic: "t"}, Entry: Entry{Group: "g", Filter: "t", Job: whole}, WithoutSession: true}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := w.Finish(); err != nil {
+		t.Fatal(err)
+	}
+	var read storedjob.Job
+	if _, err := Read(&file, Visitor{OnQueued: func(q Queued) error { read = q.Entry.Job; return nil }}); err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff(whole, read); diff != "" {
+		t.Errorf("the job differs (-saved +read):\n%s", diff)
 	}
 }

@@ -38,14 +38,10 @@ func (w *summingWriter) Write(b []byte) (int, error) {
 	return w.w.Write(b)
 }
 
-// NewWriter writes the beginning of a file to out. Unless the cluster is finalized, the previous release can read the file.
-func NewWriter(out io.Writer, h *Header, isFinalized bool) (*Writer, error) {
-	number := byte(format)
-	if !isFinalized {
-		number = formerFormat
-	}
-	w := &Writer{file: &summingWriter{w: out, sum: sha256.New()}, contents: newContents(h, number)}
-	if _, err := w.file.Write(append([]byte(magic), number)); err != nil {
+// NewWriter writes the beginning of a file to out.
+func NewWriter(out io.Writer, h *Header) (*Writer, error) {
+	w := &Writer{file: &summingWriter{w: out, sum: sha256.New()}, contents: newContents(h, format)}
+	if _, err := w.file.Write(append([]byte(magic), format)); err != nil {
 		return nil, err
 	}
 	var err error
@@ -108,7 +104,9 @@ func (w *Writer) AddQueued(q Queued) error {
 	e := q.Entry
 	r := &clusterpb.BackupMessage{Qos: uint32(e.QoS), Retain: e.Retain, SubscriptionIds: e.SubscriptionIDs, Group: e.Group, Filter: e.Filter}
 	r.WithoutSession = q.WithoutSession
-	w.encodeJob(r, &e.Job)
+	if e.Job.Since != 0 {
+		r.StoredJob = e.Job.AppendBinary(nil)
+	}
 	if _, isRecent := w.recent.byID[q.Message.ID]; isRecent {
 		r.Body = &clusterpb.BackupMessage_SameAs{SameAs: q.Message.ID.AppendBinary(nil)}
 	} else {

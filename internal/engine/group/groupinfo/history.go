@@ -76,8 +76,6 @@ type Copy struct {
 	// Topic is a filter for the topics of the messages. It is empty for all.
 	Topic    string
 	IsDryRun bool
-	// IsRecorded gives the jobs IDs of their own, and lets a later copy continue this one. It needs a finalized cluster.
-	IsRecorded bool
 	// Earlier has the results of FindCopy on all nodes. The copy leaves out their messages.
 	Earlier [][]byte
 	// OnProgress is called before the first message, and after each page.
