@@ -98,9 +98,10 @@ proto: ## Generate the Go code, the API reference and the OpenAPI document; chec
 generated: proto ## Fail if the committed generated code is out of date
 	@git diff --exit-code -- api docs/reference/api.md internal/admin/rest/openapi.json internal/cluster/meta/metapb internal/cluster/clusterpb || { echo 'generated code is stale: commit what "make proto" wrote' >&2; exit 1; }
 
-released: ## Record the current API and the results of calls as the baseline for compatibility checks; run it for each release
+released: ## Record the current API, commands, settings and results of calls as the baseline for compatibility checks; run it for each release
 	$(GO) tool -modfile=scripts/tools/buf.mod buf build proto --exclude-source-info -o proto/released.binpb
 	RECORD_RELEASED=1 $(GO) test ./internal/test/clustertest -count=1 -run '^TestReleasedCalls$$'
+	RECORD_RELEASED=1 $(GO) test ./internal/test/manual -count=1 -run '^TestReleasedNames$$'
 
 pictures: ## Take the screenshots of the README and the manual; needs Chromium and six minutes
 	UPDATE_GOLDEN=1 $(GO) test -count=1 ./internal/admin/console -run PicturesOfDocs
