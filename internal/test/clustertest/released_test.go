@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mqadmin/mqadmin/api/worker"
+	"github.com/mqadmin/mqadmin/internal/broker/setup"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 )
@@ -34,7 +35,7 @@ func TestReleasedData(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Run(fmt.Sprint("format ", format), func(t *testing.T) {
-			nodes := newArchivedCluster(t, dir)
+			nodes := newArchivedNodes(t, dir, 3)
 			startTogether(t, nodes...)()
 			checkReleased(t, nodes, format, dir, true)
 			mustAdmin(t, nodes[1], "cluster", "finalize", "--must-change")
@@ -50,6 +51,41 @@ func TestReleasedData(t *testing.T) {
 	}
 }
 
+// TestReleasedDataOfAPair opens the data of a pair with the netsplit settings, whose nodes were both killed, and restores its backup. A declared
+// group has five QoS 2 jobs from each node, and a session that belongs to the stored user ann has three messages.
+func TestReleasedDataOfAPair(t *testing.T) {
+	t.Parallel()
+	skipShort(t)
+	dir := t.TempDir()
+	if err := unpack("testdata/released/format-9-pair.tar.gz", dir); err != nil {
+		t.Fatal(err)
+	}
+	check := func(t *testing.T, nodes []*clustertest.Node) {
+		if _, err := tryConnect(who{Addr: nodes[1].MQTT, ID: "owned", Version: 5, Durable: true, User: "bob"}); err == nil {
+			t.Error("another user has taken the session")
+		}
+		connect(t, who{Addr: nodes[1].MQTT, ID: "owned", Version: 5, Durable: true, User: "ann"}).expect(t, "order 0", "order 1", "order 2")
+		awaitWaitingJobs(t, nodes[0], "billing", 10)
+		worker := connect(t, who{Addr: nodes[0].MQTT, ID: "worker", Version: 4})
+		worker.subscribe(t, "$share/billing/jobs", 2)
+		worker.expectAll(t, "1-0", "1-1", "1-2", "1-3", "1-4", "2-0", "2-1", "2-2", "2-3", "2-4")
+	}
+	t.Run("data", func(t *testing.T) {
+		var settings []string
+		for _, key := range setup.NetsplitSettings() {
+			settings = append(settings, key+" = on")
+		}
+		nodes := newArchivedNodes(t, dir, 2, settings...)
+		startTogether(t, nodes...)()
+		check(t, nodes)
+	})
+	t.Run("backup", func(t *testing.T) {
+		nodes := startCluster(t, 2)
+		mustAdmin(t, nodes[0], "restore", filepath.Join(dir, "backup"), "--yes")
+		check(t, nodes)
+	})
+}
+
 // TestReleasedDataWithALostMember upgrades two of three members from a release before the previous one. They serve nobody until the
 // third is removed, and then have its sessions from its second copy.
 func TestReleasedDataWithALostMember(t *testing.T) {
@@ -61,7 +97,7 @@ func TestReleasedDataWithALostMember(t *testing.T) {
 			if err := unpack(fmt.Sprintf("testdata/released/format-%d.tar.gz", format), dir); err != nil {
 				t.Fatal(err)
 			}
-			nodes := newArchivedCluster(t, dir)
+			nodes := newArchivedNodes(t, dir, 3)
 			first, second, lost := nodes[0], nodes[1], nodes[2]
 			awaitServing := startTogether(t, first, second)
 			await(t, func() error {
@@ -290,19 +326,20 @@ func expectOutput(t *testing.T, n *clustertest.Node, want string, args ...string
 	}
 }
 
-// newArchivedCluster returns the nodes of the three data directories in dir. Their former ports may be in use, so
+// newArchivedNodes returns the nodes of the data directories in dir. Their former ports may be in use, so
 // they get new ones, and find each other through cluster.seeds.
-func newArchivedCluster(t *testing.T, dir string) []*clustertest.Node {
+func newArchivedNodes(t *testing.T, dir string, count int, settings ...string) []*clustertest.Node {
 	t.Helper()
-	addresses, err := machine.FreeAddresses(3)
+	addresses, err := machine.FreeAddresses(count)
 	if err != nil {
 		t.Fatal(err)
 	}
 	var nodes []*clustertest.Node
-	for i, name := range []string{"n1", "n2", "n3"} {
+	for i := range count {
+		name := fmt.Sprint("n", i+1)
 		n, err := clustertest.New(clustertest.Config{
 			Bin: bin(), Dir: filepath.Join(dir, name), Name: name + "@127.0.0.1", Cluster: addresses[i],
-			Settings: []string{"cluster.seeds = " + strings.Join(addresses, ", ")},
+			Settings: append([]string{"cluster.seeds = " + strings.Join(addresses, ", ")}, settings...),
 		})
 		if err != nil {
 			t.Fatal(err)
