@@ -33,7 +33,7 @@ type Store struct {
 	started time.Time
 	ctx     context.Context // ends with Close
 	cancel  context.CancelFunc
-	wg      sync.WaitGroup
+	wg      latch.Tasks
 
 	// A change begins in proposer, as a command with a stamp of clock.
 	clock    clock

@@ -27,7 +27,7 @@ type transport struct {
 	node     atomic.Pointer[node] // set once Raft runs
 	rpcs     chan raft.RPC
 	stopping chan struct{} // closed when Raft is about to be stopped
-	wg       sync.WaitGroup
+	wg       latch.Tasks
 	// witnessStood is woken when a witness that would vote for this node asks for a pre-vote.
 	witnessStood latch.Changes
 

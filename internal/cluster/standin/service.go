@@ -15,6 +15,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/budget"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/base/steady"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/failover/phase"
@@ -68,8 +69,8 @@ type Service struct {
 	// opening is locked while a stand-in is looked up or opened. It guards standIns.
 	opening  *semaphore.Weighted
 	standIns map[message.NodeID]*standIn
-	open     sync.Map       // its keys are the stand-ins that are not closed
-	running  sync.WaitGroup // the stand-ins until they are closed
+	open     sync.Map    // its keys are the stand-ins that are not closed
+	running  latch.Tasks // the stand-ins until they are closed
 }
 
 // New returns a Service.
