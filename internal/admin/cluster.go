@@ -72,7 +72,7 @@ func (c clusterService) askFigures(ctx context.Context, resp *pb.ShowClusterResp
 			m.Applied, m.Cordoned, m.Ready = new(a.Value.GetApplied()), a.Value.GetCordoned(), new(a.Value.GetReady())
 			m.NotReadyReasons, m.Autonomy, m.CopyMissing = a.Value.GetNotReadyReasons(), a.Value.GetAutonomy(), a.Value.GetCopyMissing()
 			c.noteSlowWitness(ctx, resp, m, time.Since(began))
-			m.Memory, m.Waits = a.Value.GetMemory(), a.Value.GetWaits()
+			m.Memory, m.Waits, m.IndirectMembers = a.Value.GetMemory(), a.Value.GetWaits(), a.Value.GetIndirectMembers()
 			if m.GetRole() == pb.MemberRole_MEMBER_ROLE_LEADER {
 				lags = a.Value.GetFollowerLags()
 			}

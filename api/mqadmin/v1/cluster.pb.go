@@ -914,9 +914,12 @@ type Member struct {
 	// The node's memory budget and its use. The field is absent if the node has not reported them.
 	Memory *NodeMemory `protobuf:"bytes,28,opt,name=memory,proto3" json:"memory,omitempty"`
 	// The work on the node that waits for other nodes.
-	Waits         []*Wait `protobuf:"bytes,30,rep,name=waits,proto3" json:"waits,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Waits []*Wait `protobuf:"bytes,30,rep,name=waits,proto3" json:"waits,omitempty"`
+	// Names of the running members whose crash this node could not tell from a network cut, because it
+	// reaches them through a proxy or through address translation, or because they run on Windows.
+	IndirectMembers []string `protobuf:"bytes,31,rep,name=indirect_members,json=indirectMembers,proto3" json:"indirect_members,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Member) Reset() {
@@ -1155,6 +1158,13 @@ func (x *Member) GetMemory() *NodeMemory {
 func (x *Member) GetWaits() []*Wait {
 	if x != nil {
 		return x.Waits
+	}
+	return nil
+}
+
+func (x *Member) GetIndirectMembers() []string {
+	if x != nil {
+		return x.IndirectMembers
 	}
 	return nil
 }
@@ -2104,7 +2114,7 @@ const file_mqadmin_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x03 \x01(\rR\n" +
 	"generation\x12%\n" +
-	"\x0ediscovery_node\x18\x04 \x01(\tR\rdiscoveryNode\"\xc8\t\n" +
+	"\x0ediscovery_node\x18\x04 \x01(\tR\rdiscoveryNode\"\xf3\t\n" +
 	"\x06Member\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\arunning\x18\x02 \x01(\bR\arunning\x12*\n" +
@@ -2139,7 +2149,8 @@ const file_mqadmin_v1_cluster_proto_rawDesc = "" +
 	"\blag_time\x18\x1b \x01(\v2\x19.google.protobuf.DurationR\alagTime\x12A\n" +
 	"\x0fslow_round_trip\x18\x1d \x01(\v2\x19.google.protobuf.DurationR\rslowRoundTrip\x12.\n" +
 	"\x06memory\x18\x1c \x01(\v2\x16.mqadmin.v1.NodeMemoryR\x06memory\x12&\n" +
-	"\x05waits\x18\x1e \x03(\v2\x10.mqadmin.v1.WaitR\x05waitsB\n" +
+	"\x05waits\x18\x1e \x03(\v2\x10.mqadmin.v1.WaitR\x05waits\x12)\n" +
+	"\x10indirect_members\x18\x1f \x03(\tR\x0findirectMembersB\n" +
 	"\n" +
 	"\b_appliedB\x06\n" +
 	"\x04_lagB\v\n" +

@@ -341,9 +341,11 @@ type GetNodeStatusResponse struct {
 	FullLimits []*FullLimit `protobuf:"bytes,50,rep,name=full_limits,json=fullLimits,proto3" json:"full_limits,omitempty"`
 	// For the name of each other member, the age of the oldest metadata change that it has not applied.
 	// The map is empty unless this node is the leader.
-	FollowerLags  map[string]*durationpb.Duration `protobuf:"bytes,51,rep,name=follower_lags,json=followerLags,proto3" json:"follower_lags,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	FollowerLags map[string]*durationpb.Duration `protobuf:"bytes,51,rep,name=follower_lags,json=followerLags,proto3" json:"follower_lags,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Names of the running members whose crash this node could not tell from a network cut. See Member.
+	IndirectMembers []string `protobuf:"bytes,52,rep,name=indirect_members,json=indirectMembers,proto3" json:"indirect_members,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *GetNodeStatusResponse) Reset() {
@@ -596,6 +598,13 @@ func (x *GetNodeStatusResponse) GetFullLimits() []*FullLimit {
 func (x *GetNodeStatusResponse) GetFollowerLags() map[string]*durationpb.Duration {
 	if x != nil {
 		return x.FollowerLags
+	}
+	return nil
+}
+
+func (x *GetNodeStatusResponse) GetIndirectMembers() []string {
+	if x != nil {
+		return x.IndirectMembers
 	}
 	return nil
 }
@@ -1202,7 +1211,7 @@ const file_mqadmin_v1_node_proto_rawDesc = "" +
 	"\rrule_warnings\x18\n" +
 	" \x01(\bR\fruleWarnings\x12\x1f\n" +
 	"\vfull_limits\x18\v \x01(\bR\n" +
-	"fullLimits\"\xd2\f\n" +
+	"fullLimits\"\xfd\f\n" +
 	"\x15GetNodeStatusResponse\x12\x1d\n" +
 	"\n" +
 	"num_online\x18\x01 \x01(\x03R\tnumOnline\x12\x1f\n" +
@@ -1242,7 +1251,8 @@ const file_mqadmin_v1_node_proto_rawDesc = "" +
 	"\x15refused_subscriptions\x18- \x03(\v2\x1f.mqadmin.v1.RefusedSubscriptionR\x14refusedSubscriptions\x126\n" +
 	"\vfull_limits\x182 \x03(\v2\x15.mqadmin.v1.FullLimitR\n" +
 	"fullLimits\x12X\n" +
-	"\rfollower_lags\x183 \x03(\v23.mqadmin.v1.GetNodeStatusResponse.FollowerLagsEntryR\ffollowerLags\x1a:\n" +
+	"\rfollower_lags\x183 \x03(\v23.mqadmin.v1.GetNodeStatusResponse.FollowerLagsEntryR\ffollowerLags\x12)\n" +
+	"\x10indirect_members\x184 \x03(\tR\x0findirectMembers\x1a:\n" +
 	"\fMembersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\bR\x05value:\x028\x01\x1a?\n" +

@@ -27,6 +27,9 @@ const (
 	NetsplitSettingsOn  Kind = "netsplit_settings_on"
 )
 
+// PairIndirect is a pair whose nodes cannot tell the crash of the other one from a network cut.
+const PairIndirect Kind = "pair_indirect"
+
 // SignOn is a mistake in the set-up of single sign-on, or an identity provider that is down.
 const SignOn Kind = "sign_on"
 

@@ -48,7 +48,7 @@ func listWeaknessKinds() []finding.Kind {
 
 // FindWeaknesses judges a cluster. It does not repeat that a member is down or not ready.
 func FindWeaknesses(view *pb.ShowClusterResponse) []Weakness {
-	found := judgeVoterCount(view)
+	found := slices.Concat(judgeVoterCount(view), judgePairLink(view))
 	for _, m := range view.GetMembers() {
 		found = slices.Concat(found, judgePace(view, m), judgeWitnessLinks(m))
 		if m.GetWitness() {
@@ -99,6 +99,22 @@ func judgeVoterCount(view *pb.ShowClusterResponse) []Weakness {
 		w.Help = "A network cut between two halves leaves neither with a majority. Add a node, or remove a witness:"
 	}
 	return []Weakness{w}
+}
+
+// judgePairLink reports a pair in which the backlog of a crashed node would wait for an operator. AdviseNetsplit reports one in which
+// no node could take over at all.
+func judgePairLink(view *pb.ShowClusterResponse) []Weakness {
+	members := view.GetMembers()
+	i := slices.IndexFunc(members, func(m *pb.Member) bool { return len(m.GetIndirectMembers()) > 0 })
+	if servesAlone, _ := SortByNetsplitSettings(view); len(members) != 2 || HasWitness(view) || servesAlone == nil || i < 0 {
+		return nil
+	}
+	return []Weakness{{
+		Kind: finding.PairIndirect, Weight: Remark, Node: members[i].GetNode(),
+		Text: fmt.Sprintf("%s could not tell a crash of %s from a network cut", members[i].GetNode(), members[i].GetIndirectMembers()[0]),
+		Help: "Its connections pass through a proxy or address translation, or the other node runs on Windows. After a crash, the jobs " +
+			"of that node would wait until it returns or an operator releases them. Add a witness, or connect the nodes directly.",
+	}}
 }
 
 // judgePace ignores a pair, in which every commit already waits for both nodes.

@@ -71,6 +71,7 @@ func (n Node) Status() *pb.GetNodeStatusResponse {
 		Applied: n.Meta.Applied(), Cordoned: n.Members.Status.IsCordoned(), Members: map[string]bool{}, SpooledBytes: map[string]int64{},
 	}
 	st.Memory, st.FollowerLags = n.describeMemory(v), n.describeLags()
+	st.IndirectMembers = n.Members.Directory.ListIndirect()
 	for _, m := range n.Meta.Members() {
 		if bytes := n.SpooledBytes(m.ID); bytes > 0 {
 			st.SpooledBytes[m.Name] = bytes

@@ -7,7 +7,7 @@ type Signs struct {
 	HasLink, IsAnswering bool
 	// IsHeard: the link from the member works.
 	IsHeard bool
-	// IsRefusing: the member's host refuses connections, and was not silent before, as it would be behind a firewall.
+	// IsRefusing: the member's own host has reported the end of its process, and has refused all connections since.
 	IsRefusing bool
 	// HasAnnouncedStop: the member has done that since its link came up.
 	HasAnnouncedStop bool

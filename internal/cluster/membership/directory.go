@@ -66,6 +66,15 @@ func (d *Directory) showMember(m *state.Member, hasDiverged bool) *pb.Member {
 	return shown
 }
 
+// ListIndirect returns the names of the members in peer.Port.ListIndirect.
+func (d *Directory) ListIndirect() (names []string) {
+	for _, id := range d.node.Port.ListIndirect() {
+		names = append(names, d.node.NameOf(id))
+	}
+	slices.Sort(names)
+	return names
+}
+
 // DescribeMember returns the id of a member, and the number of durable sessions that may have messages on it.
 // The id is empty if the node has left the cluster. A node that was never a member is an error.
 func (d *Directory) DescribeMember(node string) (id string, durable int, err error) {

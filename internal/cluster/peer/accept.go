@@ -69,6 +69,8 @@ func (p *Port) handleConn(raw net.Conn) {
 	case c == nil:
 	case c.kind == KindLink:
 		p.serveLink(c)
+	case c.kind == KindWatch:
+		p.serveWatch(c)
 	default:
 		p.listen(c.kind).enqueueConn(c)
 	}

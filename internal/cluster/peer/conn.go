@@ -42,13 +42,16 @@ func (p *Port) newConn(tls net.Conn, below *netio.BelowTLS, s handshake, kind Ki
 	p.mu.Lock()
 	hasValidCookie := isDialled || p.keys.accepts(c.secret)
 	isValid := p.ctx.Err() == nil && !p.isStale(c) && hasValidCookie
-	if isValid {
+	if isValid && kind != KindWatch { // closeConns must not find a watch, whose end would mean that of this process
 		p.conns[c] = struct{}{}
 	}
 	p.mu.Unlock()
 	if !isValid {
 		c.abort()
 		return nil
+	}
+	if l := p.link(c.peer.Node); l != nil {
+		l.watch.recordProcess(c.peerProcess)
 	}
 	if c.isOutgoingLink() {
 		p.closeOtherProcesses(c)

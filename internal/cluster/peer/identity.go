@@ -24,6 +24,8 @@ const (
 	KindLink Kind = 3
 	// KindReplica carries the log of a message store, from its node to the holder of its replica.
 	KindReplica Kind = 4
+	// KindWatch carries nothing. Its end shows that the process of the acceptor has ended; see watch.go.
+	KindWatch Kind = 5
 )
 
 // Identity is the description of a node that every handshake sends and proves.

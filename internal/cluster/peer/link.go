@@ -40,12 +40,12 @@ type link struct {
 	checkSource chan struct{}
 
 	writer       currentWriter
+	watch        watch
 	lastReceived lastData    // from the member
 	readRound    netio.Round // of the goroutine that reads answers
 
 	label            metrics.Label // of the member in metrics
 	otherGeneration  atomic.Bool   // in the last handshake; see Port.OtherGeneration
-	wasEverUp        atomic.Bool   // since the link was created
 	hasEnded         atomic.Bool   // see liveness.Signs.IsRefusing
 	hasAnnouncedStop atomic.Bool
 	dialState        atomic.Uint32         // see Port.IsOneWay
@@ -81,6 +81,7 @@ type link struct {
 func newLink(p *Port, m Member, next uint64) *link {
 	l := &link{p: p, node: m.ID, member: m, route: route{address: m.Address, source: p.savedSources[m.ID]}, nextSeq: next, writtenSeq: next - 1}
 	l.retryNow, l.checkSource = make(chan struct{}, 1), make(chan struct{}, 1)
+	l.watch.wanted = make(chan struct{}, 1)
 	l.route.renew()
 	l.ctx, l.cancel = context.WithCancel(p.ctx)
 	return l
@@ -179,12 +180,11 @@ func (l *link) hasRoom(e *queuedFrame) bool {
 func (l *link) run() {
 	defer l.failAll()
 	pause, lastError, lost, created := minBackoff, "", false, time.Now()
-	wasSilent := false // at the last failure that was not a refusal
 	for l.ctx.Err() == nil {
 		began := time.Now()
 		l.dialState.CompareAndSwap(dialWorks, dialPending)
 		c, answers, err := l.connect()
-		l.recordEnd(isRefused(err) && !wasSilent)
+		l.recordAttempt(err)
 		if err != nil && lost {
 			// Calls fail at once, and not at the timeout of TCP.
 			l.p.closeConns(func(c *conn) bool { return c.kind == KindGRPC && c.peer.Node == l.node })
@@ -201,9 +201,6 @@ func (l *link) run() {
 		}
 		if l.ctx.Err() != nil {
 			return
-		}
-		if !isRefused(err) {
-			wasSilent = isSilence(err)
 		}
 		l.lastFailure.Store(&err)
 		if text := err.Error(); text != lastError && time.Since(created) >= quietStart { // once per cause, not per attempt
@@ -254,10 +251,12 @@ func (l *link) connect() (*conn, *frameReader, error) {
 	}
 	answers.maxSilence, answers.lastReceived = keepAlive, &l.lastReceived
 	c.below.Start(&l.readRound, nil)
-	l.wasEverUp.Store(true)
 	l.checkRestart(c.peer.Incarnation)
 	l.hasAnnouncedStop.Store(false)
 	l.markUp(receivedSeq)
+	if !c.isPreviousRelease { // that release accepts no watch
+		latch.Signal(l.watch.wanted)
+	}
 	return c, answers, nil
 }
 
@@ -275,6 +274,9 @@ func (l *link) exchangeFrames(c *conn, answers *frameReader) error {
 	select {
 	case <-l.retryNow: // signalled during the connection
 	default:
+	}
+	if l.watch.readState() == finished {
+		latch.Signal(l.retryNow)
 	}
 	l.p.callbacks.Add(func() { l.p.cfg.OnLink(l.node, false) })
 	return err

@@ -76,6 +76,7 @@ func (p *Port) startLink(m Member) *link {
 		"The buffer holds both unsent data and data that has already been sent.", l.buffered, l.label)
 	p.wg.Go(l.run)
 	p.wg.Go(l.followSource)
+	p.wg.Go(l.keepWatch)
 	return l
 }
 

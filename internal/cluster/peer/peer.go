@@ -8,6 +8,7 @@
 //
 //	connections    handshake.go, dial.go, accept.go    Run accepts and authenticates them
 //	addresses      route.go                            a member is found although its name is outdated
+//	crashes        watch.go                            StateOf tells the end of a process from a cut
 //	cookie         secret.go, keyring.go               AcceptSecret, UseSecret and RetireSecrets change it
 //	messages       link.go, inbound.go                 Forward and TrySend on one node, Receiver on the other
 //	calls          grpc.go                             Conn reaches a member, DialAddress any node with the cookie
@@ -56,7 +57,7 @@ type Config struct {
 	// OnLink is called when a link goes up or down, also because the member was removed, in order and
 	// from one goroutine.
 	OnLink func(node message.NodeID, up bool)
-	// OnEnded is called from the same goroutine when a node that had a link begins to refuse connections. It may be nil.
+	// OnEnded is called from the same goroutine when the process of a member turns out to have ended. It may be nil.
 	OnEnded func(node message.NodeID)
 	// OnUnheard is called from the same goroutine when the link from a node to this one has ended. It may be nil.
 	OnUnheard func(node message.NodeID)

@@ -35,7 +35,7 @@ var refusalLabels = map[status]string{
 func checkDialer(own Identity, versions versionRange, h hello, member bool) status {
 	kind := Kind(h.kind)
 	switch {
-	case kind != KindRaft && kind != KindGRPC && kind != KindLink && kind != KindReplica:
+	case kind < KindRaft || kind > KindWatch:
 		return statusKind
 	case h.id.Node == own.Node:
 		return statusSelf

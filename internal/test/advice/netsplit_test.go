@@ -23,6 +23,26 @@ func listNetsplitRows() []row {
 			s.expectJobsDone()
 			s.start(s.n2)
 		}},
+		{kind: finding.PairIndirect, run: func(s *site) {
+			reconnect := func() {
+				s.cluster.Net.Reset(s.n1.Name, s.n2.Name)
+				time.Sleep(10 * time.Second)
+			}
+			s.cluster.Net.StartProxy(s.n1.Name, s.n2.Name)
+			reconnect()
+			a := s.find()
+			a.expectWords("Add a witness")
+			a.do("connect the nodes directly", func() {
+				s.cluster.Net.RemoveProxy(s.n1.Name, s.n2.Name)
+				reconnect()
+			})
+			s.expectGone()
+			s.awaitCopies()
+			s.n2.Kill()
+			time.Sleep(10 * time.Second)
+			s.expectJobsDone()
+			s.start(s.n2)
+		}},
 		{kind: finding.NotReadyCutOff, way: "on the leader", nodes: 3, run: func(s *site) {
 			s.cluster.Split([]*simulation.Node{s.n2}, []*simulation.Node{s.n3})
 			time.Sleep(15 * time.Second)

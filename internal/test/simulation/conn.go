@@ -288,6 +288,15 @@ func (c *Conn) abandon() {
 	})
 }
 
+// isIdle reports whether no data is on its way in either direction.
+func (c *Conn) isIdle() bool { return c.in.isEmpty() && c.out.isEmpty() }
+
+func (p *pipe) isEmpty() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.segments) == 0
+}
+
 // reset resets the connection. Data in transit is lost.
 func (c *Conn) reset() {
 	c.out.end(ErrReset)

@@ -25,10 +25,11 @@ type Network struct {
 	conns     map[*Conn]*Conn   // each end to the other
 	closed    []*pipe           // of closed ends since the last Heal: their last bytes may be delayed
 	cut       map[direction]int // how many faults block each direction
-	changed   chan struct{}     // closed and replaced when cut changes
-	slow      time.Duration     // the most that a segment takes between hosts
-	roundTrip time.Duration     // added between nodes
-	lossy     int               // percentage of segments that are lost and sent again
+	proxies   map[direction]proxyState
+	changed   chan struct{} // closed and replaced when cut changes
+	slow      time.Duration // the most that a segment takes between hosts
+	roundTrip time.Duration // added between nodes
+	lossy     int           // percentage of segments that are lost and sent again
 	port      int
 
 	// distantHost is distantTrip further away from all other hosts.
@@ -60,7 +61,7 @@ type endpoint struct {
 func NewNetwork(seed uint64) *Network {
 	return &Network{
 		schedule: newSchedule(seed), opened: map[string]int{}, listeners: map[string]*socket{}, hosts: map[string]string{}, conns: map[*Conn]*Conn{},
-		cut: map[direction]int{}, changed: make(chan struct{}), slow: time.Millisecond, port: 50000,
+		cut: map[direction]int{}, proxies: map[direction]proxyState{}, changed: make(chan struct{}), slow: time.Millisecond, port: 50000,
 	}
 }
 
@@ -251,9 +252,12 @@ func (n *Network) kill(e *endpoint, power bool) {
 		_ = l.Close()
 	}
 	for c := range conns {
-		if power {
+		switch {
+		case power:
 			c.abandon()
-		} else {
+		case c.out.to.host != clientHost && c.isIdle(): // a system resets only a connection whose data the process has not read
+			_ = c.Close()
+		default:
 			c.reset()
 		}
 	}
@@ -366,7 +370,7 @@ func (n *Network) dial(ctx context.Context, e *endpoint, caller, address string)
 		l, changed := n.listeners[address], n.changed
 		from, to := e.host, n.hosts[address]
 		blocked := n.cut[direction{from: from, to: to}]+n.cut[direction{from: to, to: from}]+n.cut[direction{from, to, Drop}] > 0
-		isRefused := l == nil || n.cut[direction{from, to, Reject}] > 0
+		isRefused := l == nil || n.cut[direction{from, to, Reject}] > 0 || n.proxies[direction{from: from, to: to}] == proxyStopped
 		n.mu.Unlock()
 		if isRefused && !blocked { // a refusal does not pass a partition either
 			return refuse(ErrRefused)
@@ -403,6 +407,9 @@ func (n *Network) connect(e *endpoint, l *socket, route string) (*Conn, error) {
 		source.IP = e.ip
 	}
 	a, b := n.pair(fmt.Sprint(route, " #", n.opened[route]), e, l.host, source, l.addr)
+	if n.proxies[direction{from: e.host, to: l.host.host}] != noProxy {
+		b.remote = &net.TCPAddr{IP: proxyIP(), Port: n.port}
+	}
 	select {
 	case l.queue <- b:
 	default:

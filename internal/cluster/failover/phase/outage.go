@@ -5,7 +5,7 @@ type Outage struct {
 	Role Role
 	// IsDeclared: the metadata says that the member is down. Sessions, groups and bridges all follow that one change.
 	IsDeclared bool
-	// HasEnded: the member has announced its stop, or has closed its link and refuses new ones. Otherwise it may be cut off and serving.
+	// HasEnded: the member has announced its stop, or its own host has reported the end of its process. Otherwise it may be cut off and serving.
 	HasEnded bool
 	// HasAnnouncedStop: the end was planned.
 	HasAnnouncedStop bool
