@@ -30,6 +30,10 @@ type mover struct {
 	receiver *handover.Receiver
 	status   *membership.Status
 	failover moverFailover
+
+	// isLeaving is set by RefuseSessions, and adoptions is the number of calls of Adopt that are running.
+	isLeaving atomic.Bool
+	adoptions atomic.Int64
 }
 
 type moverFailover interface {
@@ -56,8 +60,18 @@ func (m *mover) MoveOffline(ctx context.Context, sessions []*state.Session) erro
 	return m.Reassign(ctx, sessions, time.Minute, func(*pb.LeaveProgress) {})
 }
 
+// RefuseSessions implements membership.Mover.
+func (m *mover) RefuseSessions() (resume func()) {
+	m.isLeaving.Store(true)
+	return func() { m.isLeaving.Store(false) }
+}
+
 // ReassignOwn implements membership.Mover.
 func (m *mover) ReassignOwn(ctx context.Context, interval time.Duration, progress func(*pb.LeaveProgress)) error {
+	// A session that began to move here before RefuseSessions would otherwise be missing from the list.
+	if !cadence.Await(ctx, fetchPoll, func() bool { return m.adoptions.Load() == 0 }) {
+		return ctx.Err()
+	}
 	own := m.node.FindSessions(func(s *state.Session) bool { return s.Owner == m.node.Self && s.Durable })
 	return m.reassignSessions(ctx, own, queueMoves, interval, progress)
 }
@@ -196,6 +210,11 @@ func (m *mover) awaitQueueFetched(ctx context.Context, s *state.Session) error {
 // Adopt registers a session on this node without a connection, fetches its queue and returns the
 // number of messages. It does nothing for a session whose client has connected meanwhile.
 func (m *mover) Adopt(ctx context.Context, id message.SessionID) (int64, error) {
+	m.adoptions.Add(1)
+	defer m.adoptions.Add(-1)
+	if m.isLeaving.Load() {
+		return 0, fmt.Errorf("node %s is leaving the cluster, and takes over no sessions", m.node.Name)
+	}
 	old, ok := m.node.Meta.Session(id)
 	switch {
 	case !ok:

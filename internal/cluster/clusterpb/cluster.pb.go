@@ -613,7 +613,9 @@ type DescribeResponse struct {
 	// A forced recovery has removed the called node from its cluster.
 	GivenUp bool `protobuf:"varint,9,opt,name=given_up,json=givenUp,proto3" json:"given_up,omitempty"`
 	// The feature level of the cluster.
-	Level         uint32 `protobuf:"varint,10,opt,name=level,proto3" json:"level,omitempty"`
+	Level uint32 `protobuf:"varint,10,opt,name=level,proto3" json:"level,omitempty"`
+	// The called node is leaving or removes another member, or is asking for its turn to do so.
+	Removing      bool `protobuf:"varint,11,opt,name=removing,proto3" json:"removing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -716,6 +718,13 @@ func (x *DescribeResponse) GetLevel() uint32 {
 		return x.Level
 	}
 	return 0
+}
+
+func (x *DescribeResponse) GetRemoving() bool {
+	if x != nil {
+		return x.Removing
+	}
+	return false
 }
 
 type ForgetRequest struct {
@@ -1550,7 +1559,7 @@ const file_cluster_proto_rawDesc = "" +
 	"\arunning\x18\x06 \x01(\bR\arunning\x12\x1a\n" +
 	"\bnewcomer\x18\a \x01(\bR\bnewcomer\x12\x18\n" +
 	"\awitness\x18\b \x01(\bR\awitness\"\x11\n" +
-	"\x0fDescribeRequest\"\xd4\x02\n" +
+	"\x0fDescribeRequest\"\xf0\x02\n" +
 	"\x10DescribeResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\x06R\acluster\x12\x1e\n" +
 	"\n" +
@@ -1564,7 +1573,8 @@ const file_cluster_proto_rawDesc = "" +
 	"\ajoining\x18\b \x01(\bR\ajoining\x12\x19\n" +
 	"\bgiven_up\x18\t \x01(\bR\agivenUp\x12\x14\n" +
 	"\x05level\x18\n" +
-	" \x01(\rR\x05level\"\x0f\n" +
+	" \x01(\rR\x05level\x12\x1a\n" +
+	"\bremoving\x18\v \x01(\bR\bremoving\"\x0f\n" +
 	"\rForgetRequest\"\x10\n" +
 	"\x0eForgetResponse\"\x81\x01\n" +
 	"\fAdmitRequest\x122\n" +

@@ -109,6 +109,8 @@ type Mover interface {
 	ListUnowned(gone ...message.NodeID) []*state.Session
 	// Reassign distributes the sessions of a node that is not running to the members that are.
 	Reassign(ctx context.Context, sessions []*state.Session, interval time.Duration, progress func(*pb.LeaveProgress)) error
+	// RefuseSessions makes Adopt fail until resume is called.
+	RefuseSessions() (resume func())
 	// ReassignOwn distributes the durable sessions of this node, with their queues.
 	ReassignOwn(ctx context.Context, interval time.Duration, progress func(*pb.LeaveProgress)) error
 	// AwaitFetched waits until the owners of all sessions that have left this node have fetched their queues.

@@ -26,6 +26,11 @@ func (d *departure) leave(ctx context.Context, req *pb.LeaveClusterRequest, prog
 		return err
 	}
 	defer d.status.endChange()
+	if req.GetKillSessions() {
+		if err := d.status.takeTurn(ctx, req.GetTimeout().AsDuration(), progress); err != nil {
+			return err
+		}
+	}
 	if req.GetKillSessions() && len(d.node.Meta.Members()) < 2 {
 		// Stop scripts of containers run this command and wait for the end of the process.
 		progress(&pb.LeaveProgress{Phase: pb.LeavePhase_LEAVE_PHASE_REMOVE, Text: d.node.Name + " is the only member; it stops and keeps its data"})
@@ -60,6 +65,7 @@ func (d *departure) leave(ctx context.Context, req *pb.LeaveClusterRequest, prog
 // emptyAndRemove passes the clients, sessions and messages of this cordoned node to other members, and then removes the node.
 // timeout applies to each wait.
 func (d *departure) emptyAndRemove(ctx context.Context, interval, timeout time.Duration, progress func(*pb.LeaveProgress)) (err error) {
+	defer d.cfg.Mover.RefuseSessions()()
 	if err := d.awaitLastWrite(ctx, timeout); err != nil {
 		return err
 	}

@@ -81,7 +81,7 @@ func describeOwnCluster(n *local.Node, own *Status) *clusterpb.DescribeResponse 
 	resp := &clusterpb.DescribeResponse{
 		Cluster: uint64(id), Generation: gen.Number, GenerationId: gen.Random, Members: describeMembers(n),
 		Self: describeSelf(n), Quorum: n.Meta.Status().Quorum, Seeking: own.IsSeeking(), GivenUp: before.IsGivenUp(),
-		Level: n.Meta.View().Level(),
+		Level: n.Meta.View().Level(), Removing: own.isRemoving.Load(),
 	}
 	resp.Joining = before.IsJoining() || n.Meta.Stage().IsJoining()
 	return resp

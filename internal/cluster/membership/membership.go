@@ -49,7 +49,7 @@ func New(config Config) *Membership {
 	m.separation = &separation{cfg: cfg, node: node, status: m.Status, nodes: newSeparatedNodes()}
 	m.Directory = &Directory{cfg: cfg, node: node, links: m.Links, separation: m.separation}
 
-	m.admission = &admission{cfg: cfg, node: node, turn: semaphore.NewWeighted(1)}
+	m.admission = &admission{cfg: cfg, node: node, status: m.Status, turn: semaphore.NewWeighted(1)}
 	m.Joiner = &Joiner{
 		cfg: cfg, node: node, status: m.Status, links: m.Links, newDisk: m.NewDisk, separation: m.separation,
 		stageAtStart: node.Meta.Stage(),

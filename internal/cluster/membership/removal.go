@@ -34,6 +34,12 @@ func (r *Remover) removeUnreachable(
 	}
 	defer r.status.endChange()
 	interval, timeout := req.GetSummaryInterval().AsDuration(), req.GetTimeout().AsDuration()
+	if err := r.status.takeTurn(ctx, timeout, progress); err != nil {
+		return err
+	}
+	if !r.node.Meta.IsMember(target.ID) { // the command that had the turn has removed it
+		return nil
+	}
 	waiting, stop := context.WithTimeout(ctx, timeout)
 	defer stop()
 	voters := r.node.Meta.Status().Voters

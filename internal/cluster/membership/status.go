@@ -10,13 +10,15 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/local"
 )
 
-// Status allows one change of the membership at a time. It also knows whether this node is cordoned or searches for a cluster,
+// Status allows one change of the membership at a time on this node, and one removal at a time in the cluster.
+// It also knows whether this node is cordoned or searches for a cluster,
 // which can be so in any stage.Stage.
 type Status struct {
 	cfg  *Config
 	node *local.Node
 
-	change          sync.Mutex // locked from beginChange to endChange
+	change          sync.Mutex  // locked from beginChange to endChange
+	isRemoving      atomic.Bool // see takeTurn
 	isSeeking       atomic.Bool
 	isCordoned      atomic.Bool
 	hasAskedToLeave atomic.Bool
@@ -40,7 +42,10 @@ func (s *Status) beginChange() error {
 	return nil
 }
 
-func (s *Status) endChange() { s.change.Unlock() }
+func (s *Status) endChange() {
+	s.isRemoving.Store(false)
+	s.change.Unlock()
+}
 
 func (s *Status) changeRunningError() error {
 	return apierror.New(pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING, "a join or leave is already in progress on "+s.node.Name+"; wait for it to finish")

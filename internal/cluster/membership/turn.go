@@ -1,0 +1,72 @@
+package membership
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
+	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+)
+
+// This file lets the removals in a cluster take turns. Two nodes that left at the same time would give their queues to each other.
+//
+// A node first sets isRemoving, and then asks all running members whether they have set theirs. Of two nodes that do so, the one that
+// asks last sees the flag of the other, so they cannot both proceed. If each sees the other, both give way for a random time. The
+// turn is not stored, so it ends with its process, and no operator ever has to break a lock.
+
+// takeTurn returns when no other member is leaving, joining or removing a member. The turn lasts until endChange, and the caller
+// has called beginChange.
+func (s *Status) takeTurn(ctx context.Context, timeout time.Duration, progress func(*pb.LeaveProgress)) error {
+	waiting, stop := context.WithTimeout(ctx, timeout)
+	defer stop()
+	for awaited := ""; ; {
+		s.isRemoving.Store(true)
+		busy := s.findBusyMember(waiting)
+		if busy == "" {
+			if awaited == "" {
+				return nil
+			}
+			// The caller must see the result of the other change. The node that has left may have been the leader.
+			return changeMembers(waiting, s.node, func() error { return s.node.Meta.Sync(waiting) })
+		}
+		s.isRemoving.Store(false)
+		if busy != awaited {
+			awaited = busy
+			progress(&pb.LeaveProgress{Phase: pb.LeavePhase_LEAVE_PHASE_CORDON, Text: "waiting for " + busy + ", which is changing the members of the cluster"})
+		}
+		if !cadence.Pause(waiting, retryPause+rand.N(4*retryPause)) {
+			return apierror.New(pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING, fmt.Sprintf("node %s has not finished its join, leave or removal "+
+				"after %v, or does not answer; nothing was changed, so repeat the command when it has finished", busy, timeout), "node", busy)
+		}
+	}
+}
+
+// findBusyMember returns the name of a running member that is changing the membership or does not answer, or "".
+func (s *Status) findBusyMember(ctx context.Context) string {
+	for _, m := range sortMembers(s.node.Meta.Members()) {
+		if m.ID != s.node.Self && s.isBusy(ctx, m) {
+			return m.Name
+		}
+	}
+	return ""
+}
+
+// isBusy takes a member without a link for idle. This node gives it no work and takes none from it, and checkRemoval does not count
+// its vote.
+func (s *Status) isBusy(ctx context.Context, m *state.Member) bool {
+	if !s.node.Port.IsUp(m.ID) {
+		return false
+	}
+	ctx, cancel := s.node.Port.WhileUp(ctx, m.ID)
+	defer cancel()
+	resp, err := s.node.ClientOf(m.ID).Describe(ctx, &clusterpb.DescribeRequest{})
+	if err != nil {
+		return s.node.Port.IsUp(m.ID)
+	}
+	return resp.GetRemoving() || resp.GetJoining()
+}
