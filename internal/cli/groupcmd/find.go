@@ -49,5 +49,9 @@ func findJob(ctx context.Context, f *command.Factory, req *pb.FindJobRequest) er
 			return err
 		}
 	}
-	return cmp.Or(f.CloseTable(t, "the job was not found; it is done, was dropped, or was never stored"), command.PartialFailures(resp.GetFailures()))
+	notFound := "the job was not found; it is done, was dropped, or was never stored"
+	if len(resp.GetFailures()) > 0 {
+		notFound = "the nodes that have answered do not have the job; it may be waiting on a node that is missing"
+	}
+	return cmp.Or(f.CloseTable(t, notFound), command.PartialFailures(resp.GetFailures()))
 }
