@@ -91,7 +91,7 @@ func New(cfg Config) *Cluster {
 	c.awaitsStore.Store(cfg.WasWiped)
 	c.Failover = failover.New(failover.Config{
 		Node: c.node, Txns: cfg.Txns, Queues: cfg.Queues, Outboxes: cfg.Outboxes, Groups: cfg.Groups, Primary: cfg.Replicas, StandIns: cfg.StandIns,
-		Sessions: failoverSessions{c}, Remnants: cfg.Remnants, Settings: cfg.Settings, Stalls: cfg.Stalls,
+		Sessions: failoverSessions{c}, Remnants: cfg.Remnants, Releases: cfg.Releases, Settings: cfg.Settings, Stalls: cfg.Stalls,
 		StoreID: cfg.StoreID, WasWiped: cfg.WasWiped, Grace: cfg.DownAfter, Metrics: cfg.Metrics,
 	})
 	c.Wills = wills.New(wills.Config{Node: c.node, Sessions: cfg.Sessions, Failover: c.Failover, Losses: cfg.Losses, Clock: cfg.Clock})

@@ -66,6 +66,7 @@ type Config struct {
 	Copies    membership.Copies
 	Stalls    *stall.Detector
 	Remnants  handover.Remnants // may be nil
+	Releases  failover.Releases
 
 	// Losses records the wills and queues that are lost; nil records none.
 	Losses *loss.Ledger

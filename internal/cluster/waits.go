@@ -8,6 +8,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/engine/waits"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
@@ -78,6 +79,14 @@ func (c *Cluster) ListWaits() (list waits.List) {
 		}
 	}
 	return list
+}
+
+// AwaitWaits is ListWaits, but first finds out whether a node has failed a moment ago, and waits until its outage has taken effect.
+func (c *Cluster) AwaitWaits(ctx context.Context) (waits.List, error) {
+	err := c.Failover.AwaitOutages(ctx, func(node message.NodeID) bool {
+		return slices.ContainsFunc(c.ListWaits(), func(w waits.Wait) bool { return w.For == node && w.CanBeReleased() })
+	})
+	return c.ListWaits(), err
 }
 
 // ReleaseWaits ends some waits that have no obstacle, and returns all waits that are left afterwards.

@@ -17,6 +17,7 @@ import (
 
 // OnLink is called when a link goes up or down.
 func (f *Failover) OnLink(node message.NodeID, isUp bool) {
+	f.revokeWaiver(node)
 	f.contacts.recordLink(node, isUp)
 	if f.cfg.ReachesMajority() {
 		f.tracker.changeContact(phase.ContactChanged)
@@ -113,8 +114,7 @@ type contacts struct {
 	// verdicts has the phase.Verdict for the present outage of some nodes, and backlogs the result of StandIns.CountJobs. Their entries
 	// are deleted when the outage ends.
 	verdicts, backlogs sync.Map
-	// waivers has the waiver for the present outage of some nodes. An entry is deleted whenever waitBegan changes, so an operator's
-	// decision never applies to a later outage.
+	// waivers has the waiver for the present outage of some nodes. Only revokeWaiver deletes an entry.
 	waivers sync.Map
 }
 
@@ -126,7 +126,6 @@ func (c *contacts) recordLink(node message.NodeID, isUp bool) {
 }
 
 func (c *contacts) restartWait(node message.NodeID) {
-	c.waivers.Delete(node)
 	c.waitBegan.Store(node, time.Now())
 }
 

@@ -107,6 +107,7 @@ type Config struct {
 	StandIns StandIns
 	Sessions Sessions
 	Remnants Remnants // may be nil
+	Releases Releases
 	Settings Settings
 	Stalls   *stall.Detector
 	// StoreID identifies the message store, as in state.Replica.
@@ -147,6 +148,7 @@ func New(cfg Config) *Failover {
 	f := &Failover{cfg: cfg, tracker: newTracker(cfg.Context(), cfg.Stalls, phase.New(isExposed))}
 	f.downs = cfg.Metrics.Counter("cluster_nodes_down", "Number of times that this node, as the cluster leader, declared another node down.")
 	f.yields = disorder.NewCounters(cfg.Metrics)
+	f.loadWaivers()
 	hasJobs := cfg.Groups.CountWaiting()+cfg.Groups.CountDelayed()+cfg.Outboxes.CountDispatched() > 0
 	f.expectsJoin.Store(cfg.WasWiped && (hasJobs || cfg.Groups.HasQueuedJobs()))
 	if hasJobs || f.hasWorkers() { // other nodes may still offer jobs for those workers

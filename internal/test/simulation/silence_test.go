@@ -74,6 +74,42 @@ func TestBacklogOfASilentNodeWaitsForAnOperator(t *testing.T) {
 	})
 }
 
+func TestReleaseRightAfterAPowerFailureWaitsForTheOutage(t *testing.T) {
+	runWorkQueue(t, func(q *workQueue, a, b *simulation.Node) {
+		q.declare(groupRules{})
+		q.produce(a, 2, "job")
+		a.PowerOff()
+		releaseHeld(q.Cluster, b)
+		q.expectWork(b, "job")
+	})
+}
+
+func TestReleaseOutlastsARestartButNotTheOutage(t *testing.T) {
+	t.Parallel()
+	for name, end := range map[string]func(*simulation.Node){"stop": (*simulation.Node).Stop, "power failure": (*simulation.Node).PowerOff} {
+		t.Run(name, func(t *testing.T) {
+			runWorkQueue(t, func(q *workQueue, a, b *simulation.Node) {
+				q.declare(groupRules{})
+				q.produce(a, 2, "released")
+				a.PowerOff()
+				time.Sleep(10 * time.Second)
+				releaseHeld(q.Cluster, b)
+				end(b)
+				q.startAndWait(b)
+				q.expectWork(b, "released")
+
+				q.startAndWait(a)
+				q.produce(a, 2, "held")
+				a.PowerOff()
+				time.Sleep(10 * time.Second)
+				end(b)
+				q.startAndWait(b)
+				q.expectWork(b)
+			})
+		})
+	}
+}
+
 // The publisher has no answer for two jobs, of which only the first has reached its node.
 func TestResentJobsWaitForTheOtherSideOfACut(t *testing.T) {
 	t.Parallel()
