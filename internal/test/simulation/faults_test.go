@@ -250,11 +250,19 @@ func (w *workload) cutLinks(s step, way cutDirection, nodes []*simulation.Node, 
 		return func() { w.c.Net.Restore(from, to) }
 	}
 	// A generator of its own leaves the other choices of the step as they are.
-	verdict := pick(rand.New(rand.NewPCG(s.seed, 1)), 0, 0, 0, simulation.Drop, simulation.Reject, simulation.Reject)
+	choices := rand.New(rand.NewPCG(s.seed, 1))
+	verdict := pick(choices, 0, 0, 0, simulation.Drop, simulation.Reject, simulation.Reject)
 	isFirewall := verdict != 0 && w.plan.hasFirewalls && s.kind != faultPause
 	if isFirewall {
 		detail = fmt.Sprintf("a firewall %v connections", verdict)
 		block = func(from, to string) func() { return w.c.Net.AddFirewall(from, to, verdict) }
+	}
+	if isFirewall && verdict == simulation.Reject && way == bothWays && choices.IntN(3) > 0 {
+		detail = "a firewall resets and rejects connections"
+		block = func(from, to string) func() {
+			defer w.c.Net.Reset(from, to)
+			return w.c.Net.AddFirewall(from, to, verdict)
+		}
 	}
 	detail = fmt.Sprintf("%s %s %v", detail, way, hosts)
 	defer w.timeline.beginCut(s.kind, detail, nodes, hosts)()
@@ -263,9 +271,6 @@ func (w *workload) cutLinks(s step, way cutDirection, nodes []*simulation.Node, 
 			return
 		}
 		f.Effects = []record.Effect{record.Cut}
-		if verdict == simulation.Reject {
-			f.Effects = append(f.Effects, record.Rejected)
-		}
 		if way != bothWays {
 			f.Effects = append(f.Effects, record.OneWay)
 		}

@@ -136,7 +136,7 @@ type plan struct {
 	jobs     *jobPlan
 	// badStarts: some starts of brokers meet a disk with I/O errors.
 	badStarts bool
-	// hasFirewalls: some cuts block connections by the host that opens them, and some of those reject packets.
+	// hasFirewalls: some cuts block connections by the host that opens them, and some of those reject packets or reset connections.
 	hasFirewalls bool
 	// failedStarts: some starts of brokers crash or fail, up to three times in a row.
 	failedStarts bool

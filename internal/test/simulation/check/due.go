@@ -20,11 +20,11 @@ func (k *checker) wasTakeoverDue(d duplicate) bool {
 // isJob reports whether a message waits in a group, as a delayed one does too.
 func (d delivery) isJob() bool { return d.to.isGroup() || d.Delay > 0 }
 
-// wereJobsReleased reports whether an operator has accepted the repeat of jobs, or a firewall has made a running node look like an ended one.
+// wereJobsReleased reports whether an operator has accepted the repeat of jobs.
 func (k *checker) wereJobsReleased(apart record.Interval) bool {
 	limit, err := time.ParseDuration(k.Settings["message_store.reassign_after"])
 	return err == nil && apart.To-apart.From >= limit ||
-		k.hasTrouble(apart.From, apart.To, func(t trouble) bool { return t.Has(record.Removed, record.Rejected) })
+		k.hasTrouble(apart.From, apart.To, func(t trouble) bool { return t.Has(record.Removed) })
 }
 
 // findSeparation extends an interval to the beginning of the troubles that it overlaps, because a takeover can precede the message.
@@ -46,14 +46,10 @@ func (k *checker) findTakeoverTime() time.Duration {
 	return limit
 }
 
-// hasNodeEnded reports whether a node has stopped, crashed or stepped aside. A firewall that rejects packets looks like a crash
-// if another fault has just closed the connections.
+// hasNodeEnded reports whether a node has stopped, crashed or stepped aside.
 func (k *checker) hasNodeEnded(in record.Interval) bool {
 	isStop := func(f record.Fault) bool { return len(f.Effects) == 0 && f.Overlaps(in.From, in.To) }
-	return slices.ContainsFunc(k.Faults, isStop) || k.hasTrouble(in.From, in.To, func(t trouble) bool {
-		isOther := func(o trouble) bool { return !o.Has(record.Rejected) }
-		return t.Has(record.Down, record.BadDisk) || t.Has(record.Rejected) && k.hasTrouble(t.From, t.From+transit, isOther)
-	})
+	return slices.ContainsFunc(k.Faults, isStop) || k.hasTrouble(in.From, in.To, func(t trouble) bool { return t.Has(record.Down, record.BadDisk) })
 }
 
 // hasClientChangedSides reports whether the publisher has resent the message to another node, or a session with the message

@@ -9,7 +9,6 @@ type Effect string
 const (
 	Down         Effect = "down"          // the nodes end without handing their work over
 	Cut          Effect = "cut"           // data between the nodes and their peers is blocked, delayed or torn
-	Rejected     Effect = "rejected"      // during a cut, new connections are refused
 	OneWay       Effect = "one way"       // during a cut, the connections that one side opens still work
 	BadDisk      Effect = "bad disk"      // reads or writes may fail
 	ClockStep    Effect = "clock step"    // the wall clock jumps
