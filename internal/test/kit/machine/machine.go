@@ -4,6 +4,7 @@ package machine
 import (
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -20,13 +21,16 @@ var userSetting = regexp.MustCompile(`^(BROKER_|DOCKER_VERNEMQ_|MQADMIN_(ADDRESS
 type Tests interface{ Run() int }
 
 // Isolate is for TestMain. The tests get temporary directories that are short enough for a Unix socket, the usual umask, the figures
-// of FixDiskUsage, and none of the user's settings for broker and mqadmin.
+// of FixDiskUsage, and none of the user's settings for broker and mqadmin. The connections of http.DefaultClient end with the tests.
 func Isolate(m Tests) Tests { return isolated{m} }
 
 type isolated struct{ tests Tests }
 
 // Run implements Tests.
 func (i isolated) Run() int {
+	// A client that has to wait for a connection dials another, and may never use it. On Linux, a broker accepts a silent connection
+	// only after a second. If the broker stops before that, nobody closes the connection, and goleak reports its goroutines.
+	defer http.DefaultClient.CloseIdleConnections()
 	FixDiskUsage()
 	if os.Getenv(isolatedVariable) != "" {
 		return i.tests.Run()
