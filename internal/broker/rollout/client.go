@@ -48,7 +48,7 @@ func NewClient(address, accountDir string) (*Client, error) {
 	return &Client{
 		sets:      &url.URL{Scheme: "https", Host: address, Path: "/apis/apps/v1/namespaces/" + strings.TrimSpace(string(namespace)) + "/statefulsets"},
 		tokenFile: filepath.Join(accountDir, "token"),
-		transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}},
+		transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, DisableKeepAlives: true},
 	}, nil
 }
 

@@ -82,7 +82,7 @@ type Options struct {
 	Modules map[string]gopher.LGFunction
 	// Changed is called when hooks have come or gone: the host asks Uses again.
 	Changed func()
-	// Transport is for the module http.
+	// Transport is for the module http. Without it, the Engine has its own. Close closes its idle connections.
 	Transport http.RoundTripper
 }
 
@@ -125,7 +125,7 @@ func New(c Config, o Options) *Engine {
 		o.Rights = rights.New()
 	}
 	if o.Transport == nil {
-		o.Transport = http.DefaultTransport
+		o.Transport = newTransport()
 	}
 	e := &Engine{log: o.Logger.With("plugin", Name), o: o, http: newClient(o.Transport), obfuscator: newObfuscator()}
 	e.life, e.end = context.WithCancel(context.Background())
@@ -147,7 +147,10 @@ func (e *Engine) Configure(c Config) { e.config.Store(&c) }
 func (e *Engine) Config() Config { return *e.config.Load() }
 
 // Close releases the resources of the scripts.
-func (e *Engine) Close() { e.end() }
+func (e *Engine) Close() {
+	e.end()
+	e.http.CloseIdleConnections()
+}
 
 // behind is a value with hooks.
 type behind struct{ hooks any }

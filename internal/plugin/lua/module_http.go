@@ -18,6 +18,9 @@ import (
 
 const httpTimeout = 5 * time.Second
 
+// newTransport has the settings of http.DefaultTransport, but its own connections, which can therefore end with the Engine.
+func newTransport() *http.Transport { return http.DefaultTransport.(*http.Transport).Clone() }
+
 // newClient returns the client of all scripts. It follows no redirects.
 func newClient(t http.RoundTripper) *http.Client {
 	return &http.Client{

@@ -3,12 +3,14 @@ package lua
 import (
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -155,5 +157,23 @@ func TestSystemPostgresCommons(t *testing.T) {
 			want(t, method+" "+login+": "+got, method+" "+login+": "+topics)
 		}
 		want(t, strings.Contains(p.log.String(), "level=ERROR"), false)
+	}
+}
+
+func TestCloseEndsHTTPConnections(t *testing.T) {
+	closed := make(chan struct{})
+	server := httptest.NewUnstartedServer(http.NotFoundHandler())
+	server.Config.ConnState = func(_ net.Conn, s http.ConnState) {
+		if s == http.StateClosed {
+			close(closed)
+		}
+	}
+	server.Start()
+	defer server.Close()
+	start(t, Options{}, writeScript(t, "get.lua", fmt.Sprintf(`http.get("p", %q)`, server.URL))).e.Close()
+	select {
+	case <-closed:
+	case <-time.After(time.Minute):
+		t.Error("the connection is still open")
 	}
 }

@@ -33,7 +33,9 @@ const (
 )
 
 func newRevocations() *revocations {
-	return &revocations{client: &http.Client{Transport: http.DefaultTransport, Timeout: crlTimeout}, lists: map[string]*x509.RevocationList{}}
+	// A list is fetched rarely, so an idle connection would only outlive the plugin.
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}
+	return &revocations{client: &http.Client{Transport: transport, Timeout: crlTimeout}, lists: map[string]*x509.RevocationList{}}
 }
 
 // verify returns a check of connections that comes after another, which may be nil.

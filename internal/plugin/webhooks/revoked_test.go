@@ -35,7 +35,6 @@ func TestRevoked(t *testing.T) {
 	issue := func(urls ...string) *certtest.Certificate { return a.Issue("h", certtest.CRLAt(urls...)) }
 	revoked = issue(s.URL + "/list")
 	r := newRevocations()
-	defer r.client.CloseIdleConnections()
 	for _, tc := range []struct {
 		cert *certtest.Certificate
 		want string
