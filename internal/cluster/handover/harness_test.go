@@ -281,7 +281,11 @@ func (c calls) DeleteQueue(ctx context.Context, req *clusterpb.DeleteQueueReques
 	return nil, c.to.sender.DeleteQueue(ctx, req, isTheirs)
 }
 
-type noStandIns struct{ StandIns }
+type noStandIns struct{}
+
+func (noStandIns) ReadQueue(context.Context, message.NodeID, *clusterpb.ReadQueueRequest) (*clusterpb.ReadQueueResponse, error) {
+	return nil, errNoReplica
+}
 
 func openRequest() queue.OpenRequest {
 	return queue.OpenRequest{ID: sid, Durable: true, Expiry: message.NeverExpires, Options: unlimited()}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/cluster/replica"
 	"github.com/mqadmin/mqadmin/internal/cluster/replica/protocol"
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
@@ -28,15 +29,22 @@ const (
 )
 
 // emptyCluster has no group member, and no other node that runs.
-type emptyCluster struct {
-	outbox.Network
-	group.Cluster
-}
+type emptyCluster struct{}
 
 func (emptyCluster) Locate(t outbox.Target) (message.NodeID, bool) { return t.Node, false }
 func (emptyCluster) HasEnded(outbox.Target, msgstore.Address) bool { return true }
 func (emptyCluster) FindRoster(group.Key) group.Roster             { return nil }
 func (emptyCluster) ClusterID() message.ClusterID                  { return 1 }
+func (emptyCluster) EachRoster(func(group.Key, group.Roster) bool) {}
+func (emptyCluster) CanDispatchTo(message.NodeID) bool             { return false }
+func (emptyCluster) CountDispatch(message.NodeID)                  {}
+func (emptyCluster) KnowsAllMembers() bool                         { return true }
+func (emptyCluster) HasCurrentView() bool                          { return true }
+
+func (emptyCluster) SendOffer(message.NodeID, *outbox.Offer, wake.Waker, *outbox.Parcel) bool {
+	return false
+}
+func (emptyCluster) SendNotes(message.NodeID, []byte, wake.Waker, func()) bool { return false }
 
 // holder has the replica of a failed node, which had dispatched some jobs to its own clean member.
 type holder struct {

@@ -21,7 +21,6 @@ import (
 
 // fakeGroups records the jobs that have left the queue.
 type fakeGroups struct {
-	Groups
 	hasOtherMember bool
 	finished       map[fate.Action][]string
 }

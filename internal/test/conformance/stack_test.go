@@ -32,6 +32,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 	"github.com/mqadmin/mqadmin/internal/test/deliverytest"
+	"github.com/mqadmin/mqadmin/internal/test/nodetest"
 )
 
 // stack is the broker from the session engine down, composed as
@@ -121,11 +122,6 @@ type noListeners struct{}
 func (noListeners) Suspend()      {}
 func (noListeners) Resume() error { return nil }
 
-// noStandIns is a node that holds no second copy.
-type noStandIns struct{ cluster.StandIns }
-
-func (noStandIns) FlushRemoved(context.Context, message.NodeID) error { return nil }
-
 // start opens everything; after stop it may be called again, for a restart.
 func (s *stack) start() {
 	s.starts++
@@ -207,7 +203,7 @@ func (s *stack) openEngine() {
 		Records: s.store, Router: s.router, Listeners: noListeners{}, Bans: &cluster.Bans{Meta: s.meta},
 		JoinTimeout: time.Second, Settings: liveSettings{s}, DownAfter: time.Second,
 		Replicas: noReplica{}, Stalls: new(stall.Detector),
-		Txns: txns, Outboxes: s.outboxes, Groups: s.groups, StandIns: noStandIns{},
+		Txns: txns, Outboxes: s.outboxes, Groups: s.groups, StandIns: nodetest.NoStandIns{},
 		Metrics: s.registry, Logger: log,
 	})
 	lateCluster.Cluster = s.cluster.Failover

@@ -10,7 +10,6 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/cluster"
-	"github.com/mqadmin/mqadmin/internal/cluster/failover/phase"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
@@ -155,11 +154,6 @@ func (fakeRouter) RemoveClean(message.SessionID)                    {}
 func (fakeRouter) AwaitRetained(context.Context)                    {}
 func (fakeRouter) RejoinGroups(map[message.SessionID]message.Epoch) {}
 func (fakeRouter) AnnounceAgain()                                   {}
-
-type noStandIns struct{ cluster.StandIns }
-
-func (noStandIns) DescribeUse(message.NodeID) phase.Use               { return phase.Unused }
-func (noStandIns) FlushRemoved(context.Context, message.NodeID) error { return nil }
 
 type fakeListeners struct{}
 

@@ -157,7 +157,7 @@ func StartAt(t *testing.T, name, cookie string, announced func(listens string) s
 	}
 	n.Cluster = cluster.New(cluster.Config{
 		Self: id, Name: name, Address: address, Version: "test", Meta: n.Meta, Port: n.Port, Sessions: n.Sessions,
-		Queues: n.Queues.Manager, Txns: n.Queues.txns, Outboxes: outboxes, Groups: groups, StandIns: noStandIns{},
+		Queues: n.Queues.Manager, Txns: n.Queues.txns, Outboxes: outboxes, Groups: groups, StandIns: NoStandIns{},
 		Records: n.Queues, Router: fakeRouter{}, Listeners: fakeListeners{}, JoinTimeout: 20 * time.Second,
 		Settings: settings{n}, Process: process{n}, Bans: &cluster.Bans{Meta: n.Meta}, DownAfter: time.Second,
 		Metrics: reg, Logger: log,

@@ -2,6 +2,7 @@ package state_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/cluster/membership/stage"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/cluster/router"
@@ -35,13 +37,15 @@ type member struct {
 }
 
 // metadata implements router.Metadata and router.SubscriptionStore with the state machine.
-type metadata struct {
-	router.Metadata // nil, as the next one: the router calls only the methods below
-	router.SubscriptionStore
-	of *state.Machine
-}
+type metadata struct{ of *state.Machine }
 
-func (metadata) Stage() stage.Stage { return stage.Settled }
+func (metadata) Stage() stage.Stage                        { return stage.Settled }
+func (metadata) Cluster() message.ClusterID                { return 0 }
+func (metadata) IsFinalized() bool                         { return true }
+func (metadata) WaitVisible(context.Context, uint64) error { return nil }
+
+func (m metadata) Member(id message.NodeID) (*state.Member, bool) { return m.of.View().Member(id) }
+
 func (m metadata) Session(id message.SessionID) (*state.Session, bool) {
 	return m.of.View().Session(id)
 }
@@ -50,22 +54,52 @@ func (m metadata) Subscriptions(id message.SessionID) []message.Subscription {
 	return m.of.View().Subscriptions(id)
 }
 
+func (m metadata) CountSubscriptions(id message.SessionID) int {
+	return m.of.View().CountSubscriptions(id)
+}
+
+func (m metadata) Subscription(id message.SessionID, filter string) (message.Subscription, bool) {
+	return m.of.View().Subscription(id, filter)
+}
+
+// Subscribe and Unsubscribe fail, because the tests give their commands to the state machine themselves.
+func (metadata) Subscribe(context.Context, message.SessionID, message.Epoch, []message.Subscription, meta.Options) ([]bool, uint64, error) {
+	return nil, 0, errors.ErrUnsupported
+}
+
+func (metadata) Unsubscribe(context.Context, message.SessionID, message.Epoch, []string, meta.Options) ([]bool, uint64, error) {
+	return nil, 0, errors.ErrUnsupported
+}
+
+// healthyCluster implements router.Cluster.
+type healthyCluster struct{}
+
+func (healthyCluster) HasCurrentView() bool              { return true }
+func (healthyCluster) AcceptsOffers() bool               { return true }
+func (healthyCluster) KnowsAllMembers() bool             { return true }
+func (healthyCluster) CanDispatchTo(message.NodeID) bool { return true }
+
 type silentClient struct{}
 
 func (silentClient) Wake()               {}
 func (silentClient) Close(packet.Reason) {}
 
 // links delivers forwarded messages to the other router at once.
-type links struct {
-	router.Links // nil: the router calls only the methods below
-	of           *member
-}
+type links struct{ of *member }
 
 func (l links) Forward(to message.NodeID, f peer.Publish, reply peer.Reply) {
 	l.of.all[to].Receive(context.Background(), peer.Identity{Node: l.of.id}, &f, func(c peer.Code) { reply.Answer(c, nil, wake.Waker{}) })
 }
 
-func (links) IsUp(message.NodeID) bool { return true }
+func (links) TrySend(message.NodeID, peer.Frame, wake.Waker, peer.Reply) error {
+	return peer.ErrLinkDown
+}
+func (links) SendEnvelope(message.NodeID, peer.Envelope, peer.Reply) error { return peer.ErrLinkDown }
+func (links) IsUp(message.NodeID) bool                                     { return true }
+
+func (l links) Linked() []message.NodeID {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(l.of.all)), func(id message.NodeID) bool { return id == l.of.id })
+}
 
 // startRouters returns a state machine and the routers of its members 1 and 2 and of another node.
 func startRouters(t testing.TB) (*state.Machine, map[message.NodeID]*member) {
@@ -90,7 +124,7 @@ func (m *member) open(t testing.TB, machine *state.Machine) {
 	t.Cleanup(queues.Close)
 	m.Router = router.New(router.Config{
 		Self: m.id, Txns: txns, Queues: queues, Links: links{of: m}, Metadata: metadata{of: machine}, Subscriptions: metadata{of: machine},
-		Settings: func() *router.Settings { return &router.Settings{} }, Metrics: registry, Logger: log,
+		Cluster: healthyCluster{}, Settings: func() *router.Settings { return &router.Settings{} }, Metrics: registry, Logger: log,
 	})
 	deliverytest.Attach(t, m.Router, store, group.Config{Self: m.id, Txns: txns, Queues: queues, Metrics: registry, Logger: log})
 	q, err := queues.Open(queue.OpenRequest{ID: message.SessionID{ClientID: "c"}, Durable: true, Options: queue.Options{MaxOnline: -1}})
