@@ -280,9 +280,25 @@ func runWithInput(ctx context.Context, input, name string, args []string) Result
 	return r
 }
 
+// FindRoot returns the directory of the main module, also when it is called from a module in scripts.
+func FindRoot(ctx context.Context) (string, error) {
+	r := Run(ctx, "go", "list", "-m", "-f", "{{.Dir}}", "github.com/mqadmin/mqadmin")
+	if r.Code != 0 {
+		return "", fmt.Errorf("finding the source code:\n%s", r.Stderr)
+	}
+	return strings.TrimSpace(r.Stdout), nil
+}
+
 // Build compiles both programs into dir, with further flags of go build.
 func Build(ctx context.Context, dir string, flags ...string) error {
-	args := append([]string{"build", "-ldflags=-w", "-o", dir}, flags...)
+	root, err := FindRoot(ctx) // another module may lack dependencies of the programs
+	if err != nil {
+		return err
+	}
+	if dir, err = filepath.Abs(dir); err != nil {
+		return err
+	}
+	args := append([]string{"-C", root, "build", "-ldflags=-w", "-o", dir}, flags...)
 	args = append(args, "github.com/mqadmin/mqadmin/cmd/broker", "github.com/mqadmin/mqadmin/cmd/mqadmin")
 	if r := Run(ctx, "go", args...); r.Code != 0 {
 		return fmt.Errorf("building the programs:\n%s", r.Stderr)
