@@ -148,12 +148,12 @@ nightly: ## Run every fuzz target for a minute
 	scripts/fuzz.sh 60s
 
 bench: ## Measure the broker beside other brokers, then run make latency; BENCH=-quick for a short run
-	$(if $(BENCH),,$(GO) test -count=1 -v ./internal/test/bench -run '^TestSystem' -other-brokers)
+	$(if $(BENCH),,$(GO) test -count=1 -v ./scripts/bench -run '^TestSystem' -other-brokers)
 	$(GO) run ./scripts/bench $(BENCH)
 	$(if $(BENCH),,$(MAKE) latency)
 	$(if $(BENCH),,$(GO) test -count=1 -v -timeout 30m ./internal/test/scale -size 3000 -cpu-time)
 
-bench-count: ## Count the instructions of messages and connects under valgrind, and fail above internal/test/bench/ceilings.txt
+bench-count: ## Count the instructions of messages and connects under valgrind, and fail above scripts/bench/ceilings.txt
 	$(GO) run ./scripts/bench -count $(BENCH)
 
 bench-growth: build ## Run each listing and bulk command at two sizes; ROWS=groups selects rows, SCALE=4 enlarges both sizes

@@ -1,5 +1,7 @@
 // The command bench measures the CPU time, throughput, latency and memory of the broker, beside other brokers or another
 // build. It prints the tables of docs/guides/sizing.md#performance.
+//
+// It runs package loadgen in a process of its own. The load is a closed loop, so that no broker has to drop messages.
 package main
 
 import (
@@ -18,7 +20,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/test/bench"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 )
 
@@ -36,7 +37,7 @@ type options struct {
 	profiles string
 	nats     string
 	rabbitmq string
-	running  []bench.Running
+	running  []Running
 }
 
 func main() {
@@ -52,12 +53,12 @@ func main() {
 // role runs this process as the measurement, or as one of its children.
 func role(ctx context.Context, args []string) error {
 	switch {
-	case len(args) == 1 && args[0] == bench.LoadRole:
-		return bench.RunLoad(ctx, os.Stdin, os.Stdout)
-	case len(args) == 2 && args[0] == bench.MochiRole:
-		return bench.RunMochi(ctx, args[1])
-	case len(args) == 3 && args[0] == bench.HookedRole:
-		return bench.RunHooked(ctx, args[1], args[2], os.Stdout)
+	case len(args) == 1 && args[0] == LoadRole:
+		return RunLoad(ctx, os.Stdin, os.Stdout)
+	case len(args) == 2 && args[0] == MochiRole:
+		return RunMochi(ctx, args[1])
+	case len(args) == 3 && args[0] == HookedRole:
+		return RunHooked(ctx, args[1], args[2], os.Stdout)
 	}
 	var o options
 	f := flag.NewFlagSet("bench", flag.ContinueOnError)
@@ -74,7 +75,7 @@ func role(ctx context.Context, args []string) error {
 	f.StringVar(&o.nats, "nats", "", "`path` of nats-server; without it, it is built")
 	f.StringVar(&o.rabbitmq, "rabbitmq", "", "`path` of rabbitmq-server; without it, the installed one is used")
 	f.Func("running", "also measure a broker that already runs on this machine, as `NAME=HOST:PORT,PID`; may be repeated", func(text string) error {
-		r, err := bench.ParseRunning(text)
+		r, err := ParseRunning(text)
 		o.running = append(o.running, r)
 		return err
 	})
@@ -98,12 +99,12 @@ func run(ctx context.Context, o options, out io.Writer) (err error) {
 	if o.count {
 		return checkCeilings(ctx, o, dir, want, out)
 	}
-	times := bench.OrdinaryTimes
+	times := OrdinaryTimes
 	if o.quick {
-		times = bench.QuickTimes
+		times = QuickTimes
 	}
-	isUnwanted := func(sc bench.Scenario) bool { return !want.MatchString(sc.Name) }
-	chosen := slices.DeleteFunc(bench.Scenarios(times), isUnwanted)
+	isUnwanted := func(sc Scenario) bool { return !want.MatchString(sc.Name) }
+	chosen := slices.DeleteFunc(Scenarios(times), isUnwanted)
 	suite, err := prepare(ctx, o, comparesNATS(o, want, chosen), dir, out)
 	if err != nil {
 		return err
@@ -113,17 +114,17 @@ func run(ctx context.Context, o options, out io.Writer) (err error) {
 		return errors.Join(err, writeTables(o.markdown, b.String()))
 	}
 	if o.against != "" {
-		others := slices.DeleteFunc(bench.BuildScenarios(times), isUnwanted)
+		others := slices.DeleteFunc(BuildScenarios(times), isUnwanted)
 		if b.Len()+len(others) == 0 {
 			return fmt.Errorf("no scenario that compares builds matches %q", o.scenario)
 		}
 		return errors.Join(writeTables(o.markdown, b.String()), compareBuilds(ctx, suite, o, others))
 	}
-	var all []bench.Measurement
+	var all []Measurement
 	if len(chosen) > 0 {
-		bench.Header(out)
+		Header(out)
 	}
-	for _, group := range bench.Groups(chosen) {
+	for _, group := range Groups(chosen) {
 		got, err := suite.Run(ctx, group...)
 		if err != nil {
 			return err
@@ -141,7 +142,7 @@ func run(ctx context.Context, o options, out io.Writer) (err error) {
 	if err != nil {
 		return err
 	}
-	clusters, err := measureClusters(ctx, bench.Cluster{Bin: suite.Launcher.Bin, NATS: suite.Launcher.NATS, Dir: dir, Log: out}, o, want)
+	clusters, err := measureClusters(ctx, Cluster{Bin: suite.Launcher.Bin, NATS: suite.Launcher.NATS, Dir: dir, Log: out}, o, want)
 	if err != nil {
 		return err
 	}
@@ -149,21 +150,21 @@ func run(ctx context.Context, o options, out io.Writer) (err error) {
 		return fmt.Errorf("no scenario matches %q", o.scenario)
 	}
 	fmt.Fprintln(out)
-	bench.TextVerdicts(out, bench.Verdicts(all))
+	TextVerdicts(out, Verdicts(all))
 	if len(all) > 0 {
 		b.WriteString("\n")
-		bench.Markdown(&b, all, suite.Brokers)
+		Markdown(&b, all, suite.Brokers)
 	}
-	bench.MarkdownGrowth(&b, growth)
-	bench.MarkdownRatios(&b, ratios)
+	MarkdownGrowth(&b, growth)
+	MarkdownRatios(&b, ratios)
 	b.WriteString(others)
-	bench.MarkdownCluster(&b, clusters)
-	return errors.Join(writeTables(o.markdown, b.String()), bench.CheckRatios(ratios))
+	MarkdownCluster(&b, clusters)
+	return errors.Join(writeTables(o.markdown, b.String()), CheckRatios(ratios))
 }
 
 // checkCeilings counts instructions, or says why this machine cannot.
 func checkCeilings(ctx context.Context, o options, dir string, want *regexp.Regexp, out io.Writer) error {
-	valgrind, reason := bench.FindValgrind()
+	valgrind, reason := FindValgrind()
 	if reason != nil {
 		fmt.Fprintf(out, "skipped the count of instructions: %v\n", reason)
 		return nil
@@ -172,7 +173,7 @@ func checkCeilings(ctx context.Context, o options, dir string, want *regexp.Rege
 	if err != nil {
 		return err
 	}
-	return bench.Ceilings{Launcher: l, Valgrind: valgrind, Profiles: o.profiles, Log: out}.Check(ctx, want.MatchString)
+	return Ceilings{Launcher: l, Valgrind: valgrind, Profiles: o.profiles, Log: out}.Check(ctx, want.MatchString)
 }
 
 // writeTables writes the file of -markdown, if there is one.
@@ -185,91 +186,91 @@ func writeTables(file, tables string) error {
 
 // measureDurable measures the table of targets and, unless two builds are compared, the brokers that replicate.
 // It writes the finished rows even if another one fails.
-func measureDurable(ctx context.Context, s *bench.Suite, o options, t bench.Times, want *regexp.Regexp, tables io.Writer) error {
-	runner := bench.GoalRunner{Launcher: s.Launcher, Against: o.against, Profiles: o.profiles, Rounds: s.Rounds, Log: s.Log}
-	goals, goalsErr := runner.Run(ctx, bench.Goals(t), want.MatchString)
-	bench.MarkdownGoals(tables, goals)
+func measureDurable(ctx context.Context, s *Suite, o options, t Times, want *regexp.Regexp, tables io.Writer) error {
+	runner := GoalRunner{Launcher: s.Launcher, Against: o.against, Profiles: o.profiles, Rounds: s.Rounds, Log: s.Log}
+	goals, goalsErr := runner.Run(ctx, Goals(t), want.MatchString)
+	MarkdownGoals(tables, goals)
 	if ctx.Err() != nil || o.against != "" {
 		return goalsErr
 	}
-	replicated := bench.Replicated{Launcher: s.Launcher, Times: t, Rounds: s.Rounds, Log: s.Log}
+	replicated := Replicated{Launcher: s.Launcher, Times: t, Rounds: s.Rounds, Log: s.Log}
 	clusters, err := replicated.Run(ctx, want.MatchString)
-	bench.MarkdownReplicated(tables, clusters)
+	MarkdownReplicated(tables, clusters)
 	return errors.Join(goalsErr, err)
 }
 
 // measureOthers measures plugins, embedding, logins and fairness, as far as wanted, and returns their tables.
-func measureOthers(ctx context.Context, s *bench.Suite, t bench.Times, want *regexp.Regexp, out io.Writer) (string, error) {
+func measureOthers(ctx context.Context, s *Suite, t Times, want *regexp.Regexp, out io.Writer) (string, error) {
 	var b strings.Builder
-	if want.MatchString(bench.PluginName) {
-		plugins, err := bench.Plugins(ctx, s.Launcher, s.Rounds, t, out)
+	if want.MatchString(PluginName) {
+		plugins, err := Plugins(ctx, s.Launcher, s.Rounds, t, out)
 		if err != nil {
 			return "", err
 		}
-		bridge, err := bench.Bridge(ctx, s.Launcher, s.Rounds, t, out)
+		bridge, err := Bridge(ctx, s.Launcher, s.Rounds, t, out)
 		if err != nil {
 			return "", err
 		}
-		bench.MarkdownPlugins(&b, plugins, bridge)
+		MarkdownPlugins(&b, plugins, bridge)
 	}
-	if want.MatchString(bench.EmbeddingName) {
-		row, err := bench.Embedding(ctx, s.Launcher, s.Rounds, t, out)
+	if want.MatchString(EmbeddingName) {
+		row, err := Embedding(ctx, s.Launcher, s.Rounds, t, out)
 		if err != nil {
 			return "", err
 		}
-		bench.MarkdownEmbedding(&b, row)
+		MarkdownEmbedding(&b, row)
 	}
-	if want.MatchString(bench.LoginsName) {
-		logins, err := bench.Logins(ctx, s.Launcher, s.Rounds, t, out)
+	if want.MatchString(LoginsName) {
+		logins, err := Logins(ctx, s.Launcher, s.Rounds, t, out)
 		if err != nil {
 			return "", err
 		}
-		bench.MarkdownLogins(&b, logins)
+		MarkdownLogins(&b, logins)
 	}
-	if want.MatchString(bench.FairnessName) {
-		fairness, err := bench.Fairness(ctx, s.Launcher, s.Rounds, t, out)
+	if want.MatchString(FairnessName) {
+		fairness, err := Fairness(ctx, s.Launcher, s.Rounds, t, out)
 		if err != nil {
 			return "", err
 		}
-		bench.MarkdownFairness(&b, fairness)
+		MarkdownFairness(&b, fairness)
 	}
 	return b.String(), nil
 }
 
 // measureGrowth measures the cost of large numbers, and of ten times as many.
 func measureGrowth(
-	ctx context.Context, s *bench.Suite, dir string, o options, want *regexp.Regexp, out io.Writer,
-) (rows []bench.GrowthRow, ratios []bench.Ratio, err error) {
-	if want.MatchString(bench.GrowthName) {
-		sizes := bench.OrdinarySizes
+	ctx context.Context, s *Suite, dir string, o options, want *regexp.Regexp, out io.Writer,
+) (rows []GrowthRow, ratios []Ratio, err error) {
+	if want.MatchString(GrowthName) {
+		sizes := OrdinarySizes
 		if o.quick {
-			sizes = bench.QuickSizes
+			sizes = QuickSizes
 		}
-		if rows, err = bench.Growth(ctx, s.Launcher.Bin, dir, sizes, out); err != nil {
+		if rows, err = Growth(ctx, s.Launcher.Bin, dir, sizes, out); err != nil {
 			return rows, nil, err
 		}
 	}
-	if want.MatchString(bench.TablesName) {
+	if want.MatchString(TablesName) {
 		divisor := 1
 		if o.quick {
 			divisor = 50
 		}
-		more, err := bench.Tables(ctx, s.Launcher.Bin, dir, divisor, out)
+		more, err := Tables(ctx, s.Launcher.Bin, dir, divisor, out)
 		if rows = append(rows, more...); err != nil {
 			return rows, nil, err
 		}
 	}
-	if want.MatchString(bench.RatiosName) {
-		ratios, err = bench.Ratios(ctx, s.Launcher.Bin, dir, s.Rounds, 1, out)
+	if want.MatchString(RatiosName) {
+		ratios, err = Ratios(ctx, s.Launcher.Bin, dir, s.Rounds, 1, out)
 	}
 	return rows, ratios, err
 }
 
 // compareBuilds measures our broker against another build of it.
-func compareBuilds(ctx context.Context, s *bench.Suite, o options, chosen []bench.Scenario) error {
+func compareBuilds(ctx context.Context, s *Suite, o options, chosen []Scenario) error {
 	other := *s.Launcher
 	other.Bin, other.Dir = o.against, filepath.Join(s.Launcher.Dir, "against")
-	b := bench.Builds{This: s.Launcher, Other: &other, Rounds: s.Rounds, Log: s.Log}
+	b := Builds{This: s.Launcher, Other: &other, Rounds: s.Rounds, Log: s.Log}
 	for _, sc := range chosen {
 		if err := b.Run(ctx, sc); err != nil {
 			return err
@@ -279,10 +280,10 @@ func compareBuilds(ctx context.Context, s *bench.Suite, o options, chosen []benc
 }
 
 // measureClusters measures clusters, and mqadmin on one, as far as wanted.
-func measureClusters(ctx context.Context, c bench.Cluster, o options, want *regexp.Regexp) ([]bench.ClusterRow, error) {
-	c.Sizes = bench.OrdinaryCluster
+func measureClusters(ctx context.Context, c Cluster, o options, want *regexp.Regexp) ([]ClusterRow, error) {
+	c.Sizes = OrdinaryCluster
 	if o.quick {
-		c.Sizes = bench.QuickCluster
+		c.Sizes = QuickCluster
 	}
 	if o.rounds > 0 {
 		c.Sizes.Rounds = o.rounds
@@ -296,17 +297,17 @@ func measureClusters(ctx context.Context, c bench.Cluster, o options, want *rege
 }
 
 // comparesNATS reports whether nats-server takes part, which costs a build.
-func comparesNATS(o options, want *regexp.Regexp, chosen []bench.Scenario) bool {
-	isNamed := o.brokers == "" || slices.Contains(strings.Split(o.brokers, ","), bench.NATS)
-	hasScenario := slices.ContainsFunc(chosen, func(sc bench.Scenario) bool { return sc.Suits(bench.NATS) })
-	hasProducer := want.MatchString(bench.ClusterName + " producer")
-	return o.against == "" && (isNamed && (hasScenario || hasProducer) || bench.WantsReplicatedNATS(want.MatchString))
+func comparesNATS(o options, want *regexp.Regexp, chosen []Scenario) bool {
+	isNamed := o.brokers == "" || slices.Contains(strings.Split(o.brokers, ","), NATS)
+	hasScenario := slices.ContainsFunc(chosen, func(sc Scenario) bool { return sc.Suits(NATS) })
+	hasProducer := want.MatchString(ClusterName + " producer")
+	return o.against == "" && (isNamed && (hasScenario || hasProducer) || WantsReplicatedNATS(want.MatchString))
 }
 
 // findRabbitMQ returns the absolute path of rabbitmq-server. It is empty if none was named and none is installed.
 func findRabbitMQ(named string) (string, error) {
 	if named == "" {
-		path, _ := bench.FindRabbitMQ() // the scenario says that it skips RabbitMQ
+		path, _ := FindRabbitMQ() // the scenario says that it skips RabbitMQ
 		return path, nil
 	}
 	path, err := exec.LookPath(named)
@@ -317,12 +318,12 @@ func findRabbitMQ(named string) (string, error) {
 }
 
 // newLauncher builds our programs, unless -bin has them.
-func newLauncher(ctx context.Context, o options, dir string) (*bench.Launcher, error) {
+func newLauncher(ctx context.Context, o options, dir string) (*Launcher, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, err
 	}
-	l := &bench.Launcher{Bin: o.bin, Self: self, Dir: dir, NATS: o.nats, Running: o.running}
+	l := &Launcher{Bin: o.bin, Self: self, Dir: dir, NATS: o.nats, Running: o.running}
 	if l.RabbitMQ, err = findRabbitMQ(o.rabbitmq); err != nil {
 		return nil, err
 	}
@@ -339,20 +340,20 @@ func newLauncher(ctx context.Context, o options, dir string) (*bench.Launcher, e
 }
 
 // prepare finds or builds the brokers for the chosen scenarios.
-func prepare(ctx context.Context, o options, needsNATS bool, dir string, out io.Writer) (*bench.Suite, error) {
+func prepare(ctx context.Context, o options, needsNATS bool, dir string, out io.Writer) (*Suite, error) {
 	l, err := newLauncher(ctx, o, dir)
 	if err != nil {
 		return nil, err
 	}
-	if l.Mosquitto, err = bench.FindMosquitto(); err != nil {
+	if l.Mosquitto, err = FindMosquitto(); err != nil {
 		fmt.Fprintln(out, "mosquitto is not installed: nothing is compared with it")
 	}
 	if needsNATS && l.NATS == "" {
-		if l.NATS, err = bench.BuildNATS(ctx, dir); err != nil {
+		if l.NATS, err = BuildNATS(ctx, dir); err != nil {
 			fmt.Fprintf(out, "nats-server cannot be built, so nothing is compared with it: %v\n", err)
 		}
 	}
-	s := &bench.Suite{Launcher: l, Rounds: o.rounds, Brokers: l.Names(), Log: out}
+	s := &Suite{Launcher: l, Rounds: o.rounds, Brokers: l.Names(), Log: out}
 	if s.Rounds == 0 {
 		s.Rounds = 5
 		if o.quick {
