@@ -8,7 +8,7 @@ LDFLAGS := -s -w -X github.com/mqadmin/mqadmin/internal/base/version.Version=$(V
 COMPILE := GOGC=400 GOMEMLIMIT=1GiB
 BUILD   := $(COMPILE) $(GO) build -ldflags '$(LDFLAGS)'
 # Tools with large dependencies are modules of their own, which "go install" and "go get" do not see.
-MODULES := . scripts/browser scripts/image scripts/shape
+MODULES := . scripts/bench scripts/browser scripts/image scripts/shape
 TEST_AREA = GO="$(GO)" scripts/test.sh $@ $(MODULES)
 LINT    := $$($(GO) tool -n -modfile=scripts/tools/lint.mod golangci-lint)
 # These are the settings of the released programs. The tests, the linter and the generators use them too, and so share compiled packages.
@@ -147,14 +147,19 @@ fuzz: ## Run every fuzz target for FUZZTIME (5s), two at a time
 nightly: ## Run every fuzz target for a minute
 	scripts/fuzz.sh 60s
 
-bench: ## Measure the broker beside other brokers, then run make latency; BENCH=-quick for a short run
-	$(if $(BENCH),,$(GO) test -count=1 -v ./scripts/bench -run '^TestSystem' -other-brokers)
-	$(GO) run ./scripts/bench $(BENCH)
+# "go -C scripts/bench run" would resolve the relative paths in BENCH in that folder. The go command decides what is out of date.
+.PHONY: bin/bench
+bin/bench:
+	$(GO) -C scripts/bench build -ldflags=-w -o $(CURDIR)/bin/bench .
+
+bench: bin/bench ## Measure the broker beside other brokers, then run make latency; BENCH=-quick for a short run
+	$(if $(BENCH),,$(GO) -C scripts/bench test -count=1 -v . -run '^TestSystem' -other-brokers)
+	bin/bench $(BENCH)
 	$(if $(BENCH),,$(MAKE) latency)
 	$(if $(BENCH),,$(GO) test -count=1 -v -timeout 30m ./internal/test/scale -size 3000 -cpu-time)
 
-bench-count: ## Count the instructions of messages and connects under valgrind, and fail above scripts/bench/ceilings.txt
-	$(GO) run ./scripts/bench -count $(BENCH)
+bench-count: bin/bench ## Count the instructions of messages and connects under valgrind, and fail above scripts/bench/ceilings.txt
+	bin/bench -count $(BENCH)
 
 bench-growth: build ## Run each listing and bulk command at two sizes; ROWS=groups selects rows, SCALE=4 enlarges both sizes
 	$(GO) run ./scripts/growth -bin bin -rows '$(value ROWS)' -scale $(or $(SCALE),1)

@@ -1,7 +1,7 @@
 version: 2
 updates:
   - package-ecosystem: gomod
-    directories: [/, /scripts/browser, /scripts/image, /scripts/shape]
+    directories: [/, /scripts/bench, /scripts/browser, /scripts/image, /scripts/shape]
     schedule:
       interval: weekly
     commit-message:
