@@ -1,6 +1,7 @@
 package msgstore
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
@@ -81,67 +82,136 @@ type pageRequest struct {
 	omitsLarge  bool
 }
 
-func (s *Store) readPage(sid message.SessionID, req pageRequest) ([]Stored, error) {
-	var out []Stored
-	size, largest := 0, 0
-	err := s.read("reading queue", func(db writebuf.Reader) error {
+// omits reports whether the page gets only a reference to a shared message of this size.
+func (r pageRequest) omits(size int) bool { return r.omitsLarge && size >= message.LargeSize }
+
+func (s *Store) readPage(sid message.SessionID, req pageRequest) (page []Stored, err error) {
+	err = s.read("reading queue", func(db writebuf.Reader) (err error) {
 		cached := s.cache.Size()
-		defer func() {
-			if largest >= hugeMessage && !req.omitsLarge {
-				s.shrinkCache(cached)
-			}
-		}()
-		h, ok, err := readHeader(db, sid)
-		from := max(req.from, h.head)
-		if err != nil || !ok || req.limit <= 0 || from >= req.below {
-			return err
+		page, err = s.readPageFrom(db, sid, req)
+		if !req.omitsLarge && slices.ContainsFunc(page, func(st Stored) bool { return st.Size() >= hugeMessage }) {
+			s.shrinkCache(cached)
 		}
-		out = make([]Stored, 0, min(uint64(req.limit), h.count))
-		lower, upper := appendQueueKey(nil, h.queue, from), appendQueueKey(nil, h.queue, req.below)
-		return db.Scan(lower, upper, req.isBackwards, func(key, v []byte) (bool, error) {
-			st, err := readStored(db, &s.loaded, key, v, req.omitsLarge)
-			if err != nil {
-				return false, err
-			}
-			if n := st.Size(); n > 0 {
-				out = append(out, st)
-				size += n
-				largest = max(largest, n)
-			}
-			return len(out) < req.limit && size < PageBytes, nil
-		})
+		return err
 	})
-	return out, err
+	return page, err
 }
 
-// readStored completes a queue record with its message. The result has neither a message nor a reference if the record
-// was dequeued after the iteration began.
-func readStored(db writebuf.Reader, loaded *message.Table, key, v []byte, omitsLarge bool) (Stored, error) {
+func (s *Store) readPageFrom(db writebuf.Reader, sid message.SessionID, req pageRequest) ([]Stored, error) {
+	h, ok, err := readHeader(db, sid)
+	if err != nil || !ok || req.limit <= 0 {
+		return nil, err
+	}
+	for req.from = max(req.from, h.head); req.from < req.below; {
+		page, err := s.scanQueue(db, &h, req)
+		if len(page) == 0 {
+			return page, err
+		}
+		last := page[len(page)-1].Seq
+		page, readErr := s.completePage(db, h.queue, page, req)
+		if err = firstError(readErr, err); err != nil || len(page) > 0 {
+			return page, err
+		}
+		// All of them were dequeued meanwhile, and an empty page would mean the end of the queue.
+		if req.isBackwards {
+			req.below = last
+		} else {
+			req.from = last + 1
+		}
+	}
+	return nil, nil
+}
+
+// scanQueue reads the records of a page. It reads no shared message.
+func (s *Store) scanQueue(db writebuf.Reader, h *header, req pageRequest) ([]Stored, error) {
+	page, size := make([]Stored, 0, min(uint64(req.limit), h.count)), 0
+	lower, upper := appendQueueKey(nil, h.queue, req.from), appendQueueKey(nil, h.queue, req.below)
+	err := db.Scan(lower, upper, req.isBackwards, func(key, v []byte) (bool, error) {
+		st, err := decodeStored(&s.loaded, key, v, req.omitsLarge)
+		if err != nil {
+			return false, err
+		}
+		page, size = append(page, st), size+st.Size()
+		return len(page) < req.limit && size < PageBytes, nil
+	})
+	return page, err
+}
+
+// decodeStored decodes a queue record. For a shared message it sets Stored.Omitted, unless another reader holds the message.
+func decodeStored(loaded *message.Table, key, v []byte, omitsLarge bool) (Stored, error) {
 	st := Stored{Seq: keySeq(key)}
 	r, err := decodeRecord(v)
 	if err != nil {
 		return st, fmt.Errorf("sequence %d: %w", st.Seq, err)
 	}
 	st.Entry, st.Position = r.entry, r.position
-	switch isLarge := r.size >= message.LargeSize; {
-	case !r.shared:
+	if !r.shared {
 		st.Message, err = r.message()
 		return st, err
-	case isLarge && omitsLarge:
+	}
+	if r.size >= message.LargeSize && !omitsLarge {
+		st.Message = loaded.Find(r.id)
+	}
+	if st.Message == nil {
 		st.Omitted = message.Reference{ID: r.id, Size: r.size}
-		return st, nil
-	case isLarge:
-		if st.Message = loaded.Find(r.id); st.Message != nil {
-			return st, nil
-		}
-	}
-	if st.Message, err = readMessage(db, loaded, r.id); st.Message != nil || err != nil {
-		return st, err
-	}
-	if err := checkDequeued(db, key, r.id); err != nil {
-		return st, fmt.Errorf("sequence %d: %w", st.Seq, err)
 	}
 	return st, nil
+}
+
+// completePage reads the shared messages of a page, and removes the entries that were dequeued since the scan. A search for one
+// message visits every level of the database, and a backlog adds levels, so neighbors share one scan.
+func (s *Store) completePage(db writebuf.Reader, queue uint64, page []Stored, req pageRequest) ([]Stored, error) {
+	isMissing := func(st *Stored) bool { return st.Message == nil && !req.omits(st.Omitted.Size) }
+	var ids []message.ID
+	for i := range page {
+		if st := &page[i]; len(page) >= minNeighbors && isMissing(st) && st.Omitted.Size <= maxNeighborBytes {
+			ids = append(ids, st.Omitted.ID)
+		}
+	}
+	var found map[message.ID]*message.Message
+	for run := range findNeighbors(ids) {
+		if found == nil {
+			found = make(map[message.ID]*message.Message, len(ids))
+		}
+		_ = s.scanMessages(db, run, found) // readMessage reports the error
+	}
+	complete := page[:0]
+	for _, st := range page {
+		if isMissing(&st) {
+			if m := found[st.Omitted.ID]; m != nil {
+				delete(found, st.Omitted.ID) // a second entry of a small message gets its own copy
+				st.Message, st.Omitted = m, message.Reference{}
+			} else if err := readShared(db, &s.loaded, queue, &st); err != nil {
+				return complete, err
+			}
+		}
+		if st.Size() > 0 {
+			complete = append(complete, st)
+		}
+	}
+	return complete, nil
+}
+
+// readShared replaces Stored.Omitted by the message. The entry has neither afterwards if its record was dequeued since it was read.
+func readShared(db writebuf.Reader, loaded *message.Table, queue uint64, st *Stored) (err error) {
+	id := st.Omitted.ID
+	st.Omitted = message.Reference{}
+	if st.Message, err = readMessage(db, loaded, id); st.Message != nil || err != nil {
+		return err
+	}
+	if err := checkDequeued(db, appendQueueKey(nil, queue, st.Seq), id); err != nil {
+		return fmt.Errorf("sequence %d: %w", st.Seq, err)
+	}
+	return nil
+}
+
+// readStored completes a queue record with its message.
+func readStored(db writebuf.Reader, loaded *message.Table, key, v []byte) (Stored, error) {
+	st, err := decodeStored(loaded, key, v, false)
+	if err == nil && st.Message == nil {
+		err = readShared(db, loaded, binary.BigEndian.Uint64(key[1:]), &st)
+	}
+	return st, err
 }
 
 // checkDequeued returns an error if the queue record under key still exists although its shared message does not.

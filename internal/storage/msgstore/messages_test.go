@@ -2,12 +2,15 @@ package msgstore
 
 import (
 	"bytes"
+	"io"
+	"math"
 	"slices"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/writebuf"
 )
 
 func readFirst(t *testing.T, s *Store, name string) *message.Message {
@@ -107,6 +110,67 @@ func TestReadNeighborsReturnsOnlyWantedMessages(t *testing.T) {
 	for id, m := range found {
 		if id.Sequence%2 != 0 || m != s.FindLoaded(id) || !bytes.Equal(m.Payload, msg(id.Sequence, 1000).Payload) {
 			t.Errorf("message %v is not wanted, not shared or wrong", id)
+		}
+	}
+}
+
+// spyReader calls onSearch before each search of the database.
+type spyReader struct {
+	writebuf.Reader
+	onSearch func()
+}
+
+func (r spyReader) Get(key []byte) ([]byte, io.Closer, error) {
+	r.onSearch()
+	return r.Reader.Get(key)
+}
+
+func (r spyReader) Scan(lower, upper []byte, backwards bool, fn func(key, value []byte) (bool, error)) error {
+	r.onSearch()
+	return r.Reader.Scan(lower, upper, backwards, fn)
+}
+
+// A search costs more in a larger store, so one for each message would make a purge grow faster than its queue.
+func TestPageOfABacklogNeedsThreeSearches(t *testing.T) {
+	const count = 256
+	for _, size := range []int{2 * DefaultEmbedBelow, 4 * message.LargeSize} {
+		s := openMem(t)
+		fill(t, s, 0, count, size)
+		commitUnbuffered(t, s, func(*Batch) {})
+		for _, isBackwards := range []bool{false, true} {
+			searches := 0
+			db := spyReader{s.in.records.Committed(), func() { searches++ }}
+			page, err := s.readPageFrom(db, sid("c"), pageRequest{below: math.MaxUint64, limit: count, isBackwards: isBackwards})
+			if err != nil || len(page) != count || searches > 3 { // the header, the records and the messages
+				t.Fatalf("%d bytes: read %d messages with %d searches: %v", size, len(page), searches, err)
+			}
+			for _, st := range page {
+				if want := msg(st.Seq, size); st.Message.ID != want.ID || !bytes.Equal(st.Message.Payload, want.Payload) || st.Omitted.Size != 0 {
+					t.Fatalf("%d bytes: the entry %d has the message %v", size, st.Seq, st.Message.ID)
+				}
+			}
+		}
+	}
+}
+
+func TestPageSkipsMessagesThatAreDequeuedMeanwhile(t *testing.T) {
+	const count, limit = 40, 16
+	for _, tt := range []struct {
+		isBackwards   bool
+		from, removed uint64
+		first         uint64
+	}{{false, 0, 3, 3}, {false, 0, limit, limit}, {true, count - limit, limit, count - limit - 1}} {
+		s := openMem(t)
+		fill(t, s, 0, count, 2*DefaultEmbedBelow)
+		searches := 0
+		db := spyReader{s.in.records.Committed(), func() {
+			if searches++; searches == 3 { // after the scan of the records
+				drain(t, s, tt.from, tt.removed)
+			}
+		}}
+		page, err := s.readPageFrom(db, sid("c"), pageRequest{below: math.MaxUint64, limit: limit, isBackwards: tt.isBackwards})
+		if err != nil || len(page) == 0 || page[0].Seq != tt.first {
+			t.Errorf("%+v: read %v (%v)", tt, page, err)
 		}
 	}
 }

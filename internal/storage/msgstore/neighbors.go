@@ -2,6 +2,7 @@ package msgstore
 
 import (
 	"cmp"
+	"iter"
 	"slices"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -25,18 +26,30 @@ func (s *Store) ReadNeighbors(list []message.Reference, found map[message.ID]*me
 			ids = append(ids, r.ID)
 		}
 	}
+	for run := range findNeighbors(ids) {
+		_ = s.read("reading messages", func(db writebuf.Reader) error {
+			defer s.shrinkCache(s.cache.Size())
+			return s.scanMessages(db, run, found)
+		})
+	}
+}
+
+// findNeighbors sorts ids, and yields the runs of them that are worth a scan.
+func findNeighbors(ids []message.ID) iter.Seq[[]message.ID] {
 	slices.SortFunc(ids, func(a, b message.ID) int {
 		return cmp.Or(cmp.Compare(a.Origin, b.Origin), cmp.Compare(a.Incarnation, b.Incarnation), cmp.Compare(a.Sequence, b.Sequence))
 	})
-	for len(ids) > 0 {
-		n := 1
-		for n < len(ids) && areNeighbors(ids[n-1], ids[n]) {
-			n++
+	return func(yield func([]message.ID) bool) {
+		for rest := ids; len(rest) > 0; {
+			n := 1
+			for n < len(rest) && areNeighbors(rest[n-1], rest[n]) {
+				n++
+			}
+			if n >= minNeighbors && !yield(rest[:n]) {
+				return
+			}
+			rest = rest[n:]
 		}
-		if n >= minNeighbors {
-			_ = s.read("reading messages", func(db writebuf.Reader) error { return s.scanMessages(db, ids[:n], found) })
-		}
-		ids = ids[n:]
 	}
 }
 
@@ -46,7 +59,6 @@ func areNeighbors(a, b message.ID) bool {
 
 // scanMessages reads sorted messages of one origin. It gives up when it has to pass a large message of another queue.
 func (s *Store) scanMessages(db writebuf.Reader, ids []message.ID, found map[message.ID]*message.Message) error {
-	defer s.shrinkCache(s.cache.Size())
 	lower, upper := appendMessageKey(nil, ids[0]), append(appendMessageKey(nil, ids[len(ids)-1]), 0)
 	return each(db, lower, upper, func(key, v []byte) (bool, error) {
 		if len(key) > messageKeyBytes { // a part
@@ -59,9 +71,13 @@ func (s *Store) scanMessages(db writebuf.Reader, ids []message.ID, found map[mes
 			return len(v) <= blockBytes, nil
 		}
 		m, err := decodeMessage(v)
-		if err == nil {
-			found[ids[0]] = s.loaded.Add(m)
+		if err != nil {
+			return false, err
 		}
-		return true, err
+		if len(v) >= message.LargeSize {
+			m = s.loaded.Add(m)
+		}
+		found[ids[0]] = m
+		return true, nil
 	})
 }

@@ -195,7 +195,7 @@ type SnapshotReader = pager[Stored]
 // NewReader returns a reader at the beginning of a queue.
 func (sn *Snapshot) NewReader(q SnapshotQueue) *SnapshotReader {
 	decode := func(key, v []byte) (Stored, int, error) {
-		st, err := readStored(sn.db, &sn.in.s.loaded, key, v, false)
+		st, err := readStored(sn.db, &sn.in.s.loaded, key, v)
 		if err != nil {
 			return st, 0, err
 		}
