@@ -11,7 +11,6 @@ import (
 	"runtime"
 	"slices"
 	"strings"
-	"sync"
 
 	"golang.org/x/sync/errgroup"
 )
@@ -22,7 +21,7 @@ var ceilingsText string
 const ceilingsFile = "scripts/bench/ceilings.txt"
 
 // maxAttempts is the number of counts above a ceiling after which a workload fails. A busy machine adds instructions to some runs,
-// because it changes the batches and lengthens the idle time. A change of the code adds them to every run.
+// because it changes the batches. A change of the code adds them to every run.
 const maxAttempts = 3
 
 // FindValgrind returns the path of valgrind, or the reason why instructions cannot be compared with their ceilings here.
@@ -63,53 +62,79 @@ func (c Ceilings) Check(ctx context.Context, want func(name string) bool) error 
 	if err := os.MkdirAll(counter.outputs, 0o755); err != nil {
 		return err
 	}
-	countIdle := map[program]func() (int64, error){}
-	for _, p := range []program{brokerProgram, embeddedProgram} {
-		countIdle[p] = sync.OnceValues(func() (int64, error) {
-			return counter.countProcess(ctx, countedWork{name: "idle-" + string(p), program: p})
-		})
-	}
-	counts := make([]int64, len(chosen))
-	var group errgroup.Group
-	group.SetLimit(min(2, runtime.NumCPU()))
-	for i, w := range chosen {
-		group.Go(func() (err error) {
-			counts[i], err = findLowest(ceilings[w.name], func() (int64, error) {
-				busy, err := counter.countProcess(ctx, w)
-				if err != nil {
-					return 0, fmt.Errorf("%s: %w", w.name, err)
-				}
-				idle, err := countIdle[w.program]()
-				return (busy - idle) / int64(w.units), err
-			})
-			return err
-		})
-	}
-	if err := group.Wait(); err != nil {
+	counts, err := findLowest(chosen, ceilings, func(list []countedWork) (map[string]int64, error) { return counter.countAll(ctx, list) })
+	if err != nil {
 		return err
 	}
 	return reportCounts(c.Log, chosen, counts, ceilings)
 }
 
-// findLowest counts until a result is within the ceiling, at most maxAttempts times, and returns the lowest.
-func findLowest(ceiling int64, count func() (int64, error)) (int64, error) {
-	var counts []int64
-	for range maxAttempts {
-		n, err := count()
-		if err != nil || n <= ceiling {
-			return n, err
+// countAll returns the instructions for one unit of each workload, by its name.
+func (c *instructionCounter) countAll(ctx context.Context, list []countedWork) (map[string]int64, error) {
+	group, ctx := errgroup.WithContext(ctx)
+	slots := make(chan struct{}, min(2, runtime.NumCPU()))
+	start := func(w countedWork, into *tally) {
+		needsSlot := w.spec.Measure == 0 // an idle process mostly waits
+		if needsSlot {
+			slots <- struct{}{}
 		}
-		counts = append(counts, n)
+		group.Go(func() (err error) {
+			if needsSlot {
+				defer func() { <-slots }()
+			}
+			if *into, err = c.countProcess(ctx, w); err != nil {
+				return fmt.Errorf("%s: %w", w.name, err)
+			}
+			return nil
+		})
 	}
-	return slices.Min(counts), nil
+	baselines, tallies := map[program]*baseline{}, make([]tally, len(list))
+	for _, w := range list {
+		if p := w.program; baselines[p] == nil {
+			baselines[p] = new(baseline)
+			start(countedWork{name: "idle-" + string(p), program: p, spec: Spec{Measure: idleTime}}, &baselines[p].idle)
+		}
+	}
+	for i, w := range list {
+		start(w, &tallies[i])
+	}
+	for p, b := range baselines {
+		start(countedWork{name: "start-" + string(p), program: p}, &b.started)
+	}
+	if err := group.Wait(); err != nil {
+		return nil, err
+	}
+	counts := map[string]int64{}
+	for i, w := range list {
+		counts[w.name] = baselines[w.program].subtractFrom(tallies[i]) / int64(w.units)
+	}
+	return counts, nil
 }
 
-func reportCounts(out io.Writer, chosen []countedWork, counts []int64, ceilings map[string]int64) error {
+// findLowest counts each workload until a result is within its ceiling, at most maxAttempts times, and returns the lowest by name.
+func findLowest(list []countedWork, ceilings map[string]int64, count func([]countedWork) (map[string]int64, error)) (map[string]int64, error) {
+	lowest := map[string]int64{}
+	for attempt := 0; attempt < maxAttempts && len(list) > 0; attempt++ {
+		counts, err := count(list)
+		if err != nil {
+			return nil, err
+		}
+		for name, n := range counts {
+			if attempt == 0 || n < lowest[name] {
+				lowest[name] = n
+			}
+		}
+		list = slices.DeleteFunc(slices.Clone(list), func(w countedWork) bool { return lowest[w.name] <= ceilings[w.name] })
+	}
+	return lowest, nil
+}
+
+func reportCounts(out io.Writer, chosen []countedWork, counts, ceilings map[string]int64) error {
 	var above []string
 	fmt.Fprintf(out, "%-12s %12s %9s\n", "workload", "instructions", "ceiling")
-	for i, w := range chosen {
-		fmt.Fprintf(out, "%-12s %12d %9d\n", w.name, counts[i], ceilings[w.name])
-		if counts[i] > ceilings[w.name] {
+	for _, w := range chosen {
+		fmt.Fprintf(out, "%-12s %12d %9d\n", w.name, counts[w.name], ceilings[w.name])
+		if counts[w.name] > ceilings[w.name] {
 			above = append(above, w.name)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/mqtt/loadgen"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
@@ -32,7 +33,7 @@ type countedWork struct {
 	spec    Spec
 }
 
-// listCountedWork returns the workloads. Each is large enough that the start and the idle work of its process hardly matter.
+// listCountedWork returns the workloads. Each is large enough that the variation in the start of its process hardly matters.
 func listCountedWork() []countedWork {
 	flow := func(shape loadgen.Shape, qos byte, publishers, subscribers int) Spec {
 		return Spec{Kind: Flow, Shape: shape, QoS: qos, Publishers: publishers, Subscribers: subscribers, Window: 100}
@@ -63,37 +64,81 @@ type instructionCounter struct {
 	outputs string
 }
 
-// countProcess returns the instructions of a process that starts and does the work.
-func (c *instructionCounter) countProcess(ctx context.Context, w countedWork) (int64, error) {
+// tally is the count of one process.
+type tally struct {
+	instructions int64
+	// duration is that of the work, without the start.
+	duration time.Duration
+}
+
+// baseline has the counts of two processes without work. The first ends after its start, and the second after idleTime.
+type baseline struct{ started, idle tally }
+
+// subtractFrom returns the instructions of a process without those of its start and of its periodic tasks. These run by the clock,
+// so they take more instructions when a busy machine prolongs the work.
+func (b baseline) subtractFrom(busy tally) int64 {
+	perSecond := float64(max(b.idle.instructions-b.started.instructions, 0)) / b.idle.duration.Seconds()
+	return busy.instructions - b.started.instructions - int64(perSecond*busy.duration.Seconds())
+}
+
+// idleTime is long enough for the periodic tasks to outweigh the difference between two starts.
+const idleTime = 20 * time.Second
+
+// countProcess returns the count of a process that starts and does the work.
+func (c *instructionCounter) countProcess(ctx context.Context, w countedWork) (t tally, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, hangTime)
 	defer cancel()
 	output := filepath.Join(c.outputs, w.name+".cachegrind")
 	server, err := c.startProgram(w.program, output)
 	if err != nil {
-		return 0, err
+		return t, err
 	}
 	defer server.kill()
 	if err := server.await(ctx, hangTime, login{Version: packet.V311, ID: "bench-await"}); err != nil {
-		return 0, err
+		return t, err
 	}
+	if err := sendBurst(ctx, server.Address); err != nil {
+		return t, fmt.Errorf("%w:\n%s", err, server.Output())
+	}
+	began := time.Now()
 	disconnect, err := w.run(ctx, server.Address)
 	defer disconnect()
 	if err != nil {
-		return 0, fmt.Errorf("%w:\n%s", err, server.Output())
+		return t, fmt.Errorf("%w:\n%s", err, server.Output())
 	}
+	t.duration = time.Since(began)
 	if err := server.cmd.Process.Signal(fatalSignal); err != nil {
-		return 0, fmt.Errorf("%w:\n%s", err, server.Output())
+		return t, fmt.Errorf("%w:\n%s", err, server.Output())
 	}
 	select {
 	case <-server.exited:
 	case <-ctx.Done():
-		return 0, fmt.Errorf("waiting for the process to stop: %w", ctx.Err())
+		return t, fmt.Errorf("waiting for the process to stop: %w", ctx.Err())
 	}
 	text, err := os.ReadFile(output)
 	if err != nil {
-		return 0, err
+		return t, err
 	}
-	return parseSummary(text)
+	t.instructions, err = parseSummary(text)
+	return t, err
+}
+
+// sendBurst keeps a broker from returning its memory to the system, which it does after a few quiet seconds unless it has
+// had many messages lately. An idle process would otherwise have garbage collections that a busy one does not have.
+func sendBurst(ctx context.Context, address string) error {
+	const messages = 5000
+	c, err := dial(ctx, login{Address: address, Version: packet.V311, ID: "bench-burst", Patience: hangTime})
+	if err != nil {
+		return err
+	}
+	defer c.Abort()
+	defer context.AfterFunc(ctx, c.Abort)()
+	one := packet.Append(nil, c.Version, &packet.Publish{Topic: "burst"})
+	if _, err := c.Write(packet.Append(bytes.Repeat(one, messages), c.Version, &packet.Pingreq{})); err != nil {
+		return err
+	}
+	_, err = c.Expect(packet.TypePingresp)
+	return err
 }
 
 func (c *instructionCounter) startProgram(p program, output string) (*Server, error) {
@@ -114,12 +159,14 @@ func (c *instructionCounter) startProgram(p program, output string) (*Server, er
 	}
 	args := []string{"--quiet", "--tool=cachegrind", "--cache-sim=no", "--fair-sched=yes", "--vgdb=no", "--cachegrind-out-file=" + output}
 	cmd := exec.Command(c.valgrind, append(args, plain.Args...)...)
-	// With one processor, no thread spins. The caller's settings for the garbage collector would change the count.
-	cmd.Env = append(os.Environ(), "GOMAXPROCS=1", "GODEBUG=asyncpreemptoff=1", "GOGC=", "GOMEMLIMIT=")
+	// With one processor, no thread spins. One garbage collection costs a tenth of a workload, and the garbage of the
+	// periodic tasks would decide whether it happens.
+	cmd.Env = append(os.Environ(), "GOMAXPROCS=1", "GODEBUG=asyncpreemptoff=1", "GOGC=off", "GOMEMLIMIT=")
 	return startServer(string(p), address, cmd)
 }
 
-// run does the work, and checks that every message has arrived once. The clients stay connected until disconnect is called.
+// run does the work, and checks that every message has arrived once. Without a kind of work, it waits for Spec.Measure.
+// The clients stay connected until disconnect is called.
 func (w countedWork) run(ctx context.Context, address string) (disconnect func(), err error) {
 	s := w.spec
 	s.Address, s.Version, s.Patience = address, packet.V311, hangTime
@@ -138,7 +185,8 @@ func (w countedWork) run(ctx context.Context, address string) (disconnect func()
 		}
 		return func() { flow.Close() }, err
 	default:
-		return func() {}, nil
+		cadence.Pause(ctx, s.Measure)
+		return func() {}, ctx.Err()
 	}
 }
 
