@@ -31,7 +31,11 @@ func TestRatios(t *testing.T) {
 	}
 	var b strings.Builder
 	MarkdownRatios(&b, rows)
-	if len(rows) != len(subjects()) || strings.Count(b.String(), " × |") != len(rows) {
+	want := 0
+	for _, s := range subjects() {
+		want += s.steps
+	}
+	if len(rows) != want || strings.Count(b.String(), " × |") != len(rows) {
 		t.Errorf("the table is\n%s", b.String())
 	}
 	if CheckRatios([]Ratio{{What: "fits", Usual: 1, More: 12}}) != nil ||

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,6 +36,8 @@ func (r Ratio) Value() float64 { return r.More / r.Usual }
 type subject struct {
 	what string
 	size int
+	// steps says how often the size is multiplied by ten.
+	steps int
 	// prepare runs before the measurement, run is measured.
 	prepare, run func(ctx context.Context, n *clustertest.Node, size int) error
 }
@@ -42,13 +45,12 @@ type subject struct {
 func subjects() []subject {
 	nothing := func(context.Context, *clustertest.Node, int) error { return nil }
 	return []subject{
-		{"subscriptions of one durable session, one by one", 1000, nothing, subscribeOneByOne},
-		{"retained messages, stored and sent to a subscriber", 1000, nothing, retainMany},
-		{"messages queued for a client that returns", 2000, nothing, queueMany},
-		{"durable sessions that connect twice", 300, nothing, connectTwice},
-		// A group of 50 is unusually cheap for each member, so it would make a linear cost look worse.
-		{"members of a shared group, 100 messages for each", 500, nothing, fillGroup},
-		{"routes, listed", 10_000, makeRoutes, listRoutes},
+		{"subscriptions of one durable session, one by one", 1000, 1, nothing, subscribeOneByOne},
+		{"retained messages, stored and sent to a subscriber", 1000, 1, nothing, retainMany},
+		{"messages queued for a client that returns", 2000, 1, nothing, queueMany},
+		{"durable sessions that connect twice", 300, 1, nothing, connectTwice},
+		{"members of a shared group, 100 messages for each", 50, 2, nothing, fillGroup},
+		{"routes, listed", 10_000, 1, makeRoutes, listRoutes},
 	}
 }
 
@@ -58,24 +60,39 @@ func Ratios(ctx context.Context, bin, dir string, rounds, shrink int, out io.Wri
 	var rows []Ratio
 	for _, s := range subjects() {
 		s.size /= shrink
-		var all []Ratio
-		for range rounds {
-			r := Ratio{What: s.what, Size: s.size}
-			var err error
-			if r.Usual, err = s.measure(ctx, bin, dir, s.size); err == nil {
-				r.More, err = s.measure(ctx, bin, dir, 10*s.size)
-			}
-			if err != nil {
-				return rows, fmt.Errorf("%s: %w", s.what, err)
-			}
-			all = append(all, r)
+		steps, err := s.measureSteps(ctx, bin, dir, rounds)
+		if err != nil {
+			return rows, fmt.Errorf("%s: %w", s.what, err)
 		}
-		slices.SortFunc(all, func(a, b Ratio) int { return int(1000 * (a.Value() - b.Value())) })
-		r := all[len(all)/2]
-		rows = append(rows, r)
-		fmt.Fprintf(out, "%-52s %6d: %6.2f s  %7d: %6.2f s  %5.1f ×\n", r.What, r.Size, r.Usual, 10*r.Size, r.More, r.Value())
+		for _, all := range steps {
+			slices.SortFunc(all, func(a, b Ratio) int { return cmp.Compare(a.Value(), b.Value()) })
+			r := all[len(all)/2]
+			rows = append(rows, r)
+			fmt.Fprintf(out, "%-52s %6d: %6.2f s  %7d: %6.2f s  %5.1f ×\n", r.What, r.Size, r.Usual, 10*r.Size, r.More, r.Value())
+		}
 	}
 	return rows, nil
+}
+
+// measureSteps returns the ratios of all rounds for each step from one size to the next.
+func (s *subject) measureSteps(ctx context.Context, bin, dir string, rounds int) ([][]Ratio, error) {
+	steps := make([][]Ratio, s.steps)
+	for range rounds {
+		size := s.size
+		usual, err := s.measure(ctx, bin, dir, size)
+		if err != nil {
+			return nil, err
+		}
+		for i := range steps {
+			more, err := s.measure(ctx, bin, dir, 10*size)
+			if err != nil {
+				return nil, err
+			}
+			steps[i] = append(steps[i], Ratio{What: s.what, Size: size, Usual: usual, More: more})
+			size, usual = 10*size, more
+		}
+	}
+	return steps, nil
 }
 
 // measure returns the CPU time that a new broker needs for so much.
@@ -229,6 +246,10 @@ func connectTwice(ctx context.Context, n *clustertest.Node, size int) error {
 	return nil
 }
 
+// groupBurst is the number of messages that fillGroup publishes at a time. The messages of a burst for the same member share one
+// write, so a burst that is not well below the smallest group would make that group cheaper for each message than the others.
+const groupBurst = 10
+
 // fillGroup lets members join a shared group, and publishes a hundred messages for each.
 func fillGroup(ctx context.Context, n *clustertest.Node, size int) error {
 	members := make([]*connection, size)
@@ -268,8 +289,8 @@ func fillGroup(ctx context.Context, n *clustertest.Node, size int) error {
 	}
 	defer p.Abort()
 	one := packet.Append(nil, p.Version, &packet.Publish{Topic: "t", Payload: make([]byte, Payload)})
-	batch := append(slices.Repeat(one, 100), packet.Append(nil, p.Version, &packet.Pingreq{})...)
-	for range size {
+	batch := append(slices.Repeat(one, groupBurst), packet.Append(nil, p.Version, &packet.Pingreq{})...)
+	for range 100 * size / groupBurst {
 		if _, err := p.Write(batch); err != nil {
 			return err
 		}
@@ -326,7 +347,7 @@ func CheckRatios(rows []Ratio) error {
 	var above []string
 	for _, r := range rows {
 		if r.Value() > MaxRatio {
-			above = append(above, fmt.Sprintf("%s: %.1f ×", r.What, r.Value()))
+			above = append(above, fmt.Sprintf("%s, from %d: %.1f ×", r.What, r.Size, r.Value()))
 		}
 	}
 	if above == nil {
