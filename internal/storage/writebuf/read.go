@@ -61,6 +61,10 @@ func (b *Buffer) Find(key []byte) (value []byte, exists bool, err error) {
 	return value, err == nil, err
 }
 
+// minAscents is the number of ascending keys in a row after which Find expects the next key of Pebble. The sequences in the queue of
+// a session are made of times, so two keys alone do not show that they are neighbors.
+const minAscents = 8
+
 // moveFinder reports whether Pebble has the key. A step to the next key is much cheaper than a search of all levels.
 func (b *Buffer) moveFinder(key []byte) bool {
 	it := b.finder
@@ -69,10 +73,23 @@ func (b *Buffer) moveFinder(key []byte) bool {
 	isFound := func(state pebble.IterValidityState) bool {
 		return state == pebble.IterValid && bytes.Equal(it.Key(), key)
 	}
-	if it.Valid() && isSuccessor(it.Key(), key) && isFound(it.NextWithLimit(b.findLimit)) {
-		return true
+	if it.Valid() && isLaterInRange(it.Key(), key) {
+		b.ascents++
+	} else {
+		b.ascents = 0
+	}
+	if b.ascents >= minAscents || b.ascents > 0 && isSuccessor(it.Key(), key) {
+		if isFound(it.NextWithLimit(b.findLimit)) {
+			return true
+		}
+		b.ascents = 0
 	}
 	return isFound(it.SeekGEWithLimit(key, b.findLimit))
+}
+
+// isLaterInRange reports whether next is above key, and differs from it only in the eight bytes of a sequence at its end.
+func isLaterInRange(key, next []byte) bool {
+	return len(next) == len(key) && bytes.HasPrefix(next, key[:max(len(key)-8, 0)]) && bytes.Compare(key, next) < 0
 }
 
 // isSuccessor reports whether next differs from key only in that its last byte is one higher.

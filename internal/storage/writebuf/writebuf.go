@@ -51,6 +51,7 @@ type Buffer struct {
 	// iterator was opened. That stays correct, because only a flush changes records under their own keys, and it closes both iterators.
 	finder    *pebble.Iterator
 	findLimit []byte
+	ascents   int // the calls of Find in a row whose keys ascended
 	// counter is the iterator of Count, or nil.
 	counter *pebble.Iterator
 

@@ -1,6 +1,7 @@
 package writebuf
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"maps"
@@ -158,6 +159,33 @@ func TestBufferBehavesLikeAMap(t *testing.T) {
 			},
 		})
 	})
+}
+
+// A search visits every level of Pebble, so one for each record would make a purge grow faster than its queue.
+func TestFindStepsThroughAQueue(t *testing.T) {
+	const count, gap, missing = 1000, 1 << 20, 500
+	db := openDB(t)
+	defer db.Close()
+	keyOf := func(i uint64) []byte { return binary.BigEndian.AppendUint64([]byte("queue"), i*gap) }
+	for i := range uint64(count) {
+		if i != missing {
+			must(t, db.Set(keyOf(i), fmt.Append(nil, i), pebble.NoSync))
+		}
+	}
+	b := New(db, redoPrefix)
+	defer b.EndFinds()
+	for i := range uint64(count) {
+		if i == 700 || i == 701 { // the next step then lands on a record that is not wanted
+			continue
+		}
+		value, exists, err := b.Find(keyOf(i))
+		if err != nil || exists != (i != missing) || exists && string(value) != fmt.Sprint(i) {
+			t.Fatalf("record %d is %q, %v, %v", i, value, exists, err)
+		}
+	}
+	if searches := b.finder.Stats().ForwardSeekCount[pebble.InterfaceCall]; searches > 4*minAscents {
+		t.Errorf("%d records needed %d searches", count, searches)
+	}
 }
 
 func TestShortLivedRecordsNeverReachTheIndex(t *testing.T) {
