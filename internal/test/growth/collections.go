@@ -31,6 +31,8 @@ type operation struct {
 	line, page string
 	// isCheck allows the exit code with which a command reports a problem or a difference.
 	isCheck bool
+	// outgrowsMemory selects maxSteppedGrowth. Only the smaller size fits into the store's cache or its write buffer.
+	outgrowsMemory bool
 	// prepare is a command line that runs first, and is not measured.
 	prepare string
 }
@@ -55,7 +57,7 @@ func listCollections() []collection {
 			{kind: listsAll, line: "session show client_id={site} --topic --qos --no-limit --format jsonl"},
 			{kind: summarizes, line: "session inspect client-id={site}"},
 			{kind: changes, line: "queue delete client-id={site} position={tenth} --yes"},
-			{kind: changes, line: "queue purge client-id={site} --yes"},
+			{kind: changes, line: "queue purge client-id={site} --yes", outgrowsMemory: true},
 			{kind: reads, line: "losses show by=topic", page: "losses?by=topic"},
 		}},
 		{"retained", 1000, "messages", fillRetained, []operation{
@@ -70,7 +72,7 @@ func listCollections() []collection {
 		{"history", 1500, "messages", onDisk(fillHistory), []operation{
 			{kind: listsAll, line: "group read name=history --no-limit --format jsonl", page: "group?name=history"},
 			{kind: listsAll, line: "group read name=history message-topic=jobs/{site}/# --no-limit --format jsonl"},
-			{kind: summarizes, line: "group read name=history message-topic=jobs/{site}/{first}"},
+			{kind: summarizes, line: "group read name=history message-topic=jobs/{site}/{first}", outgrowsMemory: true},
 			{kind: changes, line: "group copy name=history to={site} --yes --must-change", prepare: "group add name={site} topic=jobs/{site}/#"},
 			{kind: changes, line: "group purge name=history message-topic=jobs/{site}/# --yes --must-change"},
 		}},

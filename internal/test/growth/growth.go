@@ -20,6 +20,8 @@ const (
 	factor = 10
 	// maxGrowth is the largest allowed ratio of the two CPU times.
 	maxGrowth = 15
+	// maxSteppedGrowth replaces it for an operation whose cost for one item rises once between the sizes. A quadratic one approaches 100.
+	maxSteppedGrowth = 40
 	// leastCPU replaces a smaller time in that ratio. One garbage collection or one round of periodic work would outweigh such a time.
 	leastCPU = 10 * time.Millisecond
 	// A row that changes nothing counts with the mean of up to maxRuns runs, and is repeated until they have taken repeatedCPU. The fastest
@@ -73,6 +75,10 @@ func (r result) measureGrowth() float64 {
 
 // check returns the reason why a row fails the benchmark, or nil.
 func (r result) check() error {
+	limit := maxGrowth
+	if r.outgrowsMemory {
+		limit = maxSteppedGrowth
+	}
 	switch err := cmp.Or(r.small.err, r.large.err); {
 	case err != nil:
 		return err
@@ -80,8 +86,8 @@ func (r result) check() error {
 		return errors.New("the output has not grown with the collection, so the row does not list it")
 	case r.kind == summarizes && r.via != viaREST && r.large.output > 3*r.small.output:
 		return errors.New("the output grows with the collection, although it is a summary")
-	case r.measureGrowth() > maxGrowth:
-		return fmt.Errorf("%d times the data takes %.0f times the CPU time; the limit is %d", factor, r.measureGrowth(), maxGrowth)
+	case r.measureGrowth() > float64(limit):
+		return fmt.Errorf("%d times the data takes %.0f times the CPU time; the limit is %d", factor, r.measureGrowth(), limit)
 	}
 	return nil
 }

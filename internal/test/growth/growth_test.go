@@ -126,3 +126,12 @@ func TestVerdictOfARow(t *testing.T) {
 		}
 	}
 }
+
+func TestRowThatOutgrowsMemoryHasItsOwnLimit(t *testing.T) {
+	r := row{via: viaREST, operation: operation{kind: changes, outgrowsMemory: true}}
+	for growth, isAllowed := range map[time.Duration]bool{maxSteppedGrowth: true, maxSteppedGrowth + 1: false} {
+		if err := (result{r, cost{cpu: time.Second}, cost{cpu: growth * time.Second}}).check(); (err == nil) != isAllowed {
+			t.Errorf("a growth of %d: got %v", growth, err)
+		}
+	}
+}
