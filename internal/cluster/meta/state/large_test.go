@@ -41,7 +41,6 @@ type metadata struct{ of *state.Machine }
 
 func (metadata) Stage() stage.Stage                        { return stage.Settled }
 func (metadata) Cluster() message.ClusterID                { return 0 }
-func (metadata) IsFinalized() bool                         { return true }
 func (metadata) WaitVisible(context.Context, uint64) error { return nil }
 
 func (m metadata) Member(id message.NodeID) (*state.Member, bool) { return m.of.View().Member(id) }
@@ -94,6 +93,7 @@ func (l links) Forward(to message.NodeID, f peer.Publish, reply peer.Reply) {
 func (links) TrySend(message.NodeID, peer.Frame, wake.Waker, peer.Reply) error {
 	return peer.ErrLinkDown
 }
+
 func (links) SendEnvelope(message.NodeID, peer.Envelope, peer.Reply) error { return peer.ErrLinkDown }
 func (links) IsUp(message.NodeID) bool                                     { return true }
 
