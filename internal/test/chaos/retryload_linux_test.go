@@ -32,7 +32,8 @@ func (r *ring) startRetryLoad(ctx context.Context) *retryLoad {
 	r.t.Cleanup(target.Close)
 	topic := "topic=" + l.root + "/+"
 	mustRun(ctx, r.t, r.nodes[0], "group", "add", "name="+l.name, topic, "retry-delay=3s", "on-reject=retry")
-	mustRun(ctx, r.t, r.nodes[0], "sink", "add", "name=web", topic, "retry-delay=3s", "type=http", "url="+target.URL)
+	// With by_topic, which is the default, each retry would stop its topic for three seconds.
+	mustRun(ctx, r.t, r.nodes[0], "sink", "add", "name=web", topic, "policy=prefer_local", "retry-delay=3s", "type=http", "url="+target.URL)
 	for _, n := range r.listDataNodes() {
 		s := l.subscriber(ctx, n)
 		s.version = packet.V5

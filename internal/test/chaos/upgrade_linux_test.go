@@ -21,7 +21,7 @@ import (
 
 // TestSystemRollingUpgrade upgrades the nodes of the former release one after the other, goes back, upgrades them again, and finalizes.
 // Stored users send QoS 1 and 2 to single subscribers, shared groups, retries, by_topic backlogs, a history and sinks. No message may be lost
-// or refused, none of QoS 2 may arrive twice, and no login may be denied.
+// or refused, none of QoS 2 may arrive twice, none may overtake another, and no login may be denied.
 func TestSystemRollingUpgrade(t *testing.T) {
 	programs, s, results := findFormerRelease(t), chooseSeed(t), map[topology]outcome{}
 	database := databasetest.Postgres(t)
@@ -89,7 +89,7 @@ func (r *ring) upgradeUnderLoad(ctx context.Context, loads ...*traffic) (sum out
 		if o.Forgotten > 0 {
 			r.t.Errorf("a session was reset, and QoS 2 messages arrived again: %+v", o)
 		}
-		sum.add(r.expectExact(o))
+		sum.add(r.expectOrdered(o))
 	}
 	return sum
 }
