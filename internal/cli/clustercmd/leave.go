@@ -36,7 +36,7 @@ func newLeave(f *command.Factory, runF func(context.Context, leaveOptions) error
 			"Without -k, the node is cordoned, which means that it accepts no new connections but stays in the\n" +
 			"cluster. To make the node accept connections again, use --cancel or restart the node.\n\n" +
 			"With -k, the node disconnects its clients, moves its queues to the other nodes, leaves the cluster\n" +
-			"and stops.\n\n" +
+			"and stops. Leaves, removals and joins take turns, so it first waits for any other one.\n\n" +
 			"If the node is unreachable, it is removed from the cluster permanently, even without -k. The other\n" +
 			"nodes take over the durable sessions of the removed node, and recover their messages from the second\n" +
 			"copy if there is one.\n\n" +
@@ -96,7 +96,7 @@ func (o *leaveOptions) bind(cmd *cobra.Command) {
 	fs := cmd.Flags()
 	o.interval, o.timeout = 5, 60
 	fs.VarP(command.InSeconds(&o.interval), "summary-interval", "i", "interval between progress reports")
-	fs.VarP(command.InSeconds(&o.timeout), "timeout", "t", "maximum time to wait for the node's clients to disconnect")
+	fs.VarP(command.InSeconds(&o.timeout), "timeout", "t", "maximum time to wait for another leave, and for the node's clients to disconnect")
 	fs.StringVar(&o.acceptRisk, "accept-risk", "", "continue despite this risk: {quorum-loss}")
 	kv.CompleteFlag(cmd, "accept-risk", cobra.FixedCompletions([]string{riskQuorumLoss}, cobra.ShellCompDirectiveNoFileComp))
 	command.MarkDestructive(cmd)

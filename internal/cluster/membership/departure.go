@@ -164,8 +164,10 @@ func (d *departure) removeSelf(ctx context.Context, timeout time.Duration) error
 		return local.ErrNoLeader
 	}
 	d.status.hasAskedToLeave.Store(true)
+	d.status.isDeparting.Store(true)
 	err = changeMembers(waiting, d.node, func() error { return d.node.Meta.RemoveMember(ctx, d.node.Self) })
 	if err != nil {
+		d.status.isDeparting.Store(false)
 		resume()
 	}
 	return err

@@ -25,7 +25,8 @@ type Leaver struct {
 
 // Leave takes a member out of service. It may be called on any member. The request needs its interval and
 // timeout.
-func (l *Leaver) Leave(ctx context.Context, req *pb.LeaveClusterRequest, progress func(*pb.LeaveProgress)) (pb.LeaveOutcome, error) {
+func (l *Leaver) Leave(ctx context.Context, req *pb.LeaveClusterRequest, progress func(*pb.LeaveProgress)) (_ pb.LeaveOutcome, err error) {
+	defer func() { err = l.explainOwnDeparture(req, err) }()
 	target, err := findMember(l.node.Meta.Members(), req.GetNode())
 	if err != nil {
 		return 0, err
@@ -49,7 +50,8 @@ func (l *Leaver) Leave(ctx context.Context, req *pb.LeaveClusterRequest, progres
 
 // Remove removes a member as Leave does with kill_sessions. The operator has agreed to the consequences
 // for a member that is running, or for one that is down, so Remove never switches between the two.
-func (l *Leaver) Remove(ctx context.Context, req *pb.LeaveClusterRequest, isRunning bool, progress func(*pb.LeaveProgress)) error {
+func (l *Leaver) Remove(ctx context.Context, req *pb.LeaveClusterRequest, isRunning bool, progress func(*pb.LeaveProgress)) (err error) {
+	defer func() { err = l.explainOwnDeparture(req, err) }()
 	target, err := findMember(l.node.Meta.Members(), req.GetNode())
 	switch {
 	case err != nil:
@@ -63,6 +65,16 @@ func (l *Leaver) Remove(ctx context.Context, req *pb.LeaveClusterRequest, isRunn
 			"repeat the command to move its queues")
 	}
 	return l.remover.removeUnreachable(ctx, target, req, true, progress)
+}
+
+// explainOwnDeparture replaces the error of a command whose node has been removed by another one. That node has lost all its links, so
+// it would call healthy members unreachable, and advise a forced recovery.
+func (l *Leaver) explainOwnDeparture(req *pb.LeaveClusterRequest, err error) error {
+	if err == nil || !l.status.isDeparting.Load() {
+		return err
+	}
+	return apierror.New(pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING, fmt.Sprintf("node %s is leaving the cluster itself, and cannot tell "+
+		"whether %s has left; run mqadmin cluster show on a node that stays, and repeat the command there if necessary", l.node.Name, req.GetNode()))
 }
 
 // removalTimeout is how long this node may take to apply the removal of another one.

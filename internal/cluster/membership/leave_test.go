@@ -22,6 +22,21 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/nodetest"
 )
 
+func TestNodeThatHasLeftBlamesNoOtherNode(t *testing.T) {
+	a, b, _ := nodetest.StartThree(t)
+	leave := func(n *nodetest.Node) error {
+		_, err := a.Membership.Leaver.Leave(t.Context(), nodetest.LeaveRequest(n, true, time.Minute), func(*pb.LeaveProgress) {})
+		return err
+	}
+	if err := leave(a); err != nil {
+		t.Fatal(err)
+	}
+	a.Port.SetIsolated(true) // a broker closes its port next
+	if err := leave(b); err == nil || !strings.Contains(err.Error(), a.Name+" is leaving the cluster itself") {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestLeaveMovesQueuesAndRemovesTheNode(t *testing.T) {
 	a, b, c := nodetest.StartThree(t)
 	for i := range 6 {

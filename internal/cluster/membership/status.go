@@ -22,6 +22,8 @@ type Status struct {
 	isSeeking       atomic.Bool
 	isCordoned      atomic.Bool
 	hasAskedToLeave atomic.Bool
+	// isDeparting is set with hasAskedToLeave, and cleared if that request fails.
+	isDeparting atomic.Bool
 }
 
 // IsSeeking reports whether the search for a cluster has not ended. That is also true during the join that will end it.
