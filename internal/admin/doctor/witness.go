@@ -19,6 +19,9 @@ func weaknessProblems(view *pb.ShowClusterResponse) (out []Problem) {
 		if w.Kind == finding.ZoneIndispensable {
 			p.Manual = remedy.Zones
 		}
+		if w.Kind == finding.PairIndirect {
+			p.Manual = remedy.TwoNodes
+		}
 		out = append(out, p)
 	}
 	return out

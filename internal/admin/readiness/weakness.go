@@ -3,6 +3,7 @@ package readiness
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
@@ -105,15 +106,18 @@ func judgeVoterCount(view *pb.ShowClusterResponse) []Weakness {
 // no node could take over at all.
 func judgePairLink(view *pb.ShowClusterResponse) []Weakness {
 	members := view.GetMembers()
-	i := slices.IndexFunc(members, func(m *pb.Member) bool { return len(m.GetIndirectMembers()) > 0 })
-	if servesAlone, _ := SortByNetsplitSettings(view); len(members) != 2 || HasWitness(view) || servesAlone == nil || i < 0 {
+	var indirect []string
+	for _, m := range members {
+		indirect = append(indirect, m.GetIndirectMembers()...)
+	}
+	if servesAlone, _ := SortByNetsplitSettings(view); len(members) != 2 || HasWitness(view) || servesAlone == nil || indirect == nil {
 		return nil
 	}
+	slices.Sort(indirect)
 	return []Weakness{{
-		Kind: finding.PairIndirect, Weight: Remark, Node: members[i].GetNode(),
-		Text: fmt.Sprintf("%s could not tell a crash of %s from a network cut", members[i].GetNode(), members[i].GetIndirectMembers()[0]),
-		Help: "Its connections pass through a proxy or address translation, or the other node runs on Windows. After a crash, the jobs " +
-			"of that node would wait until it returns or an operator releases them. Add a witness, or connect the nodes directly.",
+		Kind: finding.PairIndirect, Weight: Remark,
+		Text: fmt.Sprintf("If %s crashes, its jobs will wait until it returns or an operator releases them", strings.Join(indirect, " or ")),
+		Help: "The report of a crash does not pass a proxy or address translation, and Windows sends none. Add a witness, or connect the nodes directly.",
 	}}
 }
 

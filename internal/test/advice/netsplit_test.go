@@ -30,13 +30,15 @@ func listNetsplitRows() []row {
 			}
 			s.cluster.Net.StartProxy(s.n1.Name, s.n2.Name)
 			reconnect()
-			a := s.find()
-			a.expectWords("Add a witness")
-			a.do("connect the nodes directly", func() {
-				s.cluster.Net.RemoveProxy(s.n1.Name, s.n2.Name)
-				reconnect()
-			})
-			s.expectGone()
+			const note = "If n1@127.0.0.1 or n2@127.0.0.1 crashes"
+			s.expectAnswerLater("mqadmin doctor", note)
+			s.expectAnswerLater("mqadmin doctor", "Add a witness")
+			s.cluster.Net.RemoveProxy(s.n1.Name, s.n2.Name)
+			reconnect()
+			if out := s.try("mqadmin doctor").stdout; strings.Contains(out, "crashes") {
+				s.fail("with a direct link, doctor prints %s", out)
+			}
+			s.isRemarkLeft = true // doctor has it only as a note
 			s.awaitCopies()
 			s.n2.Kill()
 			time.Sleep(10 * time.Second)
