@@ -74,7 +74,7 @@ func concludeUpgradeCheck(c *upgradecheck.Cluster) string {
 	case len(former) > 0 || len(upgraded) == 0:
 		sentences = append(sentences, "The cluster does not know your scripts, alerts, Helm values and Go programs.",
 			`For those, read "Before you upgrade" in CHANGELOG.md.`)
-	case c.IsFinalizePending(upgradecheck.ToRelease):
+	case c.IsFinalizePending(upgradecheck.ToRelease) && len(c.Failures) == 0: // a node that is down may have the former release
 		sentences = append(sentences, `To complete the upgrade, run "mqadmin cluster finalize".`)
 	}
 	return strings.Join(sentences, " ")
