@@ -61,8 +61,7 @@ func (l *Leaver) Remove(ctx context.Context, req *pb.LeaveClusterRequest, isRunn
 	case isRunning:
 		return l.leaveRemote(ctx, target, req, progress)
 	case l.node.Port.IsUp(target.ID):
-		return apierror.New(pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING, "node "+target.Name+" has just become reachable again; "+
-			"repeat the command to move its queues")
+		return newReachableError(target)
 	}
 	return l.remover.removeUnreachable(ctx, target, req, true, progress)
 }

@@ -40,6 +40,9 @@ func (r *Remover) removeUnreachable(
 	if !r.node.Meta.IsMember(target.ID) { // the command that had the turn has removed it
 		return nil
 	}
+	if r.node.Port.IsUp(target.ID) { // it has returned while this command waited for its turn
+		return newReachableError(target)
+	}
 	waiting, stop := context.WithTimeout(ctx, timeout)
 	defer stop()
 	voters := r.node.Meta.Status().Voters
@@ -73,6 +76,10 @@ func (r *Remover) removeUnreachable(
 		return r.cfg.Mover.Reassign(ctx, rest, interval, progress)
 	}
 	return nil
+}
+
+func newReachableError(m *state.Member) error {
+	return apierror.New(pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING, "node "+m.Name+" has just become reachable again; repeat the command to move its queues")
 }
 
 // endConnectionsOf declares a member down, unless the leader has done so, so that its sessions are offline before

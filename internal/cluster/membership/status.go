@@ -10,9 +10,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/local"
 )
 
-// Status allows one change of the membership at a time on this node, and one removal at a time in the cluster.
-// It also knows whether this node is cordoned or searches for a cluster,
-// which can be so in any stage.Stage.
+// Status allows one change of the membership at a time on this node, and one removal at a time in the cluster. It also knows whether
+// this node is cordoned or searches for a cluster, which can be so in any stage.Stage.
 type Status struct {
 	cfg  *Config
 	node *local.Node
