@@ -27,7 +27,11 @@ func (v groupService) FindJob(ctx context.Context, req *pb.FindJobRequest) (*pb.
 	local.LocalOnly = true
 	listTakenOver := v.s.watchTakenOver()
 	parts, failures, err := askForGroups(ctx, v.s, groupScope{isLong: true}, v.FindJob, pb.GroupServiceClient.FindJob, local)
-	resp := &pb.FindJobResponse{Failures: omitTakenOver(failures, listTakenOver())}
+	// A takeover covers only the waiting jobs of a node. If the job is not among them, it may be with a worker of that node.
+	if slices.ContainsFunc(parts, func(part *pb.FindJobResponse) bool { return len(part.GetPlaces()) > 0 }) {
+		failures = omitTakenOver(failures, listTakenOver())
+	}
+	resp := &pb.FindJobResponse{Failures: failures}
 	for _, part := range parts {
 		resp.Places, resp.Failures = append(resp.Places, part.GetPlaces()...), append(resp.Failures, part.GetFailures()...)
 	}
