@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
-	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/waits"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -136,12 +135,7 @@ func (f *Failover) AwaitOutages(ctx context.Context, isAwaited func(message.Node
 }
 
 func (f *Failover) isAnswering(ctx context.Context, node message.NodeID) bool {
-	if !f.cfg.Port.IsUp(node) {
-		return false
-	}
-	ctx, cancel := f.cfg.Port.WhileUp(ctx, node)
-	defer cancel()
-	_, err := f.cfg.ClientOf(node).Describe(ctx, &clusterpb.DescribeRequest{})
+	_, err := f.cfg.Describe(ctx, node)
 	return err == nil
 }
 

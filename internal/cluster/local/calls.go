@@ -34,6 +34,16 @@ func (n *Node) ClientOf(node message.NodeID) clusterpb.ClusterServiceClient {
 	return clusterpb.NewClusterServiceClient(n.ConnTo(node))
 }
 
+// Describe asks a member for its state. It fails as soon as that member has no link.
+func (n *Node) Describe(ctx context.Context, node message.NodeID) (*clusterpb.DescribeResponse, error) {
+	if !n.Port.IsUp(node) {
+		return nil, status.Errorf(codes.Unavailable, "node %s has no link to node %s", n.Name, n.NameOf(node))
+	}
+	ctx, cancel := n.Port.WhileUp(ctx, node)
+	defer cancel()
+	return n.ClientOf(node).Describe(ctx, &clusterpb.DescribeRequest{})
+}
+
 // ConnTo returns a connection for calls to another member.
 func (n *Node) ConnTo(node message.NodeID) grpc.ClientConnInterface { return memberConn{n.Port, node} }
 

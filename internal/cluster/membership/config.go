@@ -138,6 +138,8 @@ type Failover interface {
 	OnJoinBegun()
 	// DeleteFinishedJobs deletes the jobs from the queues of this node that the members have finished from its replica.
 	DeleteFinishedJobs(ctx context.Context) error
+	// RefuseMessages makes this node store no new message until resume is called.
+	RefuseMessages() (resume func())
 	// PassOnEverything waits until other members have the jobs and the outboxes of this node.
 	PassOnEverything(ctx context.Context) error
 	// IsStopping reports whether this node has announced its stop.

@@ -2,6 +2,7 @@ package membership
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/local"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 )
 
@@ -86,7 +88,20 @@ func (d *departure) emptyAndRemove(ctx context.Context, interval, timeout time.D
 	if err := d.awaitEmpty(ctx, timeout); err != nil {
 		return err
 	}
+	// Another command or member may have added messages meanwhile. The refusal begins only now, so that it lasts for a short time.
+	resume := d.cfg.Failover.RefuseMessages()
+	defer func() {
+		if err != nil {
+			resume()
+		}
+	}()
+	if err := d.awaitEmpty(ctx, timeout); err != nil {
+		return err
+	}
 	if err := checkRemoval(ctx, d.node, d.node.Self, false); err != nil { // a node may have failed while the queues moved
+		return err
+	}
+	if err := d.confirmEmpty(ctx, timeout); err != nil {
 		return err
 	}
 	progress(&pb.LeaveProgress{Phase: pb.LeavePhase_LEAVE_PHASE_REMOVE, Text: "removing the node from the cluster"})
@@ -154,6 +169,20 @@ func (d *departure) awaitEmpty(ctx context.Context, timeout time.Duration) error
 	return d.cfg.Failover.PassOnEverything(ctx)
 }
 
+// confirmEmpty lets the metadata judge whether this node owns anything. That command follows all registrations that this node has
+// proposed, including those whose callers have given up.
+func (d *departure) confirmEmpty(ctx context.Context, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	jobs := d.cfg.Groups.CountWaiting() + d.cfg.Groups.CountDelayed()
+	err := changeMembers(ctx, d.node, func() error { return d.node.Meta.Retire(ctx, jobs) })
+	if errors.Is(err, state.ErrNotEmpty) {
+		return apierror.New(pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING, fmt.Sprintf("node %s stays in the cluster, because %v; "+
+			"repeat the command when other commands have finished", d.node.Name, err))
+	}
+	return err
+}
+
 // removeSelf gives up the replica of this node's store, and removes the node from the metadata.
 func (d *departure) removeSelf(ctx context.Context, timeout time.Duration) error {
 	waiting, stop := context.WithTimeout(ctx, timeout)
@@ -163,11 +192,10 @@ func (d *departure) removeSelf(ctx context.Context, timeout time.Duration) error
 		resume()
 		return local.ErrNoLeader
 	}
-	d.status.hasAskedToLeave.Store(true)
-	d.status.isDeparting.Store(true)
+	d.status.ownRemoval.Store(removalProposed)
 	err = changeMembers(waiting, d.node, func() error { return d.node.Meta.RemoveMember(ctx, d.node.Self) })
 	if err != nil {
-		d.status.isDeparting.Store(false)
+		d.status.ownRemoval.Store(removalUnconfirmed)
 		resume()
 	}
 	return err

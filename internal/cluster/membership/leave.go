@@ -69,7 +69,7 @@ func (l *Leaver) Remove(ctx context.Context, req *pb.LeaveClusterRequest, isRunn
 // explainOwnDeparture replaces the error of a command whose node has been removed by another one. That node has lost all its links, so
 // it would call healthy members unreachable, and advise a forced recovery.
 func (l *Leaver) explainOwnDeparture(req *pb.LeaveClusterRequest, err error) error {
-	if err == nil || !l.status.isDeparting.Load() {
+	if err == nil || l.status.ownRemoval.Load() != removalProposed {
 		return err
 	}
 	return apierror.New(pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING, fmt.Sprintf("node %s is leaving the cluster itself, and cannot tell "+

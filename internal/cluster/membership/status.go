@@ -16,14 +16,21 @@ type Status struct {
 	cfg  *Config
 	node *local.Node
 
-	change          sync.Mutex  // locked from beginChange to endChange
-	isRemoving      atomic.Bool // see takeTurn
-	isSeeking       atomic.Bool
-	isCordoned      atomic.Bool
-	hasAskedToLeave atomic.Bool
-	// isDeparting is set with hasAskedToLeave, and cleared if that request fails.
-	isDeparting atomic.Bool
+	change     sync.Mutex  // locked from beginChange to endChange
+	isRemoving atomic.Bool // see takeTurn
+	isSeeking  atomic.Bool
+	isCordoned atomic.Bool
+	ownRemoval atomic.Uint32 // one of the constants below
 }
+
+// The states of the request by which this process removes its own node.
+const (
+	removalNotProposed uint32 = iota
+	// removalProposed: the request is running, or has succeeded.
+	removalProposed
+	// removalUnconfirmed: the request has failed, but may still take effect.
+	removalUnconfirmed
+)
 
 // IsSeeking reports whether the search for a cluster has not ended. That is also true during the join that will end it.
 func (s *Status) IsSeeking() bool { return s.isSeeking.Load() }
@@ -32,7 +39,7 @@ func (s *Status) IsSeeking() bool { return s.isSeeking.Load() }
 func (s *Status) IsCordoned() bool { return s.isCordoned.Load() }
 
 // HasAskedToLeave reports whether this process has proposed its own removal. That may take effect even after an error.
-func (s *Status) HasAskedToLeave() bool { return s.hasAskedToLeave.Load() }
+func (s *Status) HasAskedToLeave() bool { return s.ownRemoval.Load() != removalNotProposed }
 
 // beginChange fails while a join, a leave, a removal or a recovery is running on this node. Otherwise the caller has to
 // call endChange.

@@ -9,7 +9,6 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
-	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 )
 
@@ -59,12 +58,7 @@ func (s *Status) findBusyMember(ctx context.Context) string {
 // isBusy takes a member without a link for idle. This node gives it no work and takes none from it, and checkRemoval does not count
 // its vote.
 func (s *Status) isBusy(ctx context.Context, m *state.Member) bool {
-	if !s.node.Port.IsUp(m.ID) {
-		return false
-	}
-	ctx, cancel := s.node.Port.WhileUp(ctx, m.ID)
-	defer cancel()
-	resp, err := s.node.ClientOf(m.ID).Describe(ctx, &clusterpb.DescribeRequest{})
+	resp, err := s.node.Describe(ctx, m.ID)
 	if err != nil {
 		return s.node.Port.IsUp(m.ID)
 	}

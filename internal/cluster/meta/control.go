@@ -41,6 +41,16 @@ func (s *Store) AddMember(ctx context.Context, m state.Member) (JoinInfo, error)
 	return joinInfo(r), err
 }
 
+// Retire fails with state.ErrNotEmpty if this node still owns anything. jobs is the number in its store. It has to precede RemoveMember,
+// because Raft cannot undo the removal of a server. The previous release does not know the command.
+func (s *Store) Retire(ctx context.Context, jobs int64) error {
+	if !s.IsFinalized() {
+		return nil
+	}
+	_, err := s.propose(ctx, &metapb.Retire{Jobs: uint64(jobs)}, Options{})
+	return err
+}
+
 // RemoveMember removes a node. Every member can be called; it forwards the call to the leader. A
 // leader that is to be removed transfers the leadership first.
 func (s *Store) RemoveMember(ctx context.Context, id message.NodeID) error {

@@ -34,7 +34,8 @@ const keptRuns = 128
 // Receive takes a job that a node has offered. It goes to its member if that is still here, and otherwise into the partition.
 func (m *Manager) Receive(tx *txn.Tx, from message.NodeID, job *msgstore.Stored) error {
 	e := &job.Entry
-	if e.To.ClientID == "" {
+	// A job for a member needs no disk. It may still have to wait here, if that member has ended.
+	if e.To.ClientID == "" || from != m.cfg.Self && m.cfg.Txns.IsRefusing() {
 		if err := m.cfg.Txns.Admit(); err != nil {
 			return err
 		}

@@ -43,7 +43,8 @@ type Manager struct {
 	hasFailedBatch bool
 	willRetry      bool
 
-	hasStored  atomic.Bool // a batch has succeeded
+	refusal    atomic.Pointer[error] // see Refuse
+	hasStored  atomic.Bool           // a batch has succeeded
 	begun      atomic.Int64
 	timerCalls atomic.Int64
 
@@ -72,11 +73,25 @@ func (m *Manager) CountBegun() int64 { return m.begun.Load() }
 
 // Admit returns the reason why no new message can be stored at present, or nil.
 func (m *Manager) Admit() error {
+	if err := m.refusal.Load(); err != nil {
+		return *err
+	}
 	if m.store == nil {
 		return nil
 	}
 	return m.store.Admit()
 }
+
+// Refuse makes Admit return err until resume is called. A transaction that was admitted before has ended when Refuse returns.
+func (m *Manager) Refuse(err error) (resume func()) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.refusal.Store(&err)
+	return func() { m.refusal.Store(nil) }
+}
+
+// IsRefusing reports whether Refuse is in force.
+func (m *Manager) IsRefusing() bool { return m.refusal.Load() != nil }
 
 // AwaitRoom slows a producer of new messages down to the speed of the disk.
 func (m *Manager) AwaitRoom(w wake.Waker) {

@@ -178,6 +178,7 @@ type Command struct {
 	//	*Command_CopySource
 	//	*Command_AddSource
 	//	*Command_ReserveStop
+	//	*Command_Retire
 	Op            isCommand_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -613,6 +614,15 @@ func (x *Command) GetReserveStop() *ReserveStop {
 	return nil
 }
 
+func (x *Command) GetRetire() *Retire {
+	if x != nil {
+		if x, ok := x.Op.(*Command_Retire); ok {
+			return x.Retire
+		}
+	}
+	return nil
+}
+
 type isCommand_Op interface {
 	isCommand_Op()
 }
@@ -781,6 +791,10 @@ type Command_ReserveStop struct {
 	ReserveStop *ReserveStop `protobuf:"bytes,80,opt,name=reserve_stop,json=reserveStop,proto3,oneof"` // since level 20
 }
 
+type Command_Retire struct {
+	Retire *Retire `protobuf:"bytes,81,opt,name=retire,proto3,oneof"` // since the level of release 0.10
+}
+
 func (*Command_Bootstrap) isCommand_Op() {}
 
 func (*Command_PutMember) isCommand_Op() {}
@@ -858,6 +872,8 @@ func (*Command_CopySource) isCommand_Op() {}
 func (*Command_AddSource) isCommand_Op() {}
 
 func (*Command_ReserveStop) isCommand_Op() {}
+
+func (*Command_Retire) isCommand_Op() {}
 
 // User is the name that a client gave, or that it gave none.
 type User struct {
@@ -1387,6 +1403,52 @@ func (x *PutMember) GetMember() *Member {
 	return nil
 }
 
+// Retire precedes the planned removal of the proposing node. It changes nothing, and fails unless that node is empty.
+type Retire struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The jobs and delayed messages in its store, which accepts no further ones.
+	Jobs          uint64 `protobuf:"varint,1,opt,name=jobs,proto3" json:"jobs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Retire) Reset() {
+	*x = Retire{}
+	mi := &file_command_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Retire) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Retire) ProtoMessage() {}
+
+func (x *Retire) ProtoReflect() protoreflect.Message {
+	mi := &file_command_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Retire.ProtoReflect.Descriptor instead.
+func (*Retire) Descriptor() ([]byte, []int) {
+	return file_command_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *Retire) GetJobs() uint64 {
+	if x != nil {
+		return x.Jobs
+	}
+	return 0
+}
+
 type DropMember struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            uint64                 `protobuf:"fixed64,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -1396,7 +1458,7 @@ type DropMember struct {
 
 func (x *DropMember) Reset() {
 	*x = DropMember{}
-	mi := &file_command_proto_msgTypes[9]
+	mi := &file_command_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1408,7 +1470,7 @@ func (x *DropMember) String() string {
 func (*DropMember) ProtoMessage() {}
 
 func (x *DropMember) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[9]
+	mi := &file_command_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1421,7 +1483,7 @@ func (x *DropMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropMember.ProtoReflect.Descriptor instead.
 func (*DropMember) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{9}
+	return file_command_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *DropMember) GetId() uint64 {
@@ -1441,7 +1503,7 @@ type NodeUp struct {
 
 func (x *NodeUp) Reset() {
 	*x = NodeUp{}
-	mi := &file_command_proto_msgTypes[10]
+	mi := &file_command_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1453,7 +1515,7 @@ func (x *NodeUp) String() string {
 func (*NodeUp) ProtoMessage() {}
 
 func (x *NodeUp) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[10]
+	mi := &file_command_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1466,7 +1528,7 @@ func (x *NodeUp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeUp.ProtoReflect.Descriptor instead.
 func (*NodeUp) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{10}
+	return file_command_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *NodeUp) GetNode() uint64 {
@@ -1493,7 +1555,7 @@ type NodeDown struct {
 
 func (x *NodeDown) Reset() {
 	*x = NodeDown{}
-	mi := &file_command_proto_msgTypes[11]
+	mi := &file_command_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1505,7 +1567,7 @@ func (x *NodeDown) String() string {
 func (*NodeDown) ProtoMessage() {}
 
 func (x *NodeDown) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[11]
+	mi := &file_command_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1518,7 +1580,7 @@ func (x *NodeDown) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeDown.ProtoReflect.Descriptor instead.
 func (*NodeDown) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{11}
+	return file_command_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *NodeDown) GetNode() uint64 {
@@ -1560,7 +1622,7 @@ type Register struct {
 
 func (x *Register) Reset() {
 	*x = Register{}
-	mi := &file_command_proto_msgTypes[12]
+	mi := &file_command_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1572,7 +1634,7 @@ func (x *Register) String() string {
 func (*Register) ProtoMessage() {}
 
 func (x *Register) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[12]
+	mi := &file_command_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1585,7 +1647,7 @@ func (x *Register) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Register.ProtoReflect.Descriptor instead.
 func (*Register) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{12}
+	return file_command_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Register) GetMountpoint() string {
@@ -1672,7 +1734,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_command_proto_msgTypes[13]
+	mi := &file_command_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1684,7 +1746,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[13]
+	mi := &file_command_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1697,7 +1759,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{13}
+	return file_command_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Release) GetMountpoint() string {
@@ -1754,7 +1816,7 @@ type DeleteSession struct {
 
 func (x *DeleteSession) Reset() {
 	*x = DeleteSession{}
-	mi := &file_command_proto_msgTypes[14]
+	mi := &file_command_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1766,7 +1828,7 @@ func (x *DeleteSession) String() string {
 func (*DeleteSession) ProtoMessage() {}
 
 func (x *DeleteSession) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[14]
+	mi := &file_command_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1779,7 +1841,7 @@ func (x *DeleteSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSession.ProtoReflect.Descriptor instead.
 func (*DeleteSession) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{14}
+	return file_command_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DeleteSession) GetMountpoint() string {
@@ -1815,7 +1877,7 @@ type Subscribe struct {
 
 func (x *Subscribe) Reset() {
 	*x = Subscribe{}
-	mi := &file_command_proto_msgTypes[15]
+	mi := &file_command_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1827,7 +1889,7 @@ func (x *Subscribe) String() string {
 func (*Subscribe) ProtoMessage() {}
 
 func (x *Subscribe) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[15]
+	mi := &file_command_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1840,7 +1902,7 @@ func (x *Subscribe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subscribe.ProtoReflect.Descriptor instead.
 func (*Subscribe) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{15}
+	return file_command_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Subscribe) GetMountpoint() string {
@@ -1883,7 +1945,7 @@ type Unsubscribe struct {
 
 func (x *Unsubscribe) Reset() {
 	*x = Unsubscribe{}
-	mi := &file_command_proto_msgTypes[16]
+	mi := &file_command_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1895,7 +1957,7 @@ func (x *Unsubscribe) String() string {
 func (*Unsubscribe) ProtoMessage() {}
 
 func (x *Unsubscribe) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[16]
+	mi := &file_command_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1908,7 +1970,7 @@ func (x *Unsubscribe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Unsubscribe.ProtoReflect.Descriptor instead.
 func (*Unsubscribe) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{16}
+	return file_command_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Unsubscribe) GetMountpoint() string {
@@ -1951,7 +2013,7 @@ type SetRoute struct {
 
 func (x *SetRoute) Reset() {
 	*x = SetRoute{}
-	mi := &file_command_proto_msgTypes[17]
+	mi := &file_command_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1963,7 +2025,7 @@ func (x *SetRoute) String() string {
 func (*SetRoute) ProtoMessage() {}
 
 func (x *SetRoute) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[17]
+	mi := &file_command_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1976,7 +2038,7 @@ func (x *SetRoute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRoute.ProtoReflect.Descriptor instead.
 func (*SetRoute) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{17}
+	return file_command_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *SetRoute) GetMountpoint() string {
@@ -2012,7 +2074,7 @@ type ClearRoute struct {
 
 func (x *ClearRoute) Reset() {
 	*x = ClearRoute{}
-	mi := &file_command_proto_msgTypes[18]
+	mi := &file_command_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2024,7 +2086,7 @@ func (x *ClearRoute) String() string {
 func (*ClearRoute) ProtoMessage() {}
 
 func (x *ClearRoute) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[18]
+	mi := &file_command_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2037,7 +2099,7 @@ func (x *ClearRoute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClearRoute.ProtoReflect.Descriptor instead.
 func (*ClearRoute) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{18}
+	return file_command_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ClearRoute) GetMountpoint() string {
@@ -2073,7 +2135,7 @@ type JoinShared struct {
 
 func (x *JoinShared) Reset() {
 	*x = JoinShared{}
-	mi := &file_command_proto_msgTypes[19]
+	mi := &file_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2085,7 +2147,7 @@ func (x *JoinShared) String() string {
 func (*JoinShared) ProtoMessage() {}
 
 func (x *JoinShared) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[19]
+	mi := &file_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2098,7 +2160,7 @@ func (x *JoinShared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinShared.ProtoReflect.Descriptor instead.
 func (*JoinShared) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{19}
+	return file_command_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *JoinShared) GetMountpoint() string {
@@ -2140,7 +2202,7 @@ type LeaveShared struct {
 
 func (x *LeaveShared) Reset() {
 	*x = LeaveShared{}
-	mi := &file_command_proto_msgTypes[20]
+	mi := &file_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2152,7 +2214,7 @@ func (x *LeaveShared) String() string {
 func (*LeaveShared) ProtoMessage() {}
 
 func (x *LeaveShared) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[20]
+	mi := &file_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2165,7 +2227,7 @@ func (x *LeaveShared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveShared.ProtoReflect.Descriptor instead.
 func (*LeaveShared) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{20}
+	return file_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *LeaveShared) GetMountpoint() string {
@@ -2201,7 +2263,7 @@ type Writer struct {
 
 func (x *Writer) Reset() {
 	*x = Writer{}
-	mi := &file_command_proto_msgTypes[21]
+	mi := &file_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2213,7 +2275,7 @@ func (x *Writer) String() string {
 func (*Writer) ProtoMessage() {}
 
 func (x *Writer) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[21]
+	mi := &file_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2226,7 +2288,7 @@ func (x *Writer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Writer.ProtoReflect.Descriptor instead.
 func (*Writer) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{21}
+	return file_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Writer) GetClient() string {
@@ -2254,7 +2316,7 @@ type SetRetained struct {
 
 func (x *SetRetained) Reset() {
 	*x = SetRetained{}
-	mi := &file_command_proto_msgTypes[22]
+	mi := &file_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2266,7 +2328,7 @@ func (x *SetRetained) String() string {
 func (*SetRetained) ProtoMessage() {}
 
 func (x *SetRetained) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[22]
+	mi := &file_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2279,7 +2341,7 @@ func (x *SetRetained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRetained.ProtoReflect.Descriptor instead.
 func (*SetRetained) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{22}
+	return file_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *SetRetained) GetMessage() []byte {
@@ -2310,7 +2372,7 @@ type DeleteRetained struct {
 
 func (x *DeleteRetained) Reset() {
 	*x = DeleteRetained{}
-	mi := &file_command_proto_msgTypes[23]
+	mi := &file_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2322,7 +2384,7 @@ func (x *DeleteRetained) String() string {
 func (*DeleteRetained) ProtoMessage() {}
 
 func (x *DeleteRetained) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[23]
+	mi := &file_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2335,7 +2397,7 @@ func (x *DeleteRetained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRetained.ProtoReflect.Descriptor instead.
 func (*DeleteRetained) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{23}
+	return file_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DeleteRetained) GetMountpoint() string {
@@ -2377,7 +2439,7 @@ type StrikeSource struct {
 
 func (x *StrikeSource) Reset() {
 	*x = StrikeSource{}
-	mi := &file_command_proto_msgTypes[24]
+	mi := &file_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2389,7 +2451,7 @@ func (x *StrikeSource) String() string {
 func (*StrikeSource) ProtoMessage() {}
 
 func (x *StrikeSource) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[24]
+	mi := &file_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2402,7 +2464,7 @@ func (x *StrikeSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StrikeSource.ProtoReflect.Descriptor instead.
 func (*StrikeSource) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{24}
+	return file_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *StrikeSource) GetMountpoint() string {
@@ -2439,7 +2501,7 @@ type AddSource struct {
 
 func (x *AddSource) Reset() {
 	*x = AddSource{}
-	mi := &file_command_proto_msgTypes[25]
+	mi := &file_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2451,7 +2513,7 @@ func (x *AddSource) String() string {
 func (*AddSource) ProtoMessage() {}
 
 func (x *AddSource) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[25]
+	mi := &file_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2464,7 +2526,7 @@ func (x *AddSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddSource.ProtoReflect.Descriptor instead.
 func (*AddSource) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{25}
+	return file_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *AddSource) GetMountpoint() string {
@@ -2511,7 +2573,7 @@ type SetHalf struct {
 
 func (x *SetHalf) Reset() {
 	*x = SetHalf{}
-	mi := &file_command_proto_msgTypes[26]
+	mi := &file_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2523,7 +2585,7 @@ func (x *SetHalf) String() string {
 func (*SetHalf) ProtoMessage() {}
 
 func (x *SetHalf) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[26]
+	mi := &file_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2536,7 +2598,7 @@ func (x *SetHalf) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetHalf.ProtoReflect.Descriptor instead.
 func (*SetHalf) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{26}
+	return file_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *SetHalf) GetMountpoint() string {
@@ -2597,7 +2659,7 @@ type NoteUser struct {
 
 func (x *NoteUser) Reset() {
 	*x = NoteUser{}
-	mi := &file_command_proto_msgTypes[27]
+	mi := &file_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2609,7 +2671,7 @@ func (x *NoteUser) String() string {
 func (*NoteUser) ProtoMessage() {}
 
 func (x *NoteUser) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[27]
+	mi := &file_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2622,7 +2684,7 @@ func (x *NoteUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteUser.ProtoReflect.Descriptor instead.
 func (*NoteUser) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{27}
+	return file_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *NoteUser) GetMountpoint() string {
@@ -2675,7 +2737,7 @@ type ImportSession struct {
 
 func (x *ImportSession) Reset() {
 	*x = ImportSession{}
-	mi := &file_command_proto_msgTypes[28]
+	mi := &file_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2687,7 +2749,7 @@ func (x *ImportSession) String() string {
 func (*ImportSession) ProtoMessage() {}
 
 func (x *ImportSession) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[28]
+	mi := &file_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2700,7 +2762,7 @@ func (x *ImportSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportSession.ProtoReflect.Descriptor instead.
 func (*ImportSession) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{28}
+	return file_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ImportSession) GetSession() *Session {
@@ -2745,7 +2807,7 @@ type SetRestore struct {
 
 func (x *SetRestore) Reset() {
 	*x = SetRestore{}
-	mi := &file_command_proto_msgTypes[29]
+	mi := &file_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2757,7 +2819,7 @@ func (x *SetRestore) String() string {
 func (*SetRestore) ProtoMessage() {}
 
 func (x *SetRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[29]
+	mi := &file_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2770,7 +2832,7 @@ func (x *SetRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRestore.ProtoReflect.Descriptor instead.
 func (*SetRestore) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{29}
+	return file_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *SetRestore) GetId() uint64 {
@@ -2816,7 +2878,7 @@ type Will struct {
 
 func (x *Will) Reset() {
 	*x = Will{}
-	mi := &file_command_proto_msgTypes[30]
+	mi := &file_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2828,7 +2890,7 @@ func (x *Will) String() string {
 func (*Will) ProtoMessage() {}
 
 func (x *Will) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[30]
+	mi := &file_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2841,7 +2903,7 @@ func (x *Will) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Will.ProtoReflect.Descriptor instead.
 func (*Will) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{30}
+	return file_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Will) GetMountpoint() string {
@@ -2912,7 +2974,7 @@ type DropWill struct {
 
 func (x *DropWill) Reset() {
 	*x = DropWill{}
-	mi := &file_command_proto_msgTypes[31]
+	mi := &file_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2924,7 +2986,7 @@ func (x *DropWill) String() string {
 func (*DropWill) ProtoMessage() {}
 
 func (x *DropWill) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[31]
+	mi := &file_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2937,7 +2999,7 @@ func (x *DropWill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropWill.ProtoReflect.Descriptor instead.
 func (*DropWill) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{31}
+	return file_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DropWill) GetMountpoint() string {
@@ -2970,7 +3032,7 @@ type ImportRetained struct {
 
 func (x *ImportRetained) Reset() {
 	*x = ImportRetained{}
-	mi := &file_command_proto_msgTypes[32]
+	mi := &file_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2982,7 +3044,7 @@ func (x *ImportRetained) String() string {
 func (*ImportRetained) ProtoMessage() {}
 
 func (x *ImportRetained) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[32]
+	mi := &file_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2995,7 +3057,7 @@ func (x *ImportRetained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportRetained.ProtoReflect.Descriptor instead.
 func (*ImportRetained) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{32}
+	return file_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ImportRetained) GetMessage() []byte {
@@ -3015,7 +3077,7 @@ type TrimTombstones struct {
 
 func (x *TrimTombstones) Reset() {
 	*x = TrimTombstones{}
-	mi := &file_command_proto_msgTypes[33]
+	mi := &file_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3027,7 +3089,7 @@ func (x *TrimTombstones) String() string {
 func (*TrimTombstones) ProtoMessage() {}
 
 func (x *TrimTombstones) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[33]
+	mi := &file_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3040,7 +3102,7 @@ func (x *TrimTombstones) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrimTombstones.ProtoReflect.Descriptor instead.
 func (*TrimTombstones) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{33}
+	return file_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *TrimTombstones) GetIndex() uint64 {
@@ -3060,7 +3122,7 @@ type PutKey struct {
 
 func (x *PutKey) Reset() {
 	*x = PutKey{}
-	mi := &file_command_proto_msgTypes[34]
+	mi := &file_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3072,7 +3134,7 @@ func (x *PutKey) String() string {
 func (*PutKey) ProtoMessage() {}
 
 func (x *PutKey) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[34]
+	mi := &file_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3085,7 +3147,7 @@ func (x *PutKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutKey.ProtoReflect.Descriptor instead.
 func (*PutKey) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{34}
+	return file_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *PutKey) GetKey() *Key {
@@ -3105,7 +3167,7 @@ type DropKey struct {
 
 func (x *DropKey) Reset() {
 	*x = DropKey{}
-	mi := &file_command_proto_msgTypes[35]
+	mi := &file_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3117,7 +3179,7 @@ func (x *DropKey) String() string {
 func (*DropKey) ProtoMessage() {}
 
 func (x *DropKey) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[35]
+	mi := &file_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3130,7 +3192,7 @@ func (x *DropKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropKey.ProtoReflect.Descriptor instead.
 func (*DropKey) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{35}
+	return file_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *DropKey) GetHash() []byte {
@@ -3158,7 +3220,7 @@ type ReserveStop struct {
 
 func (x *ReserveStop) Reset() {
 	*x = ReserveStop{}
-	mi := &file_command_proto_msgTypes[36]
+	mi := &file_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3170,7 +3232,7 @@ func (x *ReserveStop) String() string {
 func (*ReserveStop) ProtoMessage() {}
 
 func (x *ReserveStop) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[36]
+	mi := &file_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3183,7 +3245,7 @@ func (x *ReserveStop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveStop.ProtoReflect.Descriptor instead.
 func (*ReserveStop) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{36}
+	return file_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ReserveStop) GetRelease() bool {
@@ -3203,7 +3265,7 @@ type RaiseLevel struct {
 
 func (x *RaiseLevel) Reset() {
 	*x = RaiseLevel{}
-	mi := &file_command_proto_msgTypes[37]
+	mi := &file_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3215,7 +3277,7 @@ func (x *RaiseLevel) String() string {
 func (*RaiseLevel) ProtoMessage() {}
 
 func (x *RaiseLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[37]
+	mi := &file_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3228,7 +3290,7 @@ func (x *RaiseLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseLevel.ProtoReflect.Descriptor instead.
 func (*RaiseLevel) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{37}
+	return file_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RaiseLevel) GetLevel() uint32 {
@@ -3249,7 +3311,7 @@ type ChangeSettings struct {
 
 func (x *ChangeSettings) Reset() {
 	*x = ChangeSettings{}
-	mi := &file_command_proto_msgTypes[38]
+	mi := &file_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3261,7 +3323,7 @@ func (x *ChangeSettings) String() string {
 func (*ChangeSettings) ProtoMessage() {}
 
 func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[38]
+	mi := &file_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3274,7 +3336,7 @@ func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettings.ProtoReflect.Descriptor instead.
 func (*ChangeSettings) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{38}
+	return file_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ChangeSettings) GetSet() []*Setting {
@@ -3305,7 +3367,7 @@ type BeginGeneration struct {
 
 func (x *BeginGeneration) Reset() {
 	*x = BeginGeneration{}
-	mi := &file_command_proto_msgTypes[39]
+	mi := &file_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3317,7 +3379,7 @@ func (x *BeginGeneration) String() string {
 func (*BeginGeneration) ProtoMessage() {}
 
 func (x *BeginGeneration) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[39]
+	mi := &file_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3330,7 +3392,7 @@ func (x *BeginGeneration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginGeneration.ProtoReflect.Descriptor instead.
 func (*BeginGeneration) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{39}
+	return file_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *BeginGeneration) GetNumber() uint32 {
@@ -3370,7 +3432,7 @@ type Parting struct {
 
 func (x *Parting) Reset() {
 	*x = Parting{}
-	mi := &file_command_proto_msgTypes[40]
+	mi := &file_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3382,7 +3444,7 @@ func (x *Parting) String() string {
 func (*Parting) ProtoMessage() {}
 
 func (x *Parting) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[40]
+	mi := &file_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3395,7 +3457,7 @@ func (x *Parting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Parting.ProtoReflect.Descriptor instead.
 func (*Parting) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{40}
+	return file_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Parting) GetNumber() uint32 {
@@ -3443,7 +3505,7 @@ type PutBan struct {
 
 func (x *PutBan) Reset() {
 	*x = PutBan{}
-	mi := &file_command_proto_msgTypes[41]
+	mi := &file_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3455,7 +3517,7 @@ func (x *PutBan) String() string {
 func (*PutBan) ProtoMessage() {}
 
 func (x *PutBan) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[41]
+	mi := &file_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3468,7 +3530,7 @@ func (x *PutBan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBan.ProtoReflect.Descriptor instead.
 func (*PutBan) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{41}
+	return file_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *PutBan) GetBan() *Ban {
@@ -3489,7 +3551,7 @@ type DropBan struct {
 
 func (x *DropBan) Reset() {
 	*x = DropBan{}
-	mi := &file_command_proto_msgTypes[42]
+	mi := &file_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3501,7 +3563,7 @@ func (x *DropBan) String() string {
 func (*DropBan) ProtoMessage() {}
 
 func (x *DropBan) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[42]
+	mi := &file_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3514,7 +3576,7 @@ func (x *DropBan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropBan.ProtoReflect.Descriptor instead.
 func (*DropBan) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{42}
+	return file_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *DropBan) GetTarget() *BanTarget {
@@ -3561,7 +3623,7 @@ type Provision struct {
 
 func (x *Provision) Reset() {
 	*x = Provision{}
-	mi := &file_command_proto_msgTypes[43]
+	mi := &file_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3573,7 +3635,7 @@ func (x *Provision) String() string {
 func (*Provision) ProtoMessage() {}
 
 func (x *Provision) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[43]
+	mi := &file_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3586,7 +3648,7 @@ func (x *Provision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Provision.ProtoReflect.Descriptor instead.
 func (*Provision) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{43}
+	return file_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Provision) GetIfAccount() *Account {
@@ -3709,7 +3771,7 @@ type Group struct {
 
 func (x *Group) Reset() {
 	*x = Group{}
-	mi := &file_command_proto_msgTypes[44]
+	mi := &file_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3721,7 +3783,7 @@ func (x *Group) String() string {
 func (*Group) ProtoMessage() {}
 
 func (x *Group) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[44]
+	mi := &file_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3734,7 +3796,7 @@ func (x *Group) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Group.ProtoReflect.Descriptor instead.
 func (*Group) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{44}
+	return file_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Group) GetMountpoint() string {
@@ -3922,7 +3984,7 @@ type Sink struct {
 
 func (x *Sink) Reset() {
 	*x = Sink{}
-	mi := &file_command_proto_msgTypes[45]
+	mi := &file_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3934,7 +3996,7 @@ func (x *Sink) String() string {
 func (*Sink) ProtoMessage() {}
 
 func (x *Sink) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[45]
+	mi := &file_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3947,7 +4009,7 @@ func (x *Sink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sink.ProtoReflect.Descriptor instead.
 func (*Sink) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{45}
+	return file_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Sink) GetType() string {
@@ -4095,7 +4157,7 @@ type PutGroup struct {
 
 func (x *PutGroup) Reset() {
 	*x = PutGroup{}
-	mi := &file_command_proto_msgTypes[46]
+	mi := &file_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4107,7 +4169,7 @@ func (x *PutGroup) String() string {
 func (*PutGroup) ProtoMessage() {}
 
 func (x *PutGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[46]
+	mi := &file_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4120,7 +4182,7 @@ func (x *PutGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutGroup.ProtoReflect.Descriptor instead.
 func (*PutGroup) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{46}
+	return file_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *PutGroup) GetGroup() *Group {
@@ -4154,7 +4216,7 @@ type Account struct {
 
 func (x *Account) Reset() {
 	*x = Account{}
-	mi := &file_command_proto_msgTypes[47]
+	mi := &file_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4166,7 +4228,7 @@ func (x *Account) String() string {
 func (*Account) ProtoMessage() {}
 
 func (x *Account) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[47]
+	mi := &file_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4179,7 +4241,7 @@ func (x *Account) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Account.ProtoReflect.Descriptor instead.
 func (*Account) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{47}
+	return file_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Account) GetName() string {
@@ -4238,7 +4300,7 @@ type Rule struct {
 
 func (x *Rule) Reset() {
 	*x = Rule{}
-	mi := &file_command_proto_msgTypes[48]
+	mi := &file_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4250,7 +4312,7 @@ func (x *Rule) String() string {
 func (*Rule) ProtoMessage() {}
 
 func (x *Rule) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[48]
+	mi := &file_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4263,7 +4325,7 @@ func (x *Rule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rule.ProtoReflect.Descriptor instead.
 func (*Rule) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{48}
+	return file_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Rule) GetUser() string {
@@ -4300,7 +4362,7 @@ type BanTarget struct {
 
 func (x *BanTarget) Reset() {
 	*x = BanTarget{}
-	mi := &file_command_proto_msgTypes[49]
+	mi := &file_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4312,7 +4374,7 @@ func (x *BanTarget) String() string {
 func (*BanTarget) ProtoMessage() {}
 
 func (x *BanTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[49]
+	mi := &file_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4325,7 +4387,7 @@ func (x *BanTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BanTarget.ProtoReflect.Descriptor instead.
 func (*BanTarget) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{49}
+	return file_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *BanTarget) GetKind() uint32 {
@@ -4363,7 +4425,7 @@ type Ban struct {
 
 func (x *Ban) Reset() {
 	*x = Ban{}
-	mi := &file_command_proto_msgTypes[50]
+	mi := &file_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4375,7 +4437,7 @@ func (x *Ban) String() string {
 func (*Ban) ProtoMessage() {}
 
 func (x *Ban) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[50]
+	mi := &file_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4388,7 +4450,7 @@ func (x *Ban) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ban.ProtoReflect.Descriptor instead.
 func (*Ban) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{50}
+	return file_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Ban) GetTarget() *BanTarget {
@@ -4436,7 +4498,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_command_proto_msgTypes[51]
+	mi := &file_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4448,7 +4510,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[51]
+	mi := &file_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4461,7 +4523,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{51}
+	return file_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Setting) GetKey() string {
@@ -4501,7 +4563,7 @@ type Key struct {
 
 func (x *Key) Reset() {
 	*x = Key{}
-	mi := &file_command_proto_msgTypes[52]
+	mi := &file_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4513,7 +4575,7 @@ func (x *Key) String() string {
 func (*Key) ProtoMessage() {}
 
 func (x *Key) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[52]
+	mi := &file_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4526,7 +4588,7 @@ func (x *Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Key.ProtoReflect.Descriptor instead.
 func (*Key) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{52}
+	return file_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Key) GetHash() []byte {
@@ -4639,7 +4701,7 @@ type Session struct {
 
 func (x *Session) Reset() {
 	*x = Session{}
-	mi := &file_command_proto_msgTypes[53]
+	mi := &file_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4651,7 +4713,7 @@ func (x *Session) String() string {
 func (*Session) ProtoMessage() {}
 
 func (x *Session) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[53]
+	mi := &file_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4664,7 +4726,7 @@ func (x *Session) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Session.ProtoReflect.Descriptor instead.
 func (*Session) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{53}
+	return file_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Session) GetMountpoint() string {
@@ -4870,7 +4932,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_command_proto_msgTypes[54]
+	mi := &file_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4882,7 +4944,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[54]
+	mi := &file_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4895,7 +4957,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{54}
+	return file_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Replica) GetNode() uint64 {
@@ -4992,7 +5054,7 @@ type PutReplica struct {
 
 func (x *PutReplica) Reset() {
 	*x = PutReplica{}
-	mi := &file_command_proto_msgTypes[55]
+	mi := &file_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5004,7 +5066,7 @@ func (x *PutReplica) String() string {
 func (*PutReplica) ProtoMessage() {}
 
 func (x *PutReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[55]
+	mi := &file_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5017,7 +5079,7 @@ func (x *PutReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutReplica.ProtoReflect.Descriptor instead.
 func (*PutReplica) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{55}
+	return file_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *PutReplica) GetReplica() *Replica {
@@ -5039,7 +5101,7 @@ type FenceReplica struct {
 
 func (x *FenceReplica) Reset() {
 	*x = FenceReplica{}
-	mi := &file_command_proto_msgTypes[56]
+	mi := &file_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5051,7 +5113,7 @@ func (x *FenceReplica) String() string {
 func (*FenceReplica) ProtoMessage() {}
 
 func (x *FenceReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[56]
+	mi := &file_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5064,7 +5126,7 @@ func (x *FenceReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceReplica.ProtoReflect.Descriptor instead.
 func (*FenceReplica) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{56}
+	return file_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *FenceReplica) GetNode() uint64 {
@@ -5101,7 +5163,7 @@ type DropReplica struct {
 
 func (x *DropReplica) Reset() {
 	*x = DropReplica{}
-	mi := &file_command_proto_msgTypes[57]
+	mi := &file_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5113,7 +5175,7 @@ func (x *DropReplica) String() string {
 func (*DropReplica) ProtoMessage() {}
 
 func (x *DropReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[57]
+	mi := &file_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5126,7 +5188,7 @@ func (x *DropReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropReplica.ProtoReflect.Descriptor instead.
 func (*DropReplica) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{57}
+	return file_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *DropReplica) GetNode() uint64 {
@@ -5166,7 +5228,7 @@ type CopiedQueue struct {
 
 func (x *CopiedQueue) Reset() {
 	*x = CopiedQueue{}
-	mi := &file_command_proto_msgTypes[58]
+	mi := &file_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5178,7 +5240,7 @@ func (x *CopiedQueue) String() string {
 func (*CopiedQueue) ProtoMessage() {}
 
 func (x *CopiedQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[58]
+	mi := &file_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5191,7 +5253,7 @@ func (x *CopiedQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiedQueue.ProtoReflect.Descriptor instead.
 func (*CopiedQueue) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{58}
+	return file_command_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *CopiedQueue) GetNode() uint64 {
@@ -5257,7 +5319,7 @@ type CopySource struct {
 
 func (x *CopySource) Reset() {
 	*x = CopySource{}
-	mi := &file_command_proto_msgTypes[59]
+	mi := &file_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5269,7 +5331,7 @@ func (x *CopySource) String() string {
 func (*CopySource) ProtoMessage() {}
 
 func (x *CopySource) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[59]
+	mi := &file_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5282,7 +5344,7 @@ func (x *CopySource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopySource.ProtoReflect.Descriptor instead.
 func (*CopySource) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{59}
+	return file_command_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *CopySource) GetMountpoint() string {
@@ -5323,7 +5385,7 @@ type CopiedQueue_Spool struct {
 
 func (x *CopiedQueue_Spool) Reset() {
 	*x = CopiedQueue_Spool{}
-	mi := &file_command_proto_msgTypes[60]
+	mi := &file_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5335,7 +5397,7 @@ func (x *CopiedQueue_Spool) String() string {
 func (*CopiedQueue_Spool) ProtoMessage() {}
 
 func (x *CopiedQueue_Spool) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[60]
+	mi := &file_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5348,7 +5410,7 @@ func (x *CopiedQueue_Spool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiedQueue_Spool.ProtoReflect.Descriptor instead.
 func (*CopiedQueue_Spool) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{58, 0}
+	return file_command_proto_rawDescGZIP(), []int{59, 0}
 }
 
 func (x *CopiedQueue_Spool) GetSender() uint64 {
@@ -5371,7 +5433,7 @@ const file_command_proto_rawDesc = "" +
 	"\n" +
 	"\rcommand.proto\x12\fmqadmin.meta\"#\n" +
 	"\x05Batch\x12\x1a\n" +
-	"\bcommands\x18\x01 \x03(\fR\bcommands\"\xdf\x13\n" +
+	"\bcommands\x18\x01 \x03(\fR\bcommands\"\x8f\x14\n" +
 	"\aCommand\x12\x16\n" +
 	"\x06origin\x18\x01 \x01(\x06R\x06origin\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\rR\vincarnation\x12\x1a\n" +
@@ -5426,7 +5488,8 @@ const file_command_proto_rawDesc = "" +
 	"copySource\x128\n" +
 	"\n" +
 	"add_source\x18G \x01(\v2\x17.mqadmin.meta.AddSourceH\x00R\taddSource\x12>\n" +
-	"\freserve_stop\x18P \x01(\v2\x19.mqadmin.meta.ReserveStopH\x00R\vreserveStopB\x04\n" +
+	"\freserve_stop\x18P \x01(\v2\x19.mqadmin.meta.ReserveStopH\x00R\vreserveStop\x12.\n" +
+	"\x06retire\x18Q \x01(\v2\x14.mqadmin.meta.RetireH\x00R\x06retireB\x04\n" +
 	"\x02op\"0\n" +
 	"\x04User\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
@@ -5475,6 +5538,8 @@ const file_command_proto_rawDesc = "" +
 	"\x05level\x18\x03 \x01(\rR\x05level\"9\n" +
 	"\tPutMember\x12,\n" +
 	"\x06member\x18\x01 \x01(\v2\x14.mqadmin.meta.MemberR\x06member\"\x1c\n" +
+	"\x06Retire\x12\x12\n" +
+	"\x04jobs\x18\x01 \x01(\x04R\x04jobs\"\x1c\n" +
 	"\n" +
 	"DropMember\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\">\n" +
@@ -5875,7 +5940,7 @@ func file_command_proto_rawDescGZIP() []byte {
 }
 
 var file_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_command_proto_msgTypes = make([]protoimpl.MessageInfo, 61)
+var file_command_proto_msgTypes = make([]protoimpl.MessageInfo, 62)
 var file_command_proto_goTypes = []any{
 	(Absence)(0),              // 0: mqadmin.meta.Absence
 	(*Batch)(nil),             // 1: mqadmin.meta.Batch
@@ -5887,156 +5952,158 @@ var file_command_proto_goTypes = []any{
 	(*Member)(nil),            // 7: mqadmin.meta.Member
 	(*Bootstrap)(nil),         // 8: mqadmin.meta.Bootstrap
 	(*PutMember)(nil),         // 9: mqadmin.meta.PutMember
-	(*DropMember)(nil),        // 10: mqadmin.meta.DropMember
-	(*NodeUp)(nil),            // 11: mqadmin.meta.NodeUp
-	(*NodeDown)(nil),          // 12: mqadmin.meta.NodeDown
-	(*Register)(nil),          // 13: mqadmin.meta.Register
-	(*Release)(nil),           // 14: mqadmin.meta.Release
-	(*DeleteSession)(nil),     // 15: mqadmin.meta.DeleteSession
-	(*Subscribe)(nil),         // 16: mqadmin.meta.Subscribe
-	(*Unsubscribe)(nil),       // 17: mqadmin.meta.Unsubscribe
-	(*SetRoute)(nil),          // 18: mqadmin.meta.SetRoute
-	(*ClearRoute)(nil),        // 19: mqadmin.meta.ClearRoute
-	(*JoinShared)(nil),        // 20: mqadmin.meta.JoinShared
-	(*LeaveShared)(nil),       // 21: mqadmin.meta.LeaveShared
-	(*Writer)(nil),            // 22: mqadmin.meta.Writer
-	(*SetRetained)(nil),       // 23: mqadmin.meta.SetRetained
-	(*DeleteRetained)(nil),    // 24: mqadmin.meta.DeleteRetained
-	(*StrikeSource)(nil),      // 25: mqadmin.meta.StrikeSource
-	(*AddSource)(nil),         // 26: mqadmin.meta.AddSource
-	(*SetHalf)(nil),           // 27: mqadmin.meta.SetHalf
-	(*NoteUser)(nil),          // 28: mqadmin.meta.NoteUser
-	(*ImportSession)(nil),     // 29: mqadmin.meta.ImportSession
-	(*SetRestore)(nil),        // 30: mqadmin.meta.SetRestore
-	(*Will)(nil),              // 31: mqadmin.meta.Will
-	(*DropWill)(nil),          // 32: mqadmin.meta.DropWill
-	(*ImportRetained)(nil),    // 33: mqadmin.meta.ImportRetained
-	(*TrimTombstones)(nil),    // 34: mqadmin.meta.TrimTombstones
-	(*PutKey)(nil),            // 35: mqadmin.meta.PutKey
-	(*DropKey)(nil),           // 36: mqadmin.meta.DropKey
-	(*ReserveStop)(nil),       // 37: mqadmin.meta.ReserveStop
-	(*RaiseLevel)(nil),        // 38: mqadmin.meta.RaiseLevel
-	(*ChangeSettings)(nil),    // 39: mqadmin.meta.ChangeSettings
-	(*BeginGeneration)(nil),   // 40: mqadmin.meta.BeginGeneration
-	(*Parting)(nil),           // 41: mqadmin.meta.Parting
-	(*PutBan)(nil),            // 42: mqadmin.meta.PutBan
-	(*DropBan)(nil),           // 43: mqadmin.meta.DropBan
-	(*Provision)(nil),         // 44: mqadmin.meta.Provision
-	(*Group)(nil),             // 45: mqadmin.meta.Group
-	(*Sink)(nil),              // 46: mqadmin.meta.Sink
-	(*PutGroup)(nil),          // 47: mqadmin.meta.PutGroup
-	(*Account)(nil),           // 48: mqadmin.meta.Account
-	(*Rule)(nil),              // 49: mqadmin.meta.Rule
-	(*BanTarget)(nil),         // 50: mqadmin.meta.BanTarget
-	(*Ban)(nil),               // 51: mqadmin.meta.Ban
-	(*Setting)(nil),           // 52: mqadmin.meta.Setting
-	(*Key)(nil),               // 53: mqadmin.meta.Key
-	(*Session)(nil),           // 54: mqadmin.meta.Session
-	(*Replica)(nil),           // 55: mqadmin.meta.Replica
-	(*PutReplica)(nil),        // 56: mqadmin.meta.PutReplica
-	(*FenceReplica)(nil),      // 57: mqadmin.meta.FenceReplica
-	(*DropReplica)(nil),       // 58: mqadmin.meta.DropReplica
-	(*CopiedQueue)(nil),       // 59: mqadmin.meta.CopiedQueue
-	(*CopySource)(nil),        // 60: mqadmin.meta.CopySource
-	(*CopiedQueue_Spool)(nil), // 61: mqadmin.meta.CopiedQueue.Spool
+	(*Retire)(nil),            // 10: mqadmin.meta.Retire
+	(*DropMember)(nil),        // 11: mqadmin.meta.DropMember
+	(*NodeUp)(nil),            // 12: mqadmin.meta.NodeUp
+	(*NodeDown)(nil),          // 13: mqadmin.meta.NodeDown
+	(*Register)(nil),          // 14: mqadmin.meta.Register
+	(*Release)(nil),           // 15: mqadmin.meta.Release
+	(*DeleteSession)(nil),     // 16: mqadmin.meta.DeleteSession
+	(*Subscribe)(nil),         // 17: mqadmin.meta.Subscribe
+	(*Unsubscribe)(nil),       // 18: mqadmin.meta.Unsubscribe
+	(*SetRoute)(nil),          // 19: mqadmin.meta.SetRoute
+	(*ClearRoute)(nil),        // 20: mqadmin.meta.ClearRoute
+	(*JoinShared)(nil),        // 21: mqadmin.meta.JoinShared
+	(*LeaveShared)(nil),       // 22: mqadmin.meta.LeaveShared
+	(*Writer)(nil),            // 23: mqadmin.meta.Writer
+	(*SetRetained)(nil),       // 24: mqadmin.meta.SetRetained
+	(*DeleteRetained)(nil),    // 25: mqadmin.meta.DeleteRetained
+	(*StrikeSource)(nil),      // 26: mqadmin.meta.StrikeSource
+	(*AddSource)(nil),         // 27: mqadmin.meta.AddSource
+	(*SetHalf)(nil),           // 28: mqadmin.meta.SetHalf
+	(*NoteUser)(nil),          // 29: mqadmin.meta.NoteUser
+	(*ImportSession)(nil),     // 30: mqadmin.meta.ImportSession
+	(*SetRestore)(nil),        // 31: mqadmin.meta.SetRestore
+	(*Will)(nil),              // 32: mqadmin.meta.Will
+	(*DropWill)(nil),          // 33: mqadmin.meta.DropWill
+	(*ImportRetained)(nil),    // 34: mqadmin.meta.ImportRetained
+	(*TrimTombstones)(nil),    // 35: mqadmin.meta.TrimTombstones
+	(*PutKey)(nil),            // 36: mqadmin.meta.PutKey
+	(*DropKey)(nil),           // 37: mqadmin.meta.DropKey
+	(*ReserveStop)(nil),       // 38: mqadmin.meta.ReserveStop
+	(*RaiseLevel)(nil),        // 39: mqadmin.meta.RaiseLevel
+	(*ChangeSettings)(nil),    // 40: mqadmin.meta.ChangeSettings
+	(*BeginGeneration)(nil),   // 41: mqadmin.meta.BeginGeneration
+	(*Parting)(nil),           // 42: mqadmin.meta.Parting
+	(*PutBan)(nil),            // 43: mqadmin.meta.PutBan
+	(*DropBan)(nil),           // 44: mqadmin.meta.DropBan
+	(*Provision)(nil),         // 45: mqadmin.meta.Provision
+	(*Group)(nil),             // 46: mqadmin.meta.Group
+	(*Sink)(nil),              // 47: mqadmin.meta.Sink
+	(*PutGroup)(nil),          // 48: mqadmin.meta.PutGroup
+	(*Account)(nil),           // 49: mqadmin.meta.Account
+	(*Rule)(nil),              // 50: mqadmin.meta.Rule
+	(*BanTarget)(nil),         // 51: mqadmin.meta.BanTarget
+	(*Ban)(nil),               // 52: mqadmin.meta.Ban
+	(*Setting)(nil),           // 53: mqadmin.meta.Setting
+	(*Key)(nil),               // 54: mqadmin.meta.Key
+	(*Session)(nil),           // 55: mqadmin.meta.Session
+	(*Replica)(nil),           // 56: mqadmin.meta.Replica
+	(*PutReplica)(nil),        // 57: mqadmin.meta.PutReplica
+	(*FenceReplica)(nil),      // 58: mqadmin.meta.FenceReplica
+	(*DropReplica)(nil),       // 59: mqadmin.meta.DropReplica
+	(*CopiedQueue)(nil),       // 60: mqadmin.meta.CopiedQueue
+	(*CopySource)(nil),        // 61: mqadmin.meta.CopySource
+	(*CopiedQueue_Spool)(nil), // 62: mqadmin.meta.CopiedQueue.Spool
 }
 var file_command_proto_depIdxs = []int32{
 	8,  // 0: mqadmin.meta.Command.bootstrap:type_name -> mqadmin.meta.Bootstrap
 	9,  // 1: mqadmin.meta.Command.put_member:type_name -> mqadmin.meta.PutMember
-	10, // 2: mqadmin.meta.Command.drop_member:type_name -> mqadmin.meta.DropMember
-	11, // 3: mqadmin.meta.Command.node_up:type_name -> mqadmin.meta.NodeUp
-	12, // 4: mqadmin.meta.Command.node_down:type_name -> mqadmin.meta.NodeDown
-	13, // 5: mqadmin.meta.Command.register:type_name -> mqadmin.meta.Register
-	14, // 6: mqadmin.meta.Command.release:type_name -> mqadmin.meta.Release
-	15, // 7: mqadmin.meta.Command.delete_session:type_name -> mqadmin.meta.DeleteSession
-	16, // 8: mqadmin.meta.Command.subscribe:type_name -> mqadmin.meta.Subscribe
-	17, // 9: mqadmin.meta.Command.unsubscribe:type_name -> mqadmin.meta.Unsubscribe
-	18, // 10: mqadmin.meta.Command.set_route:type_name -> mqadmin.meta.SetRoute
-	19, // 11: mqadmin.meta.Command.clear_route:type_name -> mqadmin.meta.ClearRoute
-	20, // 12: mqadmin.meta.Command.join_shared:type_name -> mqadmin.meta.JoinShared
-	21, // 13: mqadmin.meta.Command.leave_shared:type_name -> mqadmin.meta.LeaveShared
-	23, // 14: mqadmin.meta.Command.set_retained:type_name -> mqadmin.meta.SetRetained
-	24, // 15: mqadmin.meta.Command.delete_retained:type_name -> mqadmin.meta.DeleteRetained
-	25, // 16: mqadmin.meta.Command.strike_source:type_name -> mqadmin.meta.StrikeSource
-	27, // 17: mqadmin.meta.Command.set_half:type_name -> mqadmin.meta.SetHalf
-	29, // 18: mqadmin.meta.Command.import_session:type_name -> mqadmin.meta.ImportSession
-	33, // 19: mqadmin.meta.Command.import_retained:type_name -> mqadmin.meta.ImportRetained
-	34, // 20: mqadmin.meta.Command.trim_tombstones:type_name -> mqadmin.meta.TrimTombstones
-	35, // 21: mqadmin.meta.Command.put_key:type_name -> mqadmin.meta.PutKey
-	36, // 22: mqadmin.meta.Command.drop_key:type_name -> mqadmin.meta.DropKey
-	38, // 23: mqadmin.meta.Command.raise_level:type_name -> mqadmin.meta.RaiseLevel
-	39, // 24: mqadmin.meta.Command.change_settings:type_name -> mqadmin.meta.ChangeSettings
-	28, // 25: mqadmin.meta.Command.note_user:type_name -> mqadmin.meta.NoteUser
-	40, // 26: mqadmin.meta.Command.begin_generation:type_name -> mqadmin.meta.BeginGeneration
-	42, // 27: mqadmin.meta.Command.put_ban:type_name -> mqadmin.meta.PutBan
-	43, // 28: mqadmin.meta.Command.drop_ban:type_name -> mqadmin.meta.DropBan
-	32, // 29: mqadmin.meta.Command.drop_will:type_name -> mqadmin.meta.DropWill
-	44, // 30: mqadmin.meta.Command.provision:type_name -> mqadmin.meta.Provision
-	47, // 31: mqadmin.meta.Command.put_group:type_name -> mqadmin.meta.PutGroup
-	30, // 32: mqadmin.meta.Command.set_restore:type_name -> mqadmin.meta.SetRestore
-	56, // 33: mqadmin.meta.Command.put_replica:type_name -> mqadmin.meta.PutReplica
-	58, // 34: mqadmin.meta.Command.drop_replica:type_name -> mqadmin.meta.DropReplica
-	57, // 35: mqadmin.meta.Command.fence_replica:type_name -> mqadmin.meta.FenceReplica
-	60, // 36: mqadmin.meta.Command.copy_source:type_name -> mqadmin.meta.CopySource
-	26, // 37: mqadmin.meta.Command.add_source:type_name -> mqadmin.meta.AddSource
-	37, // 38: mqadmin.meta.Command.reserve_stop:type_name -> mqadmin.meta.ReserveStop
-	4,  // 39: mqadmin.meta.Source.epoch:type_name -> mqadmin.meta.Epoch
-	7,  // 40: mqadmin.meta.Bootstrap.member:type_name -> mqadmin.meta.Member
-	7,  // 41: mqadmin.meta.PutMember.member:type_name -> mqadmin.meta.Member
-	3,  // 42: mqadmin.meta.Register.user:type_name -> mqadmin.meta.User
-	31, // 43: mqadmin.meta.Register.will:type_name -> mqadmin.meta.Will
-	4,  // 44: mqadmin.meta.Register.if_epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 45: mqadmin.meta.Release.epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 46: mqadmin.meta.DeleteSession.epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 47: mqadmin.meta.Subscribe.epoch:type_name -> mqadmin.meta.Epoch
-	6,  // 48: mqadmin.meta.Subscribe.subscriptions:type_name -> mqadmin.meta.Subscription
-	4,  // 49: mqadmin.meta.Unsubscribe.epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 50: mqadmin.meta.JoinShared.epoch:type_name -> mqadmin.meta.Epoch
-	6,  // 51: mqadmin.meta.JoinShared.subscription:type_name -> mqadmin.meta.Subscription
-	22, // 52: mqadmin.meta.SetRetained.writer:type_name -> mqadmin.meta.Writer
-	22, // 53: mqadmin.meta.DeleteRetained.writer:type_name -> mqadmin.meta.Writer
-	5,  // 54: mqadmin.meta.StrikeSource.source:type_name -> mqadmin.meta.Source
-	4,  // 55: mqadmin.meta.AddSource.epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 56: mqadmin.meta.SetHalf.epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 57: mqadmin.meta.NoteUser.epoch:type_name -> mqadmin.meta.Epoch
-	3,  // 58: mqadmin.meta.NoteUser.user:type_name -> mqadmin.meta.User
-	54, // 59: mqadmin.meta.ImportSession.session:type_name -> mqadmin.meta.Session
-	6,  // 60: mqadmin.meta.ImportSession.subscriptions:type_name -> mqadmin.meta.Subscription
-	31, // 61: mqadmin.meta.ImportSession.will:type_name -> mqadmin.meta.Will
-	53, // 62: mqadmin.meta.PutKey.key:type_name -> mqadmin.meta.Key
-	52, // 63: mqadmin.meta.ChangeSettings.set:type_name -> mqadmin.meta.Setting
-	7,  // 64: mqadmin.meta.Parting.gone:type_name -> mqadmin.meta.Member
-	51, // 65: mqadmin.meta.PutBan.ban:type_name -> mqadmin.meta.Ban
-	50, // 66: mqadmin.meta.DropBan.target:type_name -> mqadmin.meta.BanTarget
-	48, // 67: mqadmin.meta.Provision.if_account:type_name -> mqadmin.meta.Account
-	48, // 68: mqadmin.meta.Provision.put_accounts:type_name -> mqadmin.meta.Account
-	49, // 69: mqadmin.meta.Provision.rules:type_name -> mqadmin.meta.Rule
-	51, // 70: mqadmin.meta.Provision.put_bans:type_name -> mqadmin.meta.Ban
-	50, // 71: mqadmin.meta.Provision.drop_bans:type_name -> mqadmin.meta.BanTarget
-	53, // 72: mqadmin.meta.Provision.put_keys:type_name -> mqadmin.meta.Key
-	36, // 73: mqadmin.meta.Provision.drop_keys:type_name -> mqadmin.meta.DropKey
-	39, // 74: mqadmin.meta.Provision.settings:type_name -> mqadmin.meta.ChangeSettings
-	45, // 75: mqadmin.meta.Provision.put_groups:type_name -> mqadmin.meta.Group
-	45, // 76: mqadmin.meta.Provision.drop_groups:type_name -> mqadmin.meta.Group
-	46, // 77: mqadmin.meta.Group.sink:type_name -> mqadmin.meta.Sink
-	45, // 78: mqadmin.meta.PutGroup.group:type_name -> mqadmin.meta.Group
-	45, // 79: mqadmin.meta.PutGroup.former:type_name -> mqadmin.meta.Group
-	50, // 80: mqadmin.meta.Ban.target:type_name -> mqadmin.meta.BanTarget
-	4,  // 81: mqadmin.meta.Session.epoch:type_name -> mqadmin.meta.Epoch
-	5,  // 82: mqadmin.meta.Session.sources:type_name -> mqadmin.meta.Source
-	0,  // 83: mqadmin.meta.Session.absence:type_name -> mqadmin.meta.Absence
-	3,  // 84: mqadmin.meta.Session.user:type_name -> mqadmin.meta.User
-	59, // 85: mqadmin.meta.Session.copied:type_name -> mqadmin.meta.CopiedQueue
-	3,  // 86: mqadmin.meta.Session.last_login:type_name -> mqadmin.meta.User
-	55, // 87: mqadmin.meta.PutReplica.replica:type_name -> mqadmin.meta.Replica
-	61, // 88: mqadmin.meta.CopiedQueue.spools:type_name -> mqadmin.meta.CopiedQueue.Spool
-	4,  // 89: mqadmin.meta.CopySource.epoch:type_name -> mqadmin.meta.Epoch
-	59, // 90: mqadmin.meta.CopySource.queue:type_name -> mqadmin.meta.CopiedQueue
-	91, // [91:91] is the sub-list for method output_type
-	91, // [91:91] is the sub-list for method input_type
-	91, // [91:91] is the sub-list for extension type_name
-	91, // [91:91] is the sub-list for extension extendee
-	0,  // [0:91] is the sub-list for field type_name
+	11, // 2: mqadmin.meta.Command.drop_member:type_name -> mqadmin.meta.DropMember
+	12, // 3: mqadmin.meta.Command.node_up:type_name -> mqadmin.meta.NodeUp
+	13, // 4: mqadmin.meta.Command.node_down:type_name -> mqadmin.meta.NodeDown
+	14, // 5: mqadmin.meta.Command.register:type_name -> mqadmin.meta.Register
+	15, // 6: mqadmin.meta.Command.release:type_name -> mqadmin.meta.Release
+	16, // 7: mqadmin.meta.Command.delete_session:type_name -> mqadmin.meta.DeleteSession
+	17, // 8: mqadmin.meta.Command.subscribe:type_name -> mqadmin.meta.Subscribe
+	18, // 9: mqadmin.meta.Command.unsubscribe:type_name -> mqadmin.meta.Unsubscribe
+	19, // 10: mqadmin.meta.Command.set_route:type_name -> mqadmin.meta.SetRoute
+	20, // 11: mqadmin.meta.Command.clear_route:type_name -> mqadmin.meta.ClearRoute
+	21, // 12: mqadmin.meta.Command.join_shared:type_name -> mqadmin.meta.JoinShared
+	22, // 13: mqadmin.meta.Command.leave_shared:type_name -> mqadmin.meta.LeaveShared
+	24, // 14: mqadmin.meta.Command.set_retained:type_name -> mqadmin.meta.SetRetained
+	25, // 15: mqadmin.meta.Command.delete_retained:type_name -> mqadmin.meta.DeleteRetained
+	26, // 16: mqadmin.meta.Command.strike_source:type_name -> mqadmin.meta.StrikeSource
+	28, // 17: mqadmin.meta.Command.set_half:type_name -> mqadmin.meta.SetHalf
+	30, // 18: mqadmin.meta.Command.import_session:type_name -> mqadmin.meta.ImportSession
+	34, // 19: mqadmin.meta.Command.import_retained:type_name -> mqadmin.meta.ImportRetained
+	35, // 20: mqadmin.meta.Command.trim_tombstones:type_name -> mqadmin.meta.TrimTombstones
+	36, // 21: mqadmin.meta.Command.put_key:type_name -> mqadmin.meta.PutKey
+	37, // 22: mqadmin.meta.Command.drop_key:type_name -> mqadmin.meta.DropKey
+	39, // 23: mqadmin.meta.Command.raise_level:type_name -> mqadmin.meta.RaiseLevel
+	40, // 24: mqadmin.meta.Command.change_settings:type_name -> mqadmin.meta.ChangeSettings
+	29, // 25: mqadmin.meta.Command.note_user:type_name -> mqadmin.meta.NoteUser
+	41, // 26: mqadmin.meta.Command.begin_generation:type_name -> mqadmin.meta.BeginGeneration
+	43, // 27: mqadmin.meta.Command.put_ban:type_name -> mqadmin.meta.PutBan
+	44, // 28: mqadmin.meta.Command.drop_ban:type_name -> mqadmin.meta.DropBan
+	33, // 29: mqadmin.meta.Command.drop_will:type_name -> mqadmin.meta.DropWill
+	45, // 30: mqadmin.meta.Command.provision:type_name -> mqadmin.meta.Provision
+	48, // 31: mqadmin.meta.Command.put_group:type_name -> mqadmin.meta.PutGroup
+	31, // 32: mqadmin.meta.Command.set_restore:type_name -> mqadmin.meta.SetRestore
+	57, // 33: mqadmin.meta.Command.put_replica:type_name -> mqadmin.meta.PutReplica
+	59, // 34: mqadmin.meta.Command.drop_replica:type_name -> mqadmin.meta.DropReplica
+	58, // 35: mqadmin.meta.Command.fence_replica:type_name -> mqadmin.meta.FenceReplica
+	61, // 36: mqadmin.meta.Command.copy_source:type_name -> mqadmin.meta.CopySource
+	27, // 37: mqadmin.meta.Command.add_source:type_name -> mqadmin.meta.AddSource
+	38, // 38: mqadmin.meta.Command.reserve_stop:type_name -> mqadmin.meta.ReserveStop
+	10, // 39: mqadmin.meta.Command.retire:type_name -> mqadmin.meta.Retire
+	4,  // 40: mqadmin.meta.Source.epoch:type_name -> mqadmin.meta.Epoch
+	7,  // 41: mqadmin.meta.Bootstrap.member:type_name -> mqadmin.meta.Member
+	7,  // 42: mqadmin.meta.PutMember.member:type_name -> mqadmin.meta.Member
+	3,  // 43: mqadmin.meta.Register.user:type_name -> mqadmin.meta.User
+	32, // 44: mqadmin.meta.Register.will:type_name -> mqadmin.meta.Will
+	4,  // 45: mqadmin.meta.Register.if_epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 46: mqadmin.meta.Release.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 47: mqadmin.meta.DeleteSession.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 48: mqadmin.meta.Subscribe.epoch:type_name -> mqadmin.meta.Epoch
+	6,  // 49: mqadmin.meta.Subscribe.subscriptions:type_name -> mqadmin.meta.Subscription
+	4,  // 50: mqadmin.meta.Unsubscribe.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 51: mqadmin.meta.JoinShared.epoch:type_name -> mqadmin.meta.Epoch
+	6,  // 52: mqadmin.meta.JoinShared.subscription:type_name -> mqadmin.meta.Subscription
+	23, // 53: mqadmin.meta.SetRetained.writer:type_name -> mqadmin.meta.Writer
+	23, // 54: mqadmin.meta.DeleteRetained.writer:type_name -> mqadmin.meta.Writer
+	5,  // 55: mqadmin.meta.StrikeSource.source:type_name -> mqadmin.meta.Source
+	4,  // 56: mqadmin.meta.AddSource.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 57: mqadmin.meta.SetHalf.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 58: mqadmin.meta.NoteUser.epoch:type_name -> mqadmin.meta.Epoch
+	3,  // 59: mqadmin.meta.NoteUser.user:type_name -> mqadmin.meta.User
+	55, // 60: mqadmin.meta.ImportSession.session:type_name -> mqadmin.meta.Session
+	6,  // 61: mqadmin.meta.ImportSession.subscriptions:type_name -> mqadmin.meta.Subscription
+	32, // 62: mqadmin.meta.ImportSession.will:type_name -> mqadmin.meta.Will
+	54, // 63: mqadmin.meta.PutKey.key:type_name -> mqadmin.meta.Key
+	53, // 64: mqadmin.meta.ChangeSettings.set:type_name -> mqadmin.meta.Setting
+	7,  // 65: mqadmin.meta.Parting.gone:type_name -> mqadmin.meta.Member
+	52, // 66: mqadmin.meta.PutBan.ban:type_name -> mqadmin.meta.Ban
+	51, // 67: mqadmin.meta.DropBan.target:type_name -> mqadmin.meta.BanTarget
+	49, // 68: mqadmin.meta.Provision.if_account:type_name -> mqadmin.meta.Account
+	49, // 69: mqadmin.meta.Provision.put_accounts:type_name -> mqadmin.meta.Account
+	50, // 70: mqadmin.meta.Provision.rules:type_name -> mqadmin.meta.Rule
+	52, // 71: mqadmin.meta.Provision.put_bans:type_name -> mqadmin.meta.Ban
+	51, // 72: mqadmin.meta.Provision.drop_bans:type_name -> mqadmin.meta.BanTarget
+	54, // 73: mqadmin.meta.Provision.put_keys:type_name -> mqadmin.meta.Key
+	37, // 74: mqadmin.meta.Provision.drop_keys:type_name -> mqadmin.meta.DropKey
+	40, // 75: mqadmin.meta.Provision.settings:type_name -> mqadmin.meta.ChangeSettings
+	46, // 76: mqadmin.meta.Provision.put_groups:type_name -> mqadmin.meta.Group
+	46, // 77: mqadmin.meta.Provision.drop_groups:type_name -> mqadmin.meta.Group
+	47, // 78: mqadmin.meta.Group.sink:type_name -> mqadmin.meta.Sink
+	46, // 79: mqadmin.meta.PutGroup.group:type_name -> mqadmin.meta.Group
+	46, // 80: mqadmin.meta.PutGroup.former:type_name -> mqadmin.meta.Group
+	51, // 81: mqadmin.meta.Ban.target:type_name -> mqadmin.meta.BanTarget
+	4,  // 82: mqadmin.meta.Session.epoch:type_name -> mqadmin.meta.Epoch
+	5,  // 83: mqadmin.meta.Session.sources:type_name -> mqadmin.meta.Source
+	0,  // 84: mqadmin.meta.Session.absence:type_name -> mqadmin.meta.Absence
+	3,  // 85: mqadmin.meta.Session.user:type_name -> mqadmin.meta.User
+	60, // 86: mqadmin.meta.Session.copied:type_name -> mqadmin.meta.CopiedQueue
+	3,  // 87: mqadmin.meta.Session.last_login:type_name -> mqadmin.meta.User
+	56, // 88: mqadmin.meta.PutReplica.replica:type_name -> mqadmin.meta.Replica
+	62, // 89: mqadmin.meta.CopiedQueue.spools:type_name -> mqadmin.meta.CopiedQueue.Spool
+	4,  // 90: mqadmin.meta.CopySource.epoch:type_name -> mqadmin.meta.Epoch
+	60, // 91: mqadmin.meta.CopySource.queue:type_name -> mqadmin.meta.CopiedQueue
+	92, // [92:92] is the sub-list for method output_type
+	92, // [92:92] is the sub-list for method input_type
+	92, // [92:92] is the sub-list for extension type_name
+	92, // [92:92] is the sub-list for extension extendee
+	0,  // [0:92] is the sub-list for field type_name
 }
 
 func init() { file_command_proto_init() }
@@ -6084,16 +6151,17 @@ func file_command_proto_init() {
 		(*Command_CopySource)(nil),
 		(*Command_AddSource)(nil),
 		(*Command_ReserveStop)(nil),
+		(*Command_Retire)(nil),
 	}
-	file_command_proto_msgTypes[43].OneofWrappers = []any{}
-	file_command_proto_msgTypes[47].OneofWrappers = []any{}
+	file_command_proto_msgTypes[44].OneofWrappers = []any{}
+	file_command_proto_msgTypes[48].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_command_proto_rawDesc), len(file_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   61,
+			NumMessages:   62,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

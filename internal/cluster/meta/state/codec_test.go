@@ -81,6 +81,7 @@ func samples() map[string]*metapb.Command {
 		"put-replica": NewCommand(&metapb.PutReplica{Replica: ReplicaToPB(Replica{
 			Node: 1, Holder: 2, Store: 3, Log: 4, Copied: 5, Behind: true, MayGoAlone: true,
 		})}),
+		"retire":        NewCommand(&metapb.Retire{Jobs: 2}),
 		"reserve-stop":  NewCommand(&metapb.ReserveStop{Release: true}),
 		"fence-replica": NewCommand(&metapb.FenceReplica{Node: 1, Log: 4, Position: 5}),
 		"add-source":    NewCommand(&metapb.AddSource{Mountpoint: "m", Client: "c", Node: 1, Epoch: &metapb.Epoch{Cluster: 1, Index: 2}}),

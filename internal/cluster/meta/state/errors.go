@@ -20,6 +20,8 @@ var (
 	ErrOldMember = errors.New("a node runs a version that is too old for this; upgrade it first")
 	// ErrNoMember: no such node in the cluster.
 	ErrNoMember = errors.New("no such member")
+	// ErrNotEmpty: the planned removal of a node would delete messages.
+	ErrNotEmpty = errors.New("its removal could delete messages")
 	// ErrSameEntry: an earlier command of the same log entry has registered the session. The caller
 	// proposes the registration again, because the index of the entry is the epoch.
 	ErrSameEntry = errors.New("the same metadata log entry registers the session twice")

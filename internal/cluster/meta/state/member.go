@@ -1,6 +1,7 @@
 package state
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
@@ -63,6 +64,29 @@ func (s *State) endJoining(id message.NodeID) {
 		n.Joining = false
 		s.setMember(old, n)
 	}
+}
+
+// checkEmpty returns the reason why a node may not be removed as planned, or nil. A stay whose session is on a node that is down
+// does not count, because only that node could end it. The leaving node has made sure that such a queue is empty.
+func (s *State) checkEmpty(node message.NodeID, r *metapb.Retire) error {
+	if r.GetJobs() > 0 {
+		return fmt.Errorf("%w: it has %d jobs or delayed messages", ErrNotEmpty, r.GetJobs())
+	}
+	if s.restore != 0 {
+		return fmt.Errorf("%w: a backup is being restored", ErrNotEmpty)
+	}
+	for _, session := range s.sessions.Scan {
+		if !session.Durable {
+			continue
+		}
+		if session.Owner == node {
+			return fmt.Errorf("%w: it has the session %s", ErrNotEmpty, session.ID)
+		}
+		if owner, ok := s.members.Get(session.Owner); ok && owner.Up && session.HasSource(node) {
+			return fmt.Errorf("%w: node %s has not fetched the queue of session %s", ErrNotEmpty, owner.Name, session.ID)
+		}
+	}
+	return nil
 }
 
 // dropMember removes a member. Its later commands are refused, and its durable sessions stay until

@@ -183,6 +183,8 @@ func (s *State) applyOp(c *metapb.Command) (Result, error) {
 		return s.putMember(c, op.PutMember.GetMember()), nil
 	case *metapb.Command_DropMember:
 		return s.dropMember(c, message.NodeID(op.DropMember.GetId())), nil
+	case *metapb.Command_Retire:
+		return Result{Err: s.checkEmpty(message.NodeID(c.GetOrigin()), op.Retire)}, nil
 	case *metapb.Command_NodeUp:
 		return s.nodeUp(c, op.NodeUp), nil
 	case *metapb.Command_NodeDown:
