@@ -117,6 +117,8 @@ func (l *leadership) handleControl(ctx context.Context, r *metapb.ControlRequest
 		return l.removeMember(ctx, message.NodeID(a.Remove))
 	case *metapb.ControlRequest_Probe:
 		return l.answerProbe(ctx, a.Probe)
+	case *metapb.ControlRequest_AwaitVoters:
+		return l.awaitVoters(ctx, a.AwaitVoters)
 	}
 	return nil, fmt.Errorf("membership change: %w", state.ErrUnknownCommand)
 }

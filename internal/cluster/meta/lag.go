@@ -1,9 +1,14 @@
 package meta
 
 import (
+	"context"
 	"slices"
 	"time"
 
+	"github.com/hashicorp/raft"
+
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -21,6 +26,44 @@ func (s *Store) MeasureLags() map[message.NodeID]time.Duration {
 		lags[id] = l.timeline.measureLag(pr.applied, now)
 	}
 	return lags
+}
+
+const (
+	// maxAwaitedLag is the lag from which nothing waits for a voter. Its disk has failed, or it could not help in a failover anyway.
+	maxAwaitedLag = 5 * time.Minute
+	lagPoll       = 10 * time.Millisecond
+)
+
+// AwaitVoters returns when all voters that respond have applied an index. The wait only slows its caller down, so it also ends if
+// no leader answers, as one of the previous release does not.
+func (s *Store) AwaitVoters(ctx context.Context, index uint64) {
+	for {
+		resp, err := s.trySendControl(ctx, &metapb.ControlRequest{Action: &metapb.ControlRequest_AwaitVoters{AwaitVoters: index}})
+		if err != nil || resp.GetCommit() >= index {
+			return
+		}
+	}
+}
+
+// awaitVoters answers within the limit of a call. The answer has the index if the wait is over.
+func (l *leadership) awaitVoters(ctx context.Context, index uint64) (*metapb.ControlResponse, error) {
+	waiting, cancel := context.WithTimeout(ctx, controlLimit/2)
+	defer cancel()
+	if cadence.Await(waiting, lagPoll, func() bool { return !l.hasVoterBelow(index) }) {
+		return &metapb.ControlResponse{Commit: index}, nil
+	}
+	return &metapb.ControlResponse{}, ctx.Err()
+}
+
+func (l *leadership) hasVoterBelow(index uint64) bool {
+	servers, now := l.node.servers(), time.Now()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.ContainsFunc(servers, func(sv server) bool {
+		pr := l.progress[sv.node]
+		isAwaited := pr != nil && sv.Suffrage == raft.Voter && l.judgeContact(pr, now) != silent
+		return isAwaited && pr.applied < index && l.timeline.measureLag(pr.applied, now) < maxAwaitedLag
+	})
 }
 
 // maxMilestones bounds a timeline.

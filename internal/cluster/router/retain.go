@@ -17,6 +17,8 @@ import (
 type RetainedStore interface {
 	SetRetained(ctx context.Context, m *message.Message, o meta.Options) (index uint64, err error)
 	DeleteRetained(ctx context.Context, mountpoint, topic string, o meta.Options) (index uint64, err error)
+	// AwaitVoters returns when all voters that respond have applied an index.
+	AwaitVoters(ctx context.Context, index uint64)
 	// HasCommittedRetainedAt reports whether no member had uncommitted retained messages at index.
 	HasCommittedRetainedAt(index uint64) bool
 }
@@ -35,6 +37,7 @@ type retainTable struct {
 	// bytes and memory apply Settings.MaxRetainedBytes and MaxRetainedMemory.
 	bytes, memory retainedLimit
 	limitLog      *slog.Logger
+	pace          retainPace
 }
 
 // retainedValue is a message to propose. waiters get the result.
@@ -71,6 +74,7 @@ func (t *retainTable) enqueueValue(m *message.Message, reserved retainedGrowth, 
 	key := routeKey{m.Mountpoint, m.Topic}
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.pace.unfollowed.Add(measurePaced(m))
 	t.uncommitted.Add(1)
 	t.recent.Add(1)
 	v := &retainedValue{message: m, countedIn: t.recent, reserved: reserved, options: o}
@@ -78,6 +82,7 @@ func (t *retainTable) enqueueValue(m *message.Message, reserved retainedGrowth, 
 	if old != nil { // it is never proposed
 		t.uncount(old)
 		t.releaseRoom(old.reserved)
+		t.pace.release(old.message)
 		v.waiters = old.waiters
 	}
 	if wait != nil {
@@ -122,11 +127,14 @@ func (t *retainTable) takeValue(key routeKey) *retainedValue {
 func (t *retainTable) proposeValues(key routeKey) {
 	stack.Grow()
 	for v := t.takeValue(key); v != nil; v = t.takeValue(key) {
-		err := t.proposeValue(v)
+		index, err := t.proposeValue(v)
 		t.uncount(v)
-		for _, w := range v.waiters {
-			w(err)
+		if err == nil && measurePaced(v.message) > 0 {
+			t.followVoters(v.message, index, func() { v.answer(nil) })
+			continue
 		}
+		t.pace.release(v.message)
+		v.answer(err)
 		if err != nil && !errors.Is(err, context.Canceled) {
 			t.r.counters.retainUnavailable.Inc()
 			t.r.recordLoss(loss.NotRetained, v.message.Publisher, v.message)
@@ -136,10 +144,15 @@ func (t *retainTable) proposeValues(key routeKey) {
 	}
 }
 
-// proposeValue returns when every member has the message of v.
-func (t *retainTable) proposeValue(v *retainedValue) (err error) {
+func (v *retainedValue) answer(err error) {
+	for _, w := range v.waiters {
+		w(err)
+	}
+}
+
+// proposeValue returns when every data node has the message of v.
+func (t *retainTable) proposeValue(v *retainedValue) (index uint64, err error) {
 	m, o := v.message, v.options
-	var index uint64
 	if len(m.Payload) == 0 {
 		index, err = t.r.cfg.Retained.DeleteRetained(t.r.ctx, m.Mountpoint, m.Topic, o)
 	} else {
@@ -149,7 +162,7 @@ func (t *retainTable) proposeValue(v *retainedValue) (err error) {
 	if err == nil {
 		err = t.r.cfg.Metadata.WaitVisible(t.r.ctx, index)
 	}
-	return translate(err)
+	return index, translate(err)
 }
 
 // Retained calls fn with each retained message that matches filter and has not expired. It first

@@ -115,6 +115,8 @@ func (*fakeMeta) Stage() stage.Stage { return stage.Settled }
 
 func (f *fakeMeta) HasCommittedRetainedAt(uint64) bool { return f.settled }
 
+func (*fakeMeta) AwaitVoters(context.Context, uint64) {}
+
 func (f *fakeMeta) WaitVisible(_ context.Context, index uint64) error {
 	f.mu.Lock()
 	f.awaited = index

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -240,5 +241,34 @@ func TestSlowLineCarriesABackupAndItsRestore(t *testing.T) {
 			return err
 		})
 		expectCrossing(target, "the delivery", 0, hasLarge(connect(target, "reader", 5, true, target.Nodes[0])))
+	})
+}
+
+func TestLargeRetainedMessagesWaitForASlowWitness(t *testing.T) {
+	t.Parallel()
+	runWitnessedPair(t, nil, func(c witnessedPair) {
+		c.Net.LimitLine(c.witness.Name, 500_000)
+		device, sensor := connect(c.Cluster, "firmware", 5, false, c.second), connect(c.Cluster, "sensor", 5, false, c.second)
+		var uploading sync.WaitGroup
+		uploading.Go(func() {
+			for i := range 60 {
+				publish(c.Cluster, device, fmt.Sprint("firmware/", i), newLargePayload(byte(i)), 1, true)
+			}
+		})
+		time.Sleep(5 * time.Second)
+		began := time.Now()
+		if publish(c.Cluster, sensor, "status", "on", 1, true); time.Since(began) > time.Second {
+			t.Errorf("a small retained message has waited for %v", time.Since(began))
+		}
+		uploading.Wait()
+		c.first.Kill()
+		began = time.Now()
+		c.Await("a new client connects", func() error {
+			_, err := c.Client("new", 5, false).Connect(c.second)
+			return err
+		})
+		if took := time.Since(began); took > 15*time.Second { // all 60 messages need 36 s
+			t.Errorf("the failover took %v", took)
+		}
 	})
 }

@@ -377,6 +377,7 @@ type ControlRequest struct {
 	//	*ControlRequest_Add
 	//	*ControlRequest_Remove
 	//	*ControlRequest_Probe
+	//	*ControlRequest_AwaitVoters
 	Action        isControlRequest_Action `protobuf_oneof:"action"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -453,6 +454,15 @@ func (x *ControlRequest) GetProbe() *Hello {
 	return nil
 }
 
+func (x *ControlRequest) GetAwaitVoters() uint64 {
+	if x != nil {
+		if x, ok := x.Action.(*ControlRequest_AwaitVoters); ok {
+			return x.AwaitVoters
+		}
+	}
+	return 0
+}
+
 type isControlRequest_Action interface {
 	isControlRequest_Action()
 }
@@ -471,11 +481,18 @@ type ControlRequest_Probe struct {
 	Probe *Hello `protobuf:"bytes,4,opt,name=probe,proto3,oneof"`
 }
 
+type ControlRequest_AwaitVoters struct {
+	// Wait a few seconds until the voters that respond have applied this index. If they have, commit repeats it.
+	AwaitVoters uint64 `protobuf:"varint,5,opt,name=await_voters,json=awaitVoters,proto3,oneof"`
+}
+
 func (*ControlRequest_Add) isControlRequest_Action() {}
 
 func (*ControlRequest_Remove) isControlRequest_Action() {}
 
 func (*ControlRequest_Probe) isControlRequest_Action() {}
+
+func (*ControlRequest_AwaitVoters) isControlRequest_Action() {}
 
 type ControlResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -594,12 +611,13 @@ const file_service_proto_rawDesc = "" +
 	"\x06commit\x18\x01 \x01(\x04R\x06commit\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x18\n" +
 	"\acluster\x18\x03 \x01(\x06R\acluster\x12\x16\n" +
-	"\x06member\x18\x04 \x01(\bR\x06member\"\x9f\x01\n" +
+	"\x06member\x18\x04 \x01(\bR\x06member\"\xc4\x01\n" +
 	"\x0eControlRequest\x12\x12\n" +
 	"\x04hops\x18\x01 \x01(\rR\x04hops\x12(\n" +
 	"\x03add\x18\x02 \x01(\v2\x14.mqadmin.meta.MemberH\x00R\x03add\x12\x18\n" +
 	"\x06remove\x18\x03 \x01(\x06H\x00R\x06remove\x12+\n" +
-	"\x05probe\x18\x04 \x01(\v2\x13.mqadmin.meta.HelloH\x00R\x05probeB\b\n" +
+	"\x05probe\x18\x04 \x01(\v2\x13.mqadmin.meta.HelloH\x00R\x05probe\x12#\n" +
+	"\fawait_voters\x18\x05 \x01(\x04H\x00R\vawaitVotersB\b\n" +
 	"\x06action\"\xb8\x01\n" +
 	"\x0fControlResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\x06R\acluster\x12\x1e\n" +
@@ -662,6 +680,7 @@ func file_service_proto_init() {
 		(*ControlRequest_Add)(nil),
 		(*ControlRequest_Remove)(nil),
 		(*ControlRequest_Probe)(nil),
+		(*ControlRequest_AwaitVoters)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
