@@ -264,3 +264,33 @@ func TestResentPublishIsKnownDespiteAnOutdatedCopy(t *testing.T) {
 		}
 	})
 }
+
+// Only the copy has the message and its identifier, because the node's own write has failed. The node has answered nothing since
+// then, so its next process has to wait for the holder, as after any crash in step.
+func TestResentPublishIsKnownAfterAFailedWriteAndACut(t *testing.T) {
+	t.Parallel()
+	bubble(t, pairWith(), func(c *simulation.Cluster) {
+		home, holder := c.Nodes[0], c.Nodes[1]
+		awaitCopies(c)
+		declareJobs(c)
+		pub := connect(c, "pub", 4, true, home)
+		time.Sleep(2 * time.Second)
+		home.FailStore(0, 100)
+		pub.Publish("jobs", "once", 2, false)
+		time.Sleep(50 * time.Millisecond)
+		c.Split(c.Nodes[:1], c.Nodes[1:])
+		time.Sleep(10 * time.Second)
+		home.Kill()
+		home.FailStore(0, 0)
+		startNode(c, home)
+		time.Sleep(5 * time.Second)
+		expectRefusal(c, home)
+
+		c.Heal()
+		awaitCopies(c)
+		worker := newWorker(c, "worker", true, holder)
+		mustResume(c, pub, home)
+		publish(c, pub, "jobs", "next", 2, false)
+		expectOnly(c, worker, "once", "next")
+	})
+}

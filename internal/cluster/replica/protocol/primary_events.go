@@ -42,6 +42,8 @@ type PrimaryView struct {
 	Store msgstore.Lineage
 	// NeedsRepair: the store is damaged. IsSealed: the holder has the seal of this process.
 	NeedsRepair, IsSealed bool
+	// IsStoreFailing: an I/O error has closed the store, which fails all batches until it has opened again.
+	IsStoreFailing bool
 	// Appended is the position of the last group. The holder has confirmed the groups up to Accepted.
 	Appended, Accepted msgstore.Position
 	// IsLate: a group has waited at the gate for longer than the timeout.

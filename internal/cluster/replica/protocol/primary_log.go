@@ -232,8 +232,9 @@ func (s *primaryStep) openWithoutReplica() {
 }
 
 // openGate deletes in-step first. A process that found the file would take the state of the replica, and drop answered batches.
+// A failing store answers none, and keeps the file, because only the replica may have the group whose write has failed.
 func (s *primaryStep) openGate() {
-	if s.deleteInStep() && s.gate == gateClosed {
+	if !s.v.IsStoreFailing && s.deleteInStep() && s.gate == gateClosed {
 		s.gate = gateOpen
 		s.do(OpenGate{})
 	}
