@@ -51,15 +51,15 @@ func (c *Cluster) registerWaitMetrics() {
 			"doubtful_jobs, topic_order, topic_grant, message_order, moved_queue or spool. The command mqadmin doctor explains each wait.",
 			func() int64 { return int64(len(c.findWaits(k))) }, metrics.Label{Name: "kind", Value: string(k)})
 	}
-	c.cfg.Metrics.Gauge("cluster_stranded_jobs", "Jobs that wait for an unreachable node without a time limit, because only that node "+
-		"knows whether they were done. Start that node, or run mqadmin node release-held if you know that it is off.", c.countStrandedJobs)
+	c.cfg.Metrics.Gauge("cluster_stranded_jobs", "Jobs and QoS 2 messages that wait for an unreachable node without a time limit, because only that "+
+		"node knows whether they were delivered. Start that node, or run mqadmin node release-held if you know that it is off.", c.countStrandedJobs)
 }
 
 func (c *Cluster) countStrandedJobs() (n int64) {
-	var doubtful int64 // the same jobs wait for each absent node
+	var doubtful int64 // the same work waits for each absent node
 	for _, w := range c.ListWaits() {
 		switch {
-		case !w.NeedsProof || len(w.Groups) == 0:
+		case !w.NeedsProof || len(w.Groups) == 0 && w.Messages == 0:
 		case w.Kind == waits.DoubtfulJobs:
 			doubtful = w.Count
 		default:

@@ -235,8 +235,8 @@ func storeSettings() []Setting {
 			Doc: "How long a node with a second copy may be down before its offline sessions move to other nodes, which puts their " +
 				"messages on two disks again. A client that reconnects gets its messages immediately. " +
 				"If the node may still be serving clients behind a network cut, its bridges and its QoS 1 jobs wait for this time too. " +
-				"Its jobs of QoS 0 and 2 wait until it returns, or for mqadmin node release-held. If you set this time, even to its default, " +
-				"it releases those jobs too, and lets a node serve that has started without the holder of its copy. Jobs can then be done twice.",
+				"Its QoS 2 messages and QoS 0 jobs wait until it returns, or for mqadmin node release-held. If you set this time, even to its default, " +
+				"it releases those too, and lets a node serve that has started without the holder of its copy. They can then arrive twice.",
 		},
 		{
 			Key: "message_store.reassign_on_reconnect", Type: TypeFlag, Default: on, Runtime: true,

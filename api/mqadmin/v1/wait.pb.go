@@ -39,7 +39,7 @@ type Wait struct {
 	// Number of shared groups that are known to have jobs in this wait.
 	Groups int64 `protobuf:"varint,6,opt,name=groups,proto3" json:"groups,omitempty"`
 	// Time after which the wait ends without the other node. The field is absent if no time limit applies,
-	// or if jobs of QoS 0 and 2 keep waiting after it.
+	// or if QoS 2 messages and jobs of QoS 0 keep waiting after it.
 	RemainingSeconds *float64 `protobuf:"fixed64,7,opt,name=remaining_seconds,json=remainingSeconds,proto3,oneof" json:"remaining_seconds,omitempty"`
 	// The command line that ends the wait, quoted for a POSIX shell. It is empty if there is an obstacle.
 	Command string `protobuf:"bytes,8,opt,name=command,proto3" json:"command,omitempty"`

@@ -97,7 +97,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.node }} holds back {{ $value }} jobs, because an unreachable node may have done them"
+          summary: "{{ $labels.node }} holds back {{ $value }} jobs or QoS 2 messages, because an unreachable node may have delivered them"
           remedy: "Start that node. If you know that it is off, run mqadmin node release-held --node {{ $labels.node }}. Add a witness to avoid such waits"
           runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/reliability.md#when-a-node-is-silent
       - alert: MessagesWaitForNode

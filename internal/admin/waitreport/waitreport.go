@@ -36,7 +36,7 @@ func DescribeForGroup(node string, list waits.List, k groupinfo.Key) (described 
 	for _, w := range list {
 		switch count := w.Groups[k]; {
 		case count > 0:
-			w.Count, w.Groups = count, map[groupinfo.Key]int64{k: count}
+			w.Count, w.Messages, w.Groups = count, 0, map[groupinfo.Key]int64{k: count}
 			described = append(described, report{Wait: w, node: node, isOfGroup: true}.describe())
 		case w.Kind == waits.Takeover: // that node may have accepted jobs since its replica ended
 			remark := report{Wait: w, node: node}.describe()
@@ -84,7 +84,8 @@ func (r report) describeLimit(left float64) string {
 	case left <= 0:
 		return verb + " for " + r.awaited + " without a time limit."
 	case r.NeedsProof:
-		return "Jobs of QoS 0 and 2 wait for " + r.awaited + " without a time limit, and other work for at most another " + FormatSeconds(left) + "."
+		return "Jobs of QoS 0 and 2 wait for " + r.awaited + " without a time limit, as do QoS 2 messages. Other work waits for at most another " +
+			FormatSeconds(left) + "."
 	}
 	return verb + " for " + r.awaited + " for at most another " + FormatSeconds(left) + "."
 }
@@ -96,6 +97,8 @@ func (r report) describeWork() (subject, cause string) {
 	case waits.HeldWork:
 		if r.Count == 0 {
 			jobs = "its stored work"
+		} else if r.Messages > 0 {
+			jobs = r.countJobsAndMessages()
 		} else if !r.isOfGroup {
 			jobs = plural.Count(r.Count, "old job") + " and its QoS 2 messages"
 		}
@@ -106,6 +109,9 @@ func (r report) describeWork() (subject, cause string) {
 		}
 		return "the remaining work of " + r.awaited, "such as jobs or bridges, because that node may be running or may have done that work"
 	case waits.DoubtfulJobs:
+		if r.Messages > 0 {
+			return r.countJobsAndMessages() + " whose clients have come from " + r.awaited, "because that node may have delivered them too"
+		}
 		return jobs + " whose publishers or workers have come from " + r.awaited, "because that node may have done that work too"
 	case waits.DispatchedJobs:
 		return jobs, "which sinks or workers with clean sessions on " + r.awaited + " may have finished"
@@ -121,6 +127,14 @@ func (r report) describeWork() (subject, cause string) {
 		return plural.Count(r.Count, "message"), "because their receivers are on " + r.awaited
 	}
 	return "work", "which needs " + r.awaited
+}
+
+func (r report) countJobsAndMessages() string {
+	messages := plural.Count(r.Messages, "QoS 2 message")
+	if r.Count == r.Messages {
+		return messages
+	}
+	return plural.Count(r.Count-r.Messages, "job") + " and " + messages
 }
 
 // advise returns the reason why release-held may not end the wait, if there is one, and the steps that an operator can take.

@@ -50,12 +50,13 @@ func (d *snapshotSender) listQueues(isSelected func(msgstore.SnapshotQueue) bool
 	return list, err
 }
 
-// sendSessions joins the queues of each session with its outbox. The store orders both by session.
+// sendSessions joins the queues of each session with its outboxes. The store orders the queues by session.
 func (d *snapshotSender) sendSessions() error {
 	boxes, err := d.listQueues(func(q msgstore.SnapshotQueue) bool { return isOutbox(q, outbox.ToSession) })
 	if err != nil {
 		return err
 	}
+	slices.SortStableFunc(boxes, func(a, b msgstore.SnapshotQueue) int { return cmp.Compare(sessionOf(a).Key(), sessionOf(b).Key()) })
 	var parts []msgstore.SnapshotQueue // of one session
 	add := func(q msgstore.SnapshotQueue) {
 		if len(parts) > 0 && sessionOf(parts[0]) != sessionOf(q) && err == nil {

@@ -6,7 +6,7 @@
 //	                     journals.go   the changes that the members have made without a majority
 //	                     report.go     the stored jobs that wait until the holder has reported which of them it has dispatched
 //	a member is down     outage.go     the takeover, the sessions that move, and the jobs that this node had dispatched to it
-//	                     resent.go     the jobs that their publishers may have sent to that member too
+//	                     resent.go     the messages that their publishers may have sent to that member too
 //	this node stops      stop.go       a planned stop, and the jobs that it passes on
 //	an operator asks     waits.go      what waits for a member, and the end of that wait
 //	other packages ask   answers.go    what this node may do now
@@ -51,6 +51,8 @@ type Primary interface {
 
 // StandIns use the replicas that this node stores. Implemented by standin.Service.
 type StandIns interface {
+	// ResentKeeper is for the outboxes in the replicas that are in use.
+	queue.ResentKeeper
 	// TakeOver sends the outboxes and dispatches the jobs in the replica of a member that is down. It reports whether it does.
 	TakeOver(node message.NodeID, how phase.Takeover) bool
 	// DescribeUse returns how much of a member's replica this node hands out.

@@ -17,7 +17,7 @@ import (
 )
 
 // A publisher that has lost its node sends its unacknowledged QoS 2 messages again. That node may have accepted them after its replica
-// ended. The groups therefore store the jobs of such a message, but dispatch them only when every node has denied having it, or is
+// ended. The groups and the outboxes therefore store such a message, but pass it on only when every node has denied having it, or is
 // accounted for.
 
 // abandonedRetention is how long after the last outage this node can still answer for the packet identifiers that clients have left open.
@@ -33,6 +33,11 @@ func (f *Failover) MayHaveAccepted(publisher message.SessionID) bool {
 	})
 }
 
+// MustHoldResent implements router.Cluster. The previous release would not find the outboxes of such messages.
+func (f *Failover) MustHoldResent(publisher message.SessionID) bool {
+	return f.MayHaveAccepted(publisher) && f.cfg.Meta.IsFinalized()
+}
+
 // listUnaccounted returns the data nodes for which nobody can answer at present.
 func (f *Failover) listUnaccounted() []*state.Member {
 	return slices.DeleteFunc(slices.Clone(f.cfg.Meta.DataNodes()), func(m *state.Member) bool {
@@ -42,12 +47,19 @@ func (f *Failover) listUnaccounted() []*state.Member {
 
 // followResent runs until the node stops.
 func (f *Failover) followResent() {
-	ctx, lastOutage := f.cfg.Context(), time.Now()
+	ctx, lastOutage, hasYielded := f.cfg.Context(), time.Now(), false
 	for ctx.Err() == nil {
 		changed := f.tracker.changes.Next()
-		if f.cfg.Groups.HasResent() && f.Phase().ServesClients() && len(f.listUnaccounted()) == 0 {
-			f.settleResent(ctx)
+		for _, keeper := range [...]queue.ResentKeeper{f.cfg.Groups, f.cfg.Outboxes, f.cfg.StandIns} {
+			if keeper.HasResent() && f.Phase().ServesClients() && len(f.listUnaccounted()) == 0 {
+				f.settleResent(ctx, keeper)
+			}
 		}
+		awaited := f.findLongAwaited()
+		if awaited != 0 && !hasYielded { // other messages pass the resent ones
+			f.CountYield(awaited)
+		}
+		hasYielded = awaited != 0
 		if len(f.cfg.ListLinkedDataNodes())+1 < len(f.cfg.Meta.DataNodes()) {
 			lastOutage = time.Now()
 		} else if time.Since(lastOutage) > abandonedRetention {
@@ -61,23 +73,36 @@ func (f *Failover) followResent() {
 	}
 }
 
-// settleResent asks all nodes about the resent jobs. It changes nothing unless each one has answered or is accounted for.
-func (f *Failover) settleResent(ctx context.Context) {
-	jobs := f.cfg.Groups.ListResent()
-	if len(jobs) == 0 {
+// findLongAwaited returns a node for which resent messages in the outboxes wait, and that has been absent for netsplit_grace, or 0.
+func (f *Failover) findLongAwaited() message.NodeID {
+	if !f.cfg.Outboxes.HasResent() {
+		return 0
+	}
+	for _, m := range f.listUnaccounted() {
+		if f.hasWaited(m.ID, f.cfg.Grace) {
+			return m.ID
+		}
+	}
+	return 0
+}
+
+// settleResent asks all nodes about resent messages. It changes nothing unless each one has answered or is accounted for.
+func (f *Failover) settleResent(ctx context.Context, keeper queue.ResentKeeper) {
+	attempts := keeper.ListResent()
+	if len(attempts) == 0 {
 		return
 	}
-	req := &clusterpb.FindAcceptedRequest{}
-	for _, job := range jobs {
-		req.Attempts = append(req.Attempts, job.AppendBinary(nil))
+	req, repeats := &clusterpb.FindAcceptedRequest{}, queue.Repeats{}
+	for _, a := range attempts {
+		req.Attempts, repeats[a] = append(req.Attempts, a.AppendBinary(nil)), false
 	}
 	var mu sync.Mutex
 	asked, err := f.callLinked(ctx, func(ctx context.Context, node message.NodeID) error {
 		resp, err := f.restartClientOf(node).FindAccepted(ctx, req)
 		mu.Lock()
 		defer mu.Unlock()
-		for i, isAccepted := range resp.GetAccepted()[:min(len(resp.GetAccepted()), len(jobs))] {
-			jobs[i].IsRepeat = jobs[i].IsRepeat || isAccepted
+		for i, isAccepted := range resp.GetAccepted()[:min(len(resp.GetAccepted()), len(attempts))] {
+			repeats[attempts[i]] = repeats[attempts[i]] || isAccepted
 		}
 		return err
 	})
@@ -85,11 +110,11 @@ func (f *Failover) settleResent(ctx context.Context) {
 		return m.ID != f.cfg.Self && !m.Joining && !slices.Contains(asked, m.ID) && !f.IsAccounted(m.ID)
 	}
 	if err == nil && !slices.ContainsFunc(f.cfg.Meta.DataNodes(), isMissed) {
-		f.cfg.Groups.SettleResent(jobs)
+		keeper.SettleResent(repeats)
 	}
 }
 
-// FindAccepted answers a node that has resent jobs.
+// FindAccepted answers a node that has resent messages.
 func (s restartService) FindAccepted(ctx context.Context, req *clusterpb.FindAcceptedRequest) (*clusterpb.FindAcceptedResponse, error) {
 	cfg := &s.f.cfg
 	if _, err := cfg.CheckCaller(ctx); err != nil {

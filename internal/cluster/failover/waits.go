@@ -38,6 +38,8 @@ func (f *Failover) ListHeldWork() waits.List {
 		obstacle = waits.Ending
 	}
 	w := f.cfg.Groups.DescribeHeldJobs()
+	restored, _ := f.cfg.Queues.CountHeldMessages()
+	w.AddMessages(restored)
 	w.Name, w.Until = f.DescribeHold()
 	w.For, w.Obstacle = cmp.Or(absent, r.Holder), obstacle
 	w.NeedsProof = (r.MayGoAlone || awaitsComparison) && f.needsProofOfHolder()
@@ -76,11 +78,13 @@ func (f *Failover) describeBacklog(node message.NodeID) waits.Wait {
 	return w
 }
 
-// ListDoubtful returns the jobs on this node that an unreachable member may have accepted or delivered too.
+// ListDoubtful returns the QoS 2 work on this node that an unreachable member may have accepted or delivered too.
 func (f *Failover) ListDoubtful() (list waits.List) {
 	absent := slices.DeleteFunc(f.listAbsent(), func(m *state.Member) bool { return f.IsAccounted(m.ID) })
 	for _, m := range absent {
 		w := f.cfg.Groups.DescribeDoubtful()
+		_, moved := f.cfg.Queues.CountHeldMessages()
+		w.AddMessages(moved + f.cfg.Outboxes.CountResent())
 		w.For = m.ID
 		list.Add(w)
 	}
@@ -150,7 +154,7 @@ func (f *Failover) CompleteWait(w waits.Wait) waits.Wait {
 	return w
 }
 
-// findNeededVerdict returns the verdict without which the jobs of QoS 0 and 2 in a wait outlast its time limit.
+// findNeededVerdict returns the verdict without which the work in a wait that must not repeat outlasts its time limit.
 func findNeededVerdict(k waits.Kind) phase.Verdict {
 	switch k {
 	case waits.DispatchedJobs:

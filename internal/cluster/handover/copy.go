@@ -72,17 +72,22 @@ func (r *Receiver) pullCopy(ctx context.Context, s *state.Session, node, holder 
 	return nil
 }
 
-// findSilentUntil returns queue.OpenRequest.SilentUntil. The drained sources have handed over their own queues.
+// findSilentUntil returns queue.OpenRequest.SilentUntil.
 func (r *Receiver) findSilentUntil(s *state.Session, drained []message.NodeID) (until uint64) {
-	for _, src := range s.Sources {
+	for _, src := range r.listSilent(s, drained) {
+		until = max(until, src.UntilStamp)
+	}
+	return until
+}
+
+// listSilent returns the stays whose nodes may have delivered more than this one knows. The drained sources have handed over their own queues.
+func (r *Receiver) listSilent(s *state.Session, drained []message.NodeID) []state.Source {
+	return slices.DeleteFunc(slices.Clone(s.Sources), func(src state.Source) bool {
 		q, _ := s.CopiedFrom(src.Node)
 		isCopiedExactly := src.Copied && q.Exact
 		hasAnswered := src.Node == r.cfg.Self || slices.Contains(drained, src.Node) || isCopiedExactly
-		if !hasAnswered && !r.cfg.Failover.IsAccounted(src.Node) {
-			until = max(until, src.UntilStamp)
-		}
-	}
-	return until
+		return hasAnswered || r.cfg.Failover.IsAccounted(src.Node)
+	})
 }
 
 // ExpectsMessages reports whether a session has a source whose queue can be fetched now, from that node or from its replica.

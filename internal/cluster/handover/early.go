@@ -101,15 +101,18 @@ func (at *reading) updatePatience(mayAnswer bool) {
 	}
 }
 
-// advanceFrontier follows the merge of a page.
-func (t *transfer) advanceFrontier(node message.NodeID, page *queue.Page) {
+// advanceFrontier follows the merge of a page. A page that may be outdated orders the messages, but ends no doubt about them.
+func (t *transfer) advanceFrontier(node message.NodeID, page *queue.Page, mayBeOutdated bool) {
 	merged := page.Span.Until
 	if page.IsLast {
 		merged = endOfTime
 	}
-	t.changeReading(node, func(at *reading) { at.merged = max(at.merged, merged) })
+	if !mayBeOutdated {
+		t.changeReading(node, func(at *reading) { at.merged = max(at.merged, merged) })
+	}
 	if s, ok := t.findKnownSession(); ok { // first, or a newer entry would pass those that are still in doubt
-		t.r.cfg.Queues.SetMerged(t.id, t.findMerged(t.listAwaited(s)), t.r.cfg.isCurrent(s))
+		sources := slices.Concat(t.listAwaited(s), t.r.listSilent(s, t.listDrained()))
+		t.r.cfg.Queues.SetMerged(t.id, t.findMerged(sources), t.r.cfg.isCurrent(s))
 	}
 	t.changeReading(node, func(at *reading) {
 		if page.Span.Until > at.reached { // a transfer that keeps starting over makes no progress

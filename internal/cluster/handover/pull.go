@@ -150,7 +150,7 @@ func (p *pull) mergeNext(ctx context.Context) (isLast bool, err error) {
 	if page.IsLast && p.isFromReplica() && ctx.Err() == nil {
 		ctx = p.r.ctx // if the session ends during the write, pullCopy still has to record which jobs have ended with it
 	}
-	return page.IsLast, p.r.mergePage(ctx, p.session, p.source, page)
+	return page.IsLast, p.mergePage(ctx, page)
 }
 
 func (p *pull) readPage(ctx context.Context) (page queue.Page, err error) {
@@ -202,7 +202,8 @@ func (r *Receiver) requestPage(ctx context.Context, node message.NodeID, req *cl
 	return resp, err
 }
 
-func (r *Receiver) mergePage(ctx context.Context, s *state.Session, source message.NodeID, page queue.Page) error {
+func (p *pull) mergePage(ctx context.Context, page queue.Page) error {
+	r, s, source := p.r, p.session, p.source
 	now, ok := r.cfg.Metadata.Session(s.ID) // the client may be told meanwhile to discard its messages in flight
 	if !ok || !now.HasEpoch(s.Epoch) {
 		return queue.ErrNotOwner
@@ -220,7 +221,8 @@ func (r *Receiver) mergePage(ctx context.Context, s *state.Session, source messa
 	r.moved.Add(len(page.Entries))
 	if t := r.findTransfer(s); t != nil {
 		t.recordInbound(source)
-		t.advanceFrontier(source, &page)
+		mayBeOutdated := p.isFromReplica() && page.IsSplitBrain && !r.cfg.Failover.IsAccounted(source)
+		t.advanceFrontier(source, &page, mayBeOutdated)
 	}
 	return nil
 }

@@ -48,7 +48,7 @@ func NewReceiver(ctx context.Context, cfg Config) *Receiver {
 	r.copied = cfg.Metrics.Counter("cluster_messages_from_copy", "Queued messages that this node fetched from the second copy of a "+
 		"node that was down.")
 	r.uncertain = cfg.Metrics.Counter("cluster_messages_from_copy_uncertain", "Queued messages that this node fetched from a second copy "+
-		"that may have been outdated. The client may have received each of them before, also at QoS 2.")
+		"that may have been outdated. The client may have received each of them before. Those of QoS 2 wait until that is known.")
 	r.opened = sync.NewCond(&r.mu)
 	cfg.Metrics.Gauge("cluster_sessions_incomplete", "Sessions on this node that may still have queued messages on another node. "+
 		"Such messages are delayed while the node that holds them is not responding or is waiting for a third node.", r.countIncomplete)

@@ -77,11 +77,14 @@ func (t *transfer) updateMissing() {
 	if slices.ContainsFunc(t.listUnmerged(s), t.r.isGivenUp) { // it can still join again with its disk
 		t.r.cfg.Queues.RecordSplitBrain(t.id)
 	}
-	t.r.mu.Lock()
-	drained := slices.Clone(t.drained)
-	t.r.mu.Unlock()
-	t.r.cfg.Queues.SetSilent(t.id, t.r.findSilentUntil(s, drained), t.r.cfg.isCurrent(s))
+	t.r.cfg.Queues.SetSilent(t.id, t.r.findSilentUntil(s, t.listDrained()), t.r.cfg.isCurrent(s))
 	t.r.cfg.Queues.SetMissing(t.id, findSourcesUntil(t.listAwaited(s), t.r.cfg.Self), t.r.cfg.isCurrent(s))
+}
+
+func (t *transfer) listDrained() []message.NodeID {
+	t.r.mu.Lock()
+	defer t.r.mu.Unlock()
+	return slices.Clone(t.drained)
 }
 
 // removeOwnStays removes the earlier stays of this node from the sources, because their messages are here.

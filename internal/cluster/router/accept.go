@@ -140,6 +140,7 @@ type acceptance struct {
 	p *pending
 	// These say which destinations get the message in the transaction: durable sessions, groups, and the clean sessions of other nodes.
 	isQueued, spoolsClean bool
+	mayBeRepeat           bool        // a node that cannot be asked may have accepted the message before
 	jobs                  []*roster   // the first of scratch.groups
 	traced                *tap.Record // usually nil
 	// These are used only if the message goes to a history, or is traced. receivedAt is group.Arrival.ReceivedAt.
@@ -154,6 +155,7 @@ func (a *acceptance) commit() error {
 	txns.AwaitRoom(a.o.Waker)
 	tx := txns.Begin(a.o.Waker)
 	defer tx.Commit()
+	a.mayBeRepeat = a.o.Resent != nil && a.r.cfg.Cluster.MustHoldResent(a.o.Resent.Session)
 	if err := cmp.Or(a.checkSessions(tx), a.checkOthers(tx)); err != nil {
 		return err
 	}
@@ -170,7 +172,7 @@ func (a *acceptance) commit() error {
 	}
 	for _, n := range a.nodes {
 		if a.spoolsClean && n.hasClean {
-			a.addToOutbox(tx, outbox.Target{Kind: outbox.ToCleanSessions, Node: n.id}, msgstore.Entry{To: msgstore.Address{Selector: msgstore.SelectByIndex(a.index)}})
+			a.addForClean(tx, a.chooseForClean(tx, n.id))
 		}
 	}
 	if isTracedJob := a.traced != nil && len(a.jobs) > 0; isTracedJob {
@@ -198,9 +200,10 @@ func (a *acceptance) commit() error {
 func (a *acceptance) checkSessions(tx *txn.Tx) error {
 	needsDisk := a.o.Inbound != nil
 	for i := 0; a.isQueued && i < len(a.durable); i++ {
-		if h := &a.durable[i]; h.sub.session().Owner == a.r.cfg.Self {
+		h := &a.durable[i]
+		if t := a.chooseForSession(tx, h); h.sub.session().Owner == a.r.cfg.Self && !t.IsResent {
 			needsDisk = needsDisk || h.sub.qos > 0
-		} else if err := a.r.outboxes.Check(tx, outbox.Target{Kind: outbox.ToSession, Session: h.id}); err != nil {
+		} else if err := a.r.outboxes.Check(tx, t); err != nil {
 			return err
 		}
 	}
@@ -213,9 +216,14 @@ func (a *acceptance) checkSessions(tx *txn.Tx) error {
 func (a *acceptance) checkOthers(tx *txn.Tx) error {
 	for _, n := range a.nodes {
 		if a.spoolsClean && n.hasClean {
-			if err := a.r.outboxes.Check(tx, outbox.Target{Kind: outbox.ToCleanSessions, Node: n.id}); err != nil {
+			if err := a.r.outboxes.Check(tx, a.chooseForClean(tx, n.id)); err != nil {
 				return err
 			}
+		}
+	}
+	if t, isHeld := a.chooseForOwnClean(tx); isHeld {
+		if err := a.r.outboxes.Check(tx, t); err != nil {
+			return err
 		}
 	}
 	return a.checkGroups(tx)
@@ -250,14 +258,14 @@ func (a *acceptance) arrivalAt(g *roster) *group.Arrival {
 
 // addToSession adds the message to the queue of a durable session, or to its outbox if the queue is not open here.
 func (a *acceptance) addToSession(tx *txn.Tx, h *hit) {
-	r, s, t := a.r, h.sub.session(), outbox.Target{Kind: outbox.ToSession, Session: h.id}
+	r, s, t := a.r, h.sub.session(), a.chooseForSession(tx, h)
 	if r.hasReceived(a.m, h.id, group.Key{}) {
 		a.p.matched++
 		return
 	}
 	d := newDelivery(a.m, &h.sub, h.ids)
 	d.Stamp, d.HasSources = s.Stamp.Time, len(s.Sources) > 0
-	if s.Owner == r.cfg.Self && !r.outboxes.Has(tx, t) {
+	if s.Owner == r.cfg.Self && !t.IsResent && !r.outboxes.Has(tx, t) {
 		if err := r.cfg.Queues.Enqueue(tx, &h.place, h.id, &d); err == nil || errors.Is(err, queue.ErrFull) {
 			r.counters.matchesLocal.Inc()
 			a.p.matched++
@@ -273,7 +281,15 @@ func (a *acceptance) addToSession(tx *txn.Tx, h *hit) {
 func (a *acceptance) addToOutbox(tx *txn.Tx, t outbox.Target, e msgstore.Entry) {
 	a.p.addMatched(1)
 	it := &disklist.Item{Stored: msgstore.Stored{Message: a.m, Entry: e}, IsStored: a.o.Inbound != nil, Done: a.p.finishFunc}
-	a.r.outboxes.Add(tx, t, it, max(len(a.durable), 1))
+	if t.IsResent && a.mayBeRepeat {
+		a.r.outboxes.AddResent(tx, t, it, max(len(a.durable), 1), *a.o.Resent)
+	} else {
+		a.r.outboxes.Add(tx, t, it, max(len(a.durable), 1))
+	}
+}
+
+func (a *acceptance) addForClean(tx *txn.Tx, t outbox.Target) {
+	a.addToOutbox(tx, t, msgstore.Entry{To: msgstore.Address{Selector: msgstore.SelectByIndex(a.index)}})
 }
 
 // deliverCleanAfter delivers the message to the clean sessions of this node after its batch. If the node fails before, the publisher
@@ -281,6 +297,10 @@ func (a *acceptance) addToOutbox(tx *txn.Tx, t outbox.Target, e msgstore.Entry) 
 func (a *acceptance) deliverCleanAfter(tx *txn.Tx) {
 	a.r.counters.matchesRemote.Add(len(a.nodes))
 	if len(a.hits) == 0 {
+		return
+	}
+	if t, isHeld := a.chooseForOwnClean(tx); isHeld {
+		a.addForClean(tx, t)
 		return
 	}
 	r, m, hits := a.r, a.m, slices.Clone(a.hits)

@@ -30,6 +30,7 @@ type fakeCluster struct{ links *fakeLinks }
 func (fakeCluster) HasCurrentView() bool                     { return true }
 func (c fakeCluster) AcceptsOffers() bool                    { return !c.links.isStarting.Load() }
 func (fakeCluster) KnowsAllMembers() bool                    { return true }
+func (fakeCluster) MustHoldResent(message.SessionID) bool    { return false }
 func (c fakeCluster) CanDispatchTo(node message.NodeID) bool { return c.links.IsUp(node) }
 
 func unlimited() queue.Options { return queue.Options{MaxOnline: -1, MaxOffline: -1} }

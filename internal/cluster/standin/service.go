@@ -26,6 +26,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/replica"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/engine/outbox"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
@@ -148,4 +149,21 @@ func (s *Service) Settle(node message.NodeID, id ticket.ID) {
 // FindInheritedJobs implements group.StandIns.
 func (s *Service) FindInheritedJobs(givenUp []message.NodeID, found func(group.Key)) {
 	s.eachOpen(func(in *standIn) { in.outboxes.FindInheritedJobs(givenUp, found) })
+}
+
+// HasResent implements queue.ResentKeeper.
+func (s *Service) HasResent() (has bool) {
+	s.eachOpen(func(in *standIn) { has = has || in.outboxes.HasResent() })
+	return has
+}
+
+// ListResent implements queue.ResentKeeper.
+func (s *Service) ListResent() (list []queue.Attempt) {
+	s.eachOpen(func(in *standIn) { list = append(list, in.outboxes.ListResent()...) })
+	return list[:min(len(list), queue.MaxAttempts)]
+}
+
+// SettleResent implements queue.ResentKeeper.
+func (s *Service) SettleResent(repeats queue.Repeats) {
+	s.eachOpen(func(in *standIn) { in.outboxes.SettleResent(repeats) })
 }

@@ -80,7 +80,6 @@ func openStandIn(s *Service, node message.NodeID, frozen replica.Frozen, isRemov
 	})
 	s.open.Store(in, nil)
 	in.outboxes.SetGroups(in)
-	in.outboxes.SetFailover(in)
 	taken := s.cfg.Groups.ListTaken(node) // by an earlier stand-in
 	in.txns.Do(func(tx *txn.Tx) { taken.DeleteFrom(tx, in.outboxes) })
 	in.users.Go(func() { in.outboxes.Run(in.ctx) })
@@ -114,12 +113,11 @@ func (in *standIn) openQueues(log *slog.Logger) (err error) {
 		return err
 	}
 	in.txns = txn.NewWithClock(in.store, cfg.Clock)
-	in.queues, err = queue.New(queue.Config{Store: in.store, Txns: in.txns, Losses: cfg.Losses, Metrics: metrics.New(), Logger: log})
+	in.queues, err = queue.New(queue.Config{Store: in.store, Txns: in.txns, Failover: in, Losses: cfg.Losses, Metrics: metrics.New(), Logger: log})
 	if err != nil {
 		return err
 	}
-	in.queues.SetFailover(in)
-	boxes := outbox.Config{Txns: in.txns, Store: in.store, Network: cfg.Network, Budget: cfg.Budget, Metrics: metrics.New(), Logger: log}
+	boxes := outbox.Config{Txns: in.txns, Store: in.store, Network: cfg.Network, Failover: in, Budget: cfg.Budget, Metrics: metrics.New(), Logger: log}
 	if in.isRemoved {
 		boxes.Losses = cfg.Losses
 		in.queues.SetGroups(heirs{cfg.Groups, cfg.Txns})

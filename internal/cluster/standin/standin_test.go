@@ -39,6 +39,7 @@ func (emptyCluster) EachRoster(func(group.Key, group.Roster) bool) {}
 func (emptyCluster) CanDispatchTo(message.NodeID) bool             { return false }
 func (emptyCluster) CountDispatch(message.NodeID)                  {}
 func (emptyCluster) KnowsAllMembers() bool                         { return true }
+func (emptyCluster) MustHoldResent(message.SessionID) bool         { return false }
 func (emptyCluster) HasCurrentView() bool                          { return true }
 
 func (emptyCluster) SendOffer(message.NodeID, *outbox.Offer, wake.Waker, *outbox.Parcel) bool {

@@ -231,6 +231,9 @@ func (l *List) FrontAfter(after uint64) []*Item {
 // IsReadable reports whether Peek and Find see all items.
 func (l *List) IsReadable() bool { return l.unread == 0 || l.durable == l.written }
 
+// CanFind is IsReadable for one sequence number.
+func (l *List) CanFind(seq uint64) bool { return seq <= max(l.position, l.durable) }
+
 // Find returns the item with a sequence number, or nil if there is none or it is not durable yet.
 func (l *List) Find(seq uint64) (found *Item, err error) {
 	if front := l.FrontAfter(seq - 1); len(front) > 0 && front[0].Seq == seq {

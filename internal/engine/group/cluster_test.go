@@ -107,10 +107,9 @@ func (n *node) open() {
 	outboxes, err := outbox.New(outbox.Config{Store: n.store, Txns: txns, Network: s, Metrics: registry, Logger: log})
 	n.must(err)
 	m, err := New(Config{
-		Self: n.id, Txns: txns, Store: n.store, Queues: queues, Outboxes: outboxes, Cluster: s, Settings: s, Metrics: registry, Logger: log,
+		Self: n.id, Txns: txns, Store: n.store, Queues: queues, Outboxes: outboxes, Cluster: s, Failover: s, Settings: s, Metrics: registry, Logger: log,
 	})
 	n.must(err)
-	m.SetFailover(s)
 	queues.SetGroups(m)
 	outboxes.SetGroups(m)
 	n.Manager = m

@@ -58,7 +58,7 @@ func (p *partition) isUnused() bool {
 	}
 	c := p.sumCounters()
 	isBalanced := c.Accepted == c.Completed+c.Dead+c.Dropped+c.Moved
-	return isBalanced && (p.m.cfg.Cluster.HasCurrentView() || p.m.failover.IsLastNode())
+	return isBalanced && (p.m.cfg.Cluster.HasCurrentView() || p.m.cfg.Failover.IsLastNode())
 }
 
 // onGroupsChanged forgets a deleted group at once, because it may be declared again before the next tick.

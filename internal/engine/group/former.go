@@ -172,7 +172,7 @@ func (m *Manager) searchNodes(tx *txn.Tx, job msgstore.Stored) bool {
 	if m.cfg.Queues.HasSeen(id, search.Ticket()) || m.former.findTickets(id).Has(search.Ticket()) {
 		return true
 	}
-	nodes := slices.DeleteFunc(slices.Clone(m.failover.ListNodes()), search.HasBeenOn)
+	nodes := slices.DeleteFunc(slices.Clone(m.cfg.Failover.ListNodes()), search.HasBeenOn)
 	// Running nodes come first, because they could forget the ticket while the search waits for another one.
 	next := slices.IndexFunc(nodes, m.cfg.Cluster.CanDispatchTo)
 	if len(nodes) == 0 || next < 0 && !IsBound(&job) {

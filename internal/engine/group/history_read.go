@@ -46,7 +46,7 @@ func (s *segment) formatPosition(e *msgstore.Stored) string {
 
 // openHistory selects the durable messages of a history from a position on.
 func (m *Manager) openHistory(k Key, period groupinfo.Period, from string) (*historyReader, error) {
-	if !m.failover.AcceptsOffers() {
+	if !m.cfg.Failover.AcceptsOffers() {
 		return nil, groupinfo.ErrStarting
 	}
 	var cursors []cursor

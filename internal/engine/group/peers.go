@@ -130,7 +130,7 @@ func (ps *peers) update() (isUsed bool) {
 		ps.releaseFetched(tx)
 		ps.markRequests(tx)
 		isDue := ps.isInventoryDue || ps.own.takenAt == 0 || len(ps.own.inOutboxes) > 0
-		if isDue && ps.m.failover.AcceptsOffers() {
+		if isDue && ps.m.cfg.Failover.AcceptsOffers() {
 			ps.isInventoryDue = false
 			now, isFirst, givenUp := tx.NewID().Time, ps.own.takenAt == 0, ps.givenUp
 			takeInventory = func() { ps.takeInventory(now, isFirst, givenUp) }
@@ -153,7 +153,7 @@ func (ps *peers) takeInventory(now ticket.Time, isFirst bool, givenUp []message.
 	}
 	found := inventory{takenAt: now, inOutboxes: map[Key]bool{}}
 	add := func(k Key) { found.inOutboxes[k] = true }
-	m.standIns.FindInheritedJobs(givenUp, add)
+	m.cfg.StandIns.FindInheritedJobs(givenUp, add)
 	m.cfg.Outboxes.FindInheritedJobs(givenUp, add)
 	m.cfg.Txns.Do(func(tx *txn.Tx) {
 		before, coveredBefore := ps.own, ps.listCoveredHere()
@@ -172,7 +172,7 @@ func (ps *peers) followLinks(tx *txn.Tx) {
 }
 
 func (ps *peers) readList(tx *txn.Tx) {
-	edition, list := ps.m.linkEdition.Load(), ps.m.failover.ListPeers()
+	edition, list := ps.m.linkEdition.Load(), ps.m.cfg.Failover.ListPeers()
 	hasChanged := edition != ps.linkEdition || !slices.Equal(list, ps.list)
 	if hasChanged || ps.hasLostNotes || ps.epoch.Time == 0 {
 		ps.linkEdition, ps.list = edition, list
@@ -293,7 +293,7 @@ func (ps *peers) awaitsQueues(k Key) bool {
 	}
 	for _, member := range r.Members() {
 		id := message.SessionID{Mountpoint: k.Mountpoint, ClientID: member.ClientID}
-		isAwaited := func(node message.NodeID) bool { return ps.m.failover.AwaitsQueue(id, node) }
+		isAwaited := func(node message.NodeID) bool { return ps.m.cfg.Failover.AwaitsQueue(id, node) }
 		if member.IsDurable && (slices.ContainsFunc(ps.covered, isAwaited) || ps.m.cfg.Queues.HasJobsInDoubt(id, k.Name, k.Filter)) {
 			return true
 		}

@@ -15,18 +15,8 @@ import (
 // A job is resent if its publisher may have given it to a node that cannot be asked. It is stored and acknowledged, but waits in a segment
 // of its own until that node has answered. A note of the segment has the queue.Attempt of each job.
 
-// Resent is such a job.
-type Resent struct {
-	queue.Attempt
-	// IsRepeat is for the caller to set: another node has accepted the job before.
-	IsRepeat bool
-
-	segment *segment
-	seq     uint64
-}
-
 func (m *Manager) mayBeRepeat(a *queue.Attempt) bool {
-	return a != nil && m.failover.MayHaveAccepted(a.Session)
+	return a != nil && m.cfg.Failover.MayHaveAccepted(a.Session)
 }
 
 func (p *partition) addResent(tx *txn.Tx, it *disklist.Item, a queue.Attempt) {
@@ -58,11 +48,26 @@ func (s *segment) restoreResent() error {
 	})
 }
 
-// HasResent reports whether ListResent may return a job. It does not block.
+// HasResent implements queue.ResentKeeper.
 func (m *Manager) HasResent() bool { return m.hasResent.Load() }
 
-// ListResent returns up to a page of resent jobs, in the order of their arrival in each segment. It omits those that are held.
-func (m *Manager) ListResent() (list []Resent) {
+// ListResent implements queue.ResentKeeper.
+func (m *Manager) ListResent() (list []queue.Attempt) {
+	for _, job := range m.findResent() {
+		list = append(list, job.Attempt)
+	}
+	return list
+}
+
+// resentJob is a job in such a segment.
+type resentJob struct {
+	queue.Attempt
+	segment *segment
+	seq     uint64
+}
+
+// findResent returns up to a page of resent jobs, in the order of their arrival in each segment. It omits those that are held.
+func (m *Manager) findResent() (list []resentJob) {
 	m.cfg.Txns.Do(func(*txn.Tx) {
 		hasResent := false
 		for s := range m.ownSegments {
@@ -71,30 +76,28 @@ func (m *Manager) ListResent() (list []Resent) {
 				continue
 			}
 			for _, seq := range slices.Sorted(maps.Keys(s.resent)) {
-				list = append(list, Resent{Attempt: s.resent[seq], segment: s, seq: seq})
+				list = append(list, resentJob{s.resent[seq], s, seq})
 			}
 		}
 		m.hasResent.Store(hasResent)
 	})
-	return list[:min(len(list), maxResent)]
+	return list[:min(len(list), queue.MaxAttempts)]
 }
 
-// maxResent limits the size of a question to the other nodes.
-const maxResent = 4 * maxMoves
-
-// SettleResent deletes the repeats among some results of ListResent, and lets the others be dispatched. A job that cannot be read at
-// present is listed again.
-func (m *Manager) SettleResent(list []Resent) {
-	for part := range slices.Chunk(list, disklist.PageSize) {
+// SettleResent implements queue.ResentKeeper.
+func (m *Manager) SettleResent(repeats queue.Repeats) {
+	for part := range slices.Chunk(m.findResent(), disklist.PageSize) {
 		m.cfg.Txns.Do(func(tx *txn.Tx) {
 			for _, job := range part {
-				job.settle(tx)
+				if isRepeat, isKnown := repeats[job.Attempt]; isKnown {
+					job.settle(tx, isRepeat)
+				}
 			}
 		})
 	}
 }
 
-func (r Resent) settle(tx *txn.Tx) {
+func (r resentJob) settle(tx *txn.Tx, isRepeat bool) {
 	s, p := r.segment, r.segment.p
 	if s.isHeld || !s.IsReadable() || !s.sweepGone(tx) {
 		return
@@ -107,7 +110,7 @@ func (r Resent) settle(tx *txn.Tx) {
 	delete(s.resent, r.seq)
 	switch {
 	case it == nil: // it has expired, was purged, or was dispatched from the replica
-	case !r.IsRepeat:
+	case !isRepeat:
 		p.addStored(tx, classReturned, &s.take(tx, it).Stored)
 	case p.isDelayed():
 		s.take(tx, it)

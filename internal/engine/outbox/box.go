@@ -7,6 +7,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/backoff"
 	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
@@ -31,6 +32,7 @@ type box struct {
 	dispatched                  map[ticket.ID]dispatchedJob // the offered entries of the kind ToGroups
 	settled                     ticket.Set                  // see SettleAll
 	hold                        hold
+	resent                      *resent // nil unless target.IsResent
 
 	jobs           map[ticket.ID]listedJob // see CountJobs
 	hasUnknownJobs bool                    // a previous process may have stored further ones
@@ -67,6 +69,9 @@ func (m *Manager) newBox(t Target, on msgstore.QueueInfo) *box {
 	if t.Kind == ToGroups {
 		b.dispatched = map[ticket.ID]dispatchedJob{}
 	}
+	if t.IsResent {
+		b.resent, m.resentBoxes[b] = newResent(), struct{}{}
+	}
 	b.doubtSeq, m.boxes[t] = b.list.Last(), b
 	return b
 }
@@ -77,7 +82,14 @@ func (b *box) restore() error {
 		return nil
 	}
 	bytes, store := b.list.Bytes(), b.m.cfg.Store
-	err := store.Notes(b.list.Name, func(_ uint64, r *fields.Reader) { bytes = int64(r.Number()) * int64(b.list.Len()) })
+	err := store.Notes(b.list.Name, func(key uint64, r *fields.Reader) {
+		if key == sizeNote {
+			bytes = int64(r.Number()) * int64(b.list.Len())
+		} else if b.resent != nil {
+			b.resent.add(key, queue.ReadAttempt(r), r.Text())
+			b.m.hasResent.Store(true)
+		}
+	})
 	last, failure := store.ListQueue(b.list.Name, b.list.Last(), 1)
 	for _, s := range last {
 		b.m.cfg.Txns.Observe(s.Entry.Ticket.Time)
@@ -101,6 +113,9 @@ func (b *box) locate() bool {
 	}
 	return isReachable
 }
+
+// canSend is locate, and is also false while the next entry waits for the answer to an attempt.
+func (b *box) canSend() bool { return b.locate() && !b.isHeadWaiting() }
 
 // isStuck reports whether the owner has refused for so long that publishers no longer wait for it.
 func (b *box) isStuck() bool { return b.pause >= maxPause }
@@ -126,7 +141,7 @@ func (b *box) updateIndexes() {
 			delete(b.m.busy, b)
 		}
 	}
-	if has := b.target.Kind == ToCleanSessions && b.list.Len() > b.unanswered; has != b.hasUnsent {
+	if has := b.target.Kind == ToCleanSessions && b.resent == nil && b.list.Len() > b.unanswered; has != b.hasUnsent {
 		b.hasUnsent = has
 		if has {
 			b.m.waitingForClean.Add(1)
@@ -142,7 +157,7 @@ func (b *box) advance(tx *txn.Tx) {
 	if b.list.Len() == 0 || areAllOffered {
 		return
 	}
-	isReachable := b.locate() && b.m.isRunning
+	isReachable := b.canSend() && b.m.isRunning
 	isInterrupted := len(b.failed) > 0 || b.offeredTo != b.node || !isReachable
 	if isInterrupted && b.unanswered > 0 { // a new offer could overtake one that is still to fail
 		return
@@ -171,7 +186,7 @@ func (b *box) advance(tx *txn.Tx) {
 func (b *box) returnMemory(tx *txn.Tx) {
 	if len(b.list.Front()) > 0 {
 		hasTooMuch := b.isStuck() && !b.list.IsBelowItsPart()
-		if hasTooMuch || !b.locate() {
+		if hasTooMuch || !b.canSend() {
 			b.list.Unload()
 		}
 	}
@@ -192,11 +207,11 @@ func (b *box) advanceOne(tx *txn.Tx, it *disklist.Item, isReachable bool) bool {
 	case b.isHeld(it):
 		b.holdBack(tx, it)
 	case b.m.cfg.Network.HasEnded(b.target, it.Entry.To):
-		if it.Entry.Job.Since != 0 && b.m.failover.AwaitsOutcome(b.target.Kind, b.node, it.Message) {
+		if it.Entry.Job.Since != 0 && b.m.cfg.Failover.AwaitsOutcome(b.target.Kind, b.node, it.Message) {
 			return false
 		}
 		b.giveUp(tx, it)
-	case !isReachable || b.isWindowFull():
+	case !isReachable || b.isWindowFull() || b.isWaiting(it.Seq):
 		return false
 	case b.isMisdirected(it):
 		b.giveUp(tx, it)
@@ -357,5 +372,9 @@ func (b *box) deleteIfIdle(tx *txn.Tx) {
 		return
 	}
 	delete(b.m.boxes, b.target)
+	if b.resent != nil {
+		delete(b.m.resentBoxes, b)
+		tx.Issuer().Forget(b.list.Name)
+	}
 	b.list.Drop(tx)
 }

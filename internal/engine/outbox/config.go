@@ -14,12 +14,13 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// Config has the dependencies and limits of a Manager. The parts that need the Manager themselves are passed later, to SetGroups
-// and SetFailover.
+// Config has the dependencies and limits of a Manager. The groups need the Manager themselves, and are passed later, to SetGroups.
 type Config struct {
 	Txns    *txn.Manager
 	Store   disklist.Store
 	Network Network
+	// Failover is nil if the Manager waits for no replica. It is not called before Run.
+	Failover Failover
 	// Budget limits the entries in memory. It may be nil.
 	Budget *budget.Budget
 	// Disk limits the largest backlogs when room runs out. It may be nil.
@@ -70,9 +71,6 @@ type Failover interface {
 
 // SetGroups has to precede Run, unless the outboxes never have a job.
 func (m *Manager) SetGroups(g Groups) { m.groups = g }
-
-// SetFailover has to precede Run. Without it, the Manager waits for no replica.
-func (m *Manager) SetFailover(f Failover) { m.failover = f }
 
 type noFailover struct{}
 

@@ -19,7 +19,7 @@ func (m *Manager) DropExpired(ctx context.Context) {
 	for ctx.Err() == nil {
 		var unfinished []*box
 		txn.Visit(m.cfg.Txns, boxes, func(b *box, tx *txn.Tx) {
-			if m.isRunning && !b.locate() && b.dropExpired(tx) {
+			if m.isRunning && !b.canSend() && b.dropExpired(tx) {
 				unfinished = append(unfinished, b)
 			}
 		})
@@ -65,7 +65,7 @@ func (m *Manager) checkFull(tx *txn.Tx, node message.NodeID) bool {
 		effort := expiry.NewEffort()
 		u.searchAt = now + maxSearchPause
 		for b := range m.busy {
-			if b.node != node || b.list.ExpiresAt() <= now && b.locate() { // a reachable node drops its own
+			if b.node != node || b.list.ExpiresAt() <= now && b.canSend() { // a reachable node drops its own
 				continue
 			}
 			m.logRead(b.list.MakeRoom(tx, &effort, isFull, b.newExpirer(tx)))

@@ -23,6 +23,9 @@ var errNoDiskRoom = fmt.Errorf("%w, because the disk has only message_store.rese
 // entryBytes is the approximate size of an entry without its message.
 const entryBytes = 32
 
+// sizeNote is the key of the note with the mean size of the entries.
+const sizeNote = 0
+
 // usage is the size of the entries for one node.
 type usage struct {
 	bytes    int64
@@ -123,7 +126,7 @@ func (b *box) countNew(tx *txn.Tx, it *disklist.Item, sharers int) {
 	}
 	b.addBytes(int64(it.Message.Size()/sharers + entryBytes))
 	if b.list.HasUnread() {
-		tx.LazyBatch().PutNote(b.list.Name, 0, fields.AppendNumbers(nil, uint64(b.bytes)/uint64(b.list.Len())))
+		tx.LazyBatch().PutNote(b.list.Name, sizeNote, fields.AppendNumbers(nil, uint64(b.bytes)/uint64(b.list.Len())))
 		b.m.logUsage(b.node)
 	}
 	if u := b.m.usage[b.node]; it.Message.Expires != 0 {

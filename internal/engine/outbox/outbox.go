@@ -22,34 +22,39 @@ import (
 
 // Manager has the outboxes in one store. Methods without a transaction must be called outside of one.
 type Manager struct {
-	cfg      Config
-	groups   Groups
-	failover Failover
+	cfg    Config
+	groups Groups
 	counters
 	woken         chan struct{}
 	hasOldEntries bool // a previous process has left entries
 	// waitingForClean counts the outboxes of the kind ToCleanSessions that have unsent entries.
 	waitingForClean atomic.Int32
+	// hasResent is false if no outbox has an attempt without an answer.
+	hasResent atomic.Bool
 	// flushedDeletions is the number of deletions that are known to be durable.
 	flushedDeletions atomic.Uint64
 
 	// Guarded by the transaction lock.
-	memory    *disklist.Memory
-	boxes     map[Target]*box
-	busy      map[*box]struct{} // those with entries
-	due       []*box            // are sent at the end of the transaction
-	parcels   []*Parcel         // the offers of this transaction
-	offer     Offer             // memory for sendParcel
-	usage     map[message.NodeID]*usage
-	deletions uint64 // counts the stored entries for sessions that were deleted
-	isRunning bool
+	memory      *disklist.Memory
+	boxes       map[Target]*box
+	busy        map[*box]struct{} // those with entries
+	resentBoxes map[*box]struct{} // those with Target.IsResent
+	due         []*box            // are sent at the end of the transaction
+	parcels     []*Parcel         // the offers of this transaction
+	offer       Offer             // memory for sendParcel
+	usage       map[message.NodeID]*usage
+	deletions   uint64 // counts the stored entries for sessions that were deleted
+	isRunning   bool
 }
 
 // New returns the outboxes that a store has. They are sent once Run is called.
 func New(cfg Config) (*Manager, error) {
 	m := &Manager{
-		cfg: cfg, failover: noFailover{}, woken: make(chan struct{}, 1), memory: disklist.NewOutboxMemory(cfg.Txns, cfg.Budget),
-		boxes: map[Target]*box{}, busy: map[*box]struct{}{}, usage: map[message.NodeID]*usage{},
+		cfg: cfg, woken: make(chan struct{}, 1), memory: disklist.NewOutboxMemory(cfg.Txns, cfg.Budget),
+		boxes: map[Target]*box{}, busy: map[*box]struct{}{}, resentBoxes: map[*box]struct{}{}, usage: map[message.NodeID]*usage{},
+	}
+	if cfg.Failover == nil {
+		m.cfg.Failover = noFailover{}
 	}
 	m.registerMetrics(cfg.Metrics)
 	var failure error
@@ -61,6 +66,9 @@ func New(cfg Config) (*Manager, error) {
 	})
 	if err = errors.Join(err, failure); err != nil {
 		return nil, fmt.Errorf("could not read the messages that wait for other nodes: %w", err)
+	}
+	for b := range m.resentBoxes {
+		b.followFirstOutbox()
 	}
 	m.hasOldEntries = len(m.busy) > 0
 	return m, nil
@@ -88,7 +96,7 @@ func (m *Manager) HasUnsentForClean() bool { return m.waitingForClean.Load() > 0
 // here and the owner cannot take it. sharers is the number of outboxes that get the same message.
 func (m *Manager) Add(tx *txn.Tx, t Target, it *disklist.Item, sharers int) {
 	b := m.openBox(t)
-	isFlowing := b.locate() && !b.isStuck()
+	isFlowing := b.canSend() && !b.isStuck()
 	mayDrop := (!isFlowing || b.list.HasUnread()) && it.Entry.Job.Since == 0
 	if mayDrop && m.checkFull(tx, b.node) && m.cfg.Settings.DropsWhenSpoolIsFull() {
 		m.dropped.Inc()
@@ -96,9 +104,12 @@ func (m *Manager) Add(tx *txn.Tx, t Target, it *disklist.Item, sharers int) {
 		tx.Reply(it.Done)
 		return
 	}
-	if t.Kind == ToSession {
+	switch {
+	case t.IsResent:
+		it.Entry.Ticket = tx.Issuer().IssueAside(b.list.Name, tx.WallTime())
+	case t.Kind == ToSession:
 		it.Entry.Ticket = tx.Issue(t.Session) // the same series as for the queue, when that is on this node
-	} else {
+	default:
 		it.Entry.Ticket = tx.Issue(b.list.Name)
 	}
 	if isFlowing {

@@ -2,6 +2,7 @@ package outbox
 
 import (
 	"strings"
+	"unicode"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
@@ -24,6 +25,8 @@ type Target struct {
 	Kind    Kind
 	Session message.SessionID // for ToSession
 	Node    message.NodeID    // for the other kinds
+	// IsResent selects the second outbox of a session, or of the clean sessions of a node; see resent.go.
+	IsResent bool
 }
 
 // namePrefix cannot begin a client id [MQTT-1.5.4-2].
@@ -35,7 +38,11 @@ func (t Target) Name() message.SessionID {
 	if t.Kind != ToSession {
 		name.ClientID = t.Node.String()
 	}
-	name.ClientID = namePrefix + string(rune(t.Kind)) + name.ClientID
+	letter := rune(t.Kind)
+	if t.IsResent {
+		letter = unicode.ToUpper(letter)
+	}
+	name.ClientID = namePrefix + string(letter) + name.ClientID
 	return name
 }
 
@@ -45,9 +52,13 @@ func ParseName(name message.SessionID) (Target, bool) {
 	if !ok || rest == "" {
 		return Target{}, false
 	}
-	if Kind(rest[0]) == ToSession {
-		return Target{Kind: ToSession, Session: message.SessionID{Mountpoint: name.Mountpoint, ClientID: rest[1:]}}, true
+	letter := rune(rest[0])
+	t := Target{Kind: Kind(unicode.ToLower(letter)), IsResent: unicode.IsUpper(letter)}
+	if t.Kind == ToSession {
+		t.Session = message.SessionID{Mountpoint: name.Mountpoint, ClientID: rest[1:]}
+		return t, true
 	}
 	node, err := message.ParseNodeID(rest[1:])
-	return Target{Kind: Kind(rest[0]), Node: node}, err == nil
+	t.Node = node
+	return t, err == nil
 }

@@ -22,6 +22,23 @@ type Attempt struct {
 	After, At uint64
 }
 
+// ResentKeeper stores messages that it does not pass on until the other nodes have said whether they are repeats. Its methods are called
+// outside of a transaction.
+type ResentKeeper interface {
+	// HasResent reports whether ListResent may return an attempt. It does not block.
+	HasResent() bool
+	// ListResent returns the attempts of up to MaxAttempts such messages.
+	ListResent() []Attempt
+	// SettleResent deletes the repeats, and passes on the other messages of which it learns. One that cannot be read at present is listed again.
+	SettleResent(Repeats)
+}
+
+// Repeats says for some attempts whether another node had accepted the message before.
+type Repeats map[Attempt]bool
+
+// MaxAttempts limits the size of a question to the other nodes.
+const MaxAttempts = 4096
+
 // AppendBinary appends the encoding that ReadAttempt reads.
 func (a Attempt) AppendBinary(b []byte) []byte {
 	b = fields.AppendStrings(b, a.Session.Mountpoint, a.Session.ClientID)

@@ -2,6 +2,7 @@ package queue
 
 import (
 	"maps"
+	"strings"
 
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 )
@@ -23,14 +24,47 @@ type Permissions interface {
 type blocked struct {
 	permissions Permissions     // nil allows everything
 	move        move            // see blockInDoubt
-	stored      map[uint64]bool // readers skip these messages
-	unchecked   map[uint64]bool // blocked by former permissions, and not read since
+	stored      map[uint64]bool // readers skip these messages; the value is the result of isHeld
+	unchecked   map[uint64]bool // blocked by former permissions, and not read since; the value has no meaning
 	aside       map[uint64]bool // skipped whatever the permissions are; see aside.go
 	memory      entryList       // the messages of a clean session
+	// held counts the messages for which isHeld was true, and firstHeld has the lowest sequence number of those in each topic.
+	held      int
+	firstHeld map[string]uint64
 }
 
 func newBlocked() *blocked {
-	return &blocked{stored: map[uint64]bool{}, unchecked: map[uint64]bool{}, aside: map[uint64]bool{}}
+	return &blocked{stored: map[uint64]bool{}, unchecked: map[uint64]bool{}, aside: map[uint64]bool{}, firstHeld: map[string]uint64{}}
+}
+
+// isHeld reports whether a QoS 2 message waits for a silent node, or behind such a message of its topic. The queue reads its messages in
+// order, so it has judged the older ones before. A job holds up no other one, because its group decides about the order.
+func (h *blocked) isHeld(e *entry) bool {
+	if e.qos < 2 || e.isJob() {
+		return false
+	}
+	first, hasHeld := h.firstHeld[e.msg.Topic]
+	return hasHeld && first < e.seq || h.move.awaitsSilentNode(e)
+}
+
+// addStored blocks a message on disk.
+func (h *blocked) addStored(e *entry) {
+	isHeld := h.isHeld(e)
+	h.stored[e.seq] = isHeld
+	if !isHeld {
+		return
+	}
+	h.held++
+	if first, ok := h.firstHeld[e.msg.Topic]; !ok || e.seq < first {
+		h.firstHeld[strings.Clone(e.msg.Topic)] = e.seq // the topic may share its memory with the payload
+	}
+}
+
+func (h *blocked) countHeld() int {
+	if h == nil {
+		return 0
+	}
+	return h.held
 }
 
 func (h *blocked) isForbidden(topic, group, filter string) bool {
@@ -58,8 +92,10 @@ func (h *blocked) isGroupForbidden(group, filter string) bool {
 func (h *blocked) isDiscarded(group, topic string) bool { return group == "" && h.isDenied("", topic) }
 
 func (h *blocked) isEntryForbidden(e *entry) bool {
-	return h != nil && (h.isForbidden(e.msg.Topic, e.group, e.filter) || h.move.isInDoubt(e))
+	return h != nil && (h.isForbidden(e.msg.Topic, e.group, e.filter) || h.awaitsNode(e))
 }
+
+func (h *blocked) awaitsNode(e *entry) bool { return h.move.isInDoubt(e) || h.isHeld(e) }
 
 func (h *blocked) len() int {
 	if h == nil {
@@ -76,7 +112,13 @@ func (h *blocked) countSkipped() int {
 	return len(h.stored) + len(h.aside)
 }
 
-func (h *blocked) isSkipped(seq uint64) bool { return h != nil && (h.stored[seq] || h.aside[seq]) }
+func (h *blocked) isSkipped(seq uint64) bool {
+	if h == nil {
+		return false
+	}
+	_, isStored := h.stored[seq]
+	return isStored || h.aside[seq]
+}
 
 // listUnstored returns the messages that are only in memory.
 func (h *blocked) listUnstored() []*entry {
@@ -88,8 +130,17 @@ func (h *blocked) listUnstored() []*entry {
 
 // remove forgets a stored message, and reports whether it was blocked.
 func (h *blocked) remove(seq uint64) bool {
-	if h == nil || !h.isSkipped(seq) && !h.unchecked[seq] {
+	if h == nil {
 		return false
+	}
+	if _, isUnchecked := h.unchecked[seq]; !isUnchecked && !h.isSkipped(seq) {
+		return false
+	}
+	if isHeld := h.stored[seq]; isHeld {
+		h.held--
+	}
+	if h.held == 0 { // a purge lets the topics continue
+		clear(h.firstHeld)
 	}
 	delete(h.stored, seq)
 	delete(h.unchecked, seq)
@@ -129,6 +180,8 @@ func (b *backlog) unblockMessages() {
 	if len(h.stored) > 0 {
 		maps.Copy(h.unchecked, h.stored)
 		clear(h.stored)
+		clear(h.firstHeld)
+		h.held = 0
 		b.unloadMemory()
 		b.rewind()
 	}
@@ -178,10 +231,13 @@ func (q *Queue) blockIfForbidden(e *entry) bool {
 	case e.seq == 0:
 		h.memory.Push(e)
 	default:
-		h.stored[e.seq] = true
+		h.addStored(e)
 		q.backlog.onDisk++
 	}
-	if h.move.isInDoubt(e) {
+	if h.held == 1 {
+		q.m.holding.Store(q, nil)
+	}
+	if h.awaitsNode(e) {
 		q.reportMerge(e.msg, true)
 	} else {
 		q.m.withheld.Inc()

@@ -13,7 +13,7 @@ import (
 )
 
 // Config has the settings and dependencies of a Manager. Only Metrics is required. The parts that need the Manager themselves are
-// passed later, to SetGroups, SetCluster, SetWills and SetFailover.
+// passed later, to SetGroups and SetWills.
 type Config struct {
 	// Store stores durable sessions; with nil they are in memory only.
 	Store Store
@@ -25,7 +25,9 @@ type Config struct {
 	Tracer   Tracer
 	// OfflineRules keep unreadable messages from filling the queues of offline sessions, while RunEvictions runs.
 	OfflineRules OfflineRules
-	// Upstream is nil if no message can arrive from another node.
+	// Cluster, Failover and Upstream are nil if there are no other nodes. They are not called before Start.
+	Cluster  Cluster
+	Failover Failover
 	Upstream Upstream
 	// Budget is the memory budget of the node; nil means no limit.
 	Budget *budget.Budget
@@ -99,11 +101,5 @@ type Failover interface {
 // SetGroups names the owner of the jobs, which a Manager without shared groups does not need. It has to precede Start.
 func (m *Manager) SetGroups(g Groups) { m.groups = g }
 
-// SetCluster has to precede Start.
-func (m *Manager) SetCluster(c Cluster) { m.cluster = c }
-
 // SetWills has to precede Start.
 func (m *Manager) SetWills(w Wills) { m.wills.publisher = w }
-
-// SetFailover has to precede Start.
-func (m *Manager) SetFailover(f Failover) { m.failover = f }

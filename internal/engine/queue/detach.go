@@ -194,7 +194,7 @@ func (q *Queue) onExpiry(timer **time.Timer) bool {
 	if !wasDue {
 		return false
 	}
-	subs, hasEnded := q.m.cluster.ExpireSession(q.id, epoch)
+	subs, hasEnded := q.m.cfg.Cluster.ExpireSession(q.id, epoch)
 	if !hasEnded {
 		return false
 	}

@@ -25,27 +25,26 @@ type move struct {
 	early      earlyState
 }
 
-// isInDoubt reports whether a message must wait, because a former owner that is still missing may have delivered it. A job
+// isInDoubt reports whether a message must wait, because a former owner that has not answered may have delivered it. A job
 // waits at any QoS, because both nodes would count it, and a merge would not recognize it after a return to its group.
 func (v move) isInDoubt(e *entry) bool {
-	if e.isJob() && e.seq != 0 && v.mayBeDoneUnseen(e.qos, e.stamp) {
-		return true
-	}
-	return (e.qos == 2 || e.isJob()) && v.mayBeDelivered(e)
+	mustNotRepeat := e.qos == 2 || e.isJob()
+	mayBeOnSource := e.stamp < v.missing && !v.isMerged(e)
+	return e.seq != 0 && mustNotRepeat && mayBeOnSource || v.awaitsSilentNode(e)
 }
 
-// mayBeDoneUnseen reports whether a job must not be done twice, and was with a former owner that may have continued after its replica.
+// awaitsSilentNode is isInDoubt if only a node that is not accounted for knows the outcome. That doubt can last for days.
+func (v move) awaitsSilentNode(e *entry) bool {
+	mustNotRepeat := e.qos == 2 || e.isJob()
+	isExposed := mustNotRepeat && v.doubtsRestored && e.seq < v.restoredEnd
+	mayBeDelivered := v.mayBeDoneUnseen(e.qos, e.stamp) && !v.isMerged(e)
+	return e.seq != 0 && (isExposed || mayBeDelivered)
+}
+
+// mayBeDoneUnseen reports whether a message must not arrive twice, and was with a former owner that may have continued after its replica.
 func (v move) mayBeDoneUnseen(qos byte, stamp uint64) bool { return qos == 2 && stamp < v.silent }
 
-func (v move) mayBeDelivered(e *entry) bool {
-	if e.seq == 0 {
-		return false
-	}
-	isRestored := e.seq < v.restoredEnd
-	isMerged := !e.isJob() && e.ticket.Time <= v.merged
-	mayBeOnSource := e.stamp < v.missing && !isMerged
-	return mayBeOnSource || v.doubtsRestored && isRestored
-}
+func (v move) isMerged(e *entry) bool { return !e.isJob() && e.ticket.Time <= v.merged }
 
 // isIncomplete reports whether a former owner may have messages, or may have delivered some.
 func (v move) isIncomplete() bool { return v.missing != 0 || v.silent != 0 || v.doubtsRestored }
@@ -65,7 +64,7 @@ func (q *Queue) doubtIfReoffered(e *entry) {
 // hasLatestState reports whether the queue has the latest state of its entries, or knows which ones are in doubt.
 // The caller has locked q.mu.
 func (q *Queue) hasLatestState() bool {
-	return q.m.failover.HasLatestState(q.sessionID(), q.move.isIncomplete())
+	return q.m.cfg.Failover.HasLatestState(q.sessionID(), q.move.isIncomplete())
 }
 
 // IsIncomplete reports whether a session waits for SetMissing.
@@ -150,6 +149,25 @@ func (m *Manager) CountJobsInDoubt(count func(member message.SessionID, group, f
 	}
 }
 
+// CountHeldMessages returns the number of other QoS 2 messages that wait for a silent node, including those behind them. restored ones
+// wait for the holder of this node's replica, and moved ones for a former owner. A queue finds them when its client is connected.
+func (m *Manager) CountHeldMessages() (restored, moved int64) {
+	for key := range m.holding.Range {
+		q := key.(*Queue)
+		q.mu.Lock()
+		switch {
+		case q.contents == nil || q.closed || q.backlog.blocked.countHeld() == 0:
+			m.holding.Delete(q)
+		case q.move.doubtsRestored:
+			restored += int64(q.backlog.blocked.countHeld())
+		default:
+			moved += int64(q.backlog.blocked.countHeld())
+		}
+		q.mu.Unlock()
+	}
+	return restored, moved
+}
+
 // HasJobsInDoubt reports whether a member has such a job of a group.
 func (m *Manager) HasJobsInDoubt(id message.SessionID, group, filter string) (has bool) {
 	if q := m.Get(id); q != nil {
@@ -171,7 +189,7 @@ func (q *Queue) visitJobsInDoubt(visit func(groupKey)) {
 	}
 }
 
-// SetMerged ends the doubt about the messages up to a time, because all missing former owners have handed over their versions of them.
+// SetMerged ends the doubt about the messages up to a time, because all former owners have handed over their latest versions of them.
 // Jobs stay in doubt. See SetMissing for isCurrent.
 func (m *Manager) SetMerged(id message.SessionID, until ticket.Time, isCurrent func() bool) {
 	for _, q := range m.queuesOf(id) {

@@ -113,6 +113,7 @@ func (end ending) deleteQueue() {
 	q.shared.Load().endConnQueues(q, reason, cause)
 	q.m.removeQueue(q)
 	q.m.workers.Delete(q)
+	q.m.holding.Delete(q)
 	q.unregistered.Close()
 	q.m.teardown.Inc()
 }

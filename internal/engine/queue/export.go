@@ -105,7 +105,7 @@ func (x export) readPage(after ticket.Time, limit int) (p Page, err error) {
 	p.Seen = q.ledger.seen.Within(p.Span)
 	p.IsLast = p.Span == rest
 	p.Token = q.move.token
-	p.IsSplitBrain = q.m.failover.HadSplitBrain(q.id)
+	p.IsSplitBrain = q.m.cfg.Failover.HadSplitBrain(q.id)
 	p.History = q.history()
 	if after == 0 {
 		q.rememberInbound()

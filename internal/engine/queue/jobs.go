@@ -316,7 +316,7 @@ func (end ending) finishJobs() bool {
 	q.takeReadJobs(stored, all, func(e *entry) fate.Event {
 		mayBeSent := e.state == entrySent || q.isBeingDrained() // the next owner may have sent it
 		switch {
-		case q.stored && q.m.failover.WasFetched(e.ticket.ID):
+		case q.stored && q.m.cfg.Failover.WasFetched(e.ticket.ID):
 			return fate.Fetched
 		case e.state == entryReceived: // MQTT does not count it as lost
 		case e.qos == 2 && (mayBeSent || q.move.isInDoubt(e)):

@@ -24,9 +24,7 @@ const defaultPageSize = 256
 type Manager struct {
 	cfg      Config
 	groups   Groups // may be nil
-	cluster  Cluster
-	failover Failover
-	pageSize int // bounds the messages that a durable queue has in memory behind the window
+	pageSize int    // bounds the messages that a durable queue has in memory behind the window
 	yields   disorder.Counters
 	log      *slog.Logger
 	counters
@@ -44,6 +42,7 @@ type Manager struct {
 
 	jobHolders   sync.Map // its keys are the queues that may have jobs to return; see ReturnJobs
 	workers      sync.Map // its keys are the queues that may have jobs; see CountJobs
+	holding      sync.Map // its keys are the queues that may have held messages; see CountHeldMessages
 	reoffered    sync.Map // from a queue to its reoffered entries, if it has had any
 	full         fullQueues
 	evictions    dueEvictions
@@ -70,7 +69,7 @@ type Manager struct {
 // New returns a Manager with the durable sessions of the store. Their queues are read when
 // they are needed. Start begins their timers.
 func New(cfg Config) (*Manager, error) {
-	m := &Manager{cfg: cfg, cluster: Standalone{}, failover: Standalone{}, pageSize: defaultPageSize, seed: maphash.MakeSeed()}
+	m := &Manager{cfg: cfg, pageSize: defaultPageSize, seed: maphash.MakeSeed()}
 	m.yields = disorder.NewCounters(cfg.Metrics)
 	m.creating = map[message.SessionID]int{}
 	m.evictions.added = make(chan struct{}, 1)
@@ -87,6 +86,12 @@ func New(cfg Config) (*Manager, error) {
 	}
 	if cfg.Observer == nil {
 		m.cfg.Observer = Standalone{}
+	}
+	if cfg.Cluster == nil {
+		m.cfg.Cluster = Standalone{}
+	}
+	if cfg.Failover == nil {
+		m.cfg.Failover = Standalone{}
 	}
 	for i := range m.shard {
 		m.shard[i].queues = map[message.SessionID]*Queue{}

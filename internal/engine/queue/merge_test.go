@@ -625,14 +625,23 @@ func TestPubrelOutdatesTheIdentifiersOfAMissingOwner(t *testing.T) {
 	})
 }
 
-// An owner that is not known yet can have only the message from before the restart.
-func TestNewMessageIsNotDoubtedAfterARestart(t *testing.T) {
-	withTwoNodes(t, func(_ *testing.T, r, _ *rig) {
+// An owner that is not known yet can have only the message from before the restart. A newer one of its topic waits behind it.
+func TestNewMessageWaitsOnlyBehindADoubtAfterARestart(t *testing.T) {
+	withTwoNodes(t, func(t *testing.T, r, _ *rig) {
 		r.reopen(OpenRequest{})
 		r.offer(1)
 		r.restart()
 		r.offer(2)
-		r.expect(r.connect(OpenRequest{MayHaveSources: true}), "2")
+		a := r.connect(OpenRequest{MayHaveSources: true})
+		r.expect(a)
+		if restored, moved := r.m.CountHeldMessages(); restored != 2 || moved != 0 {
+			t.Errorf("%d and %d messages are held", restored, moved)
+		}
+		if n, err := r.m.Purge(t.Context(), sid); n != 2 || err != nil {
+			t.Fatalf("purged %d messages: %v", n, err)
+		}
+		r.offer(3)
+		r.expect(a, "3")
 	})
 }
 

@@ -77,7 +77,7 @@ func (q *Queue) takeRange(ctx context.Context, first, end uint64, take func(*ent
 }
 
 // hasMoved reports whether another node owns the session, even if it has not begun to fetch the queue.
-func (q *Queue) hasMoved() bool { return q.m.cluster.HasMoved(q.id) }
+func (q *Queue) hasMoved() bool { return q.m.cfg.Cluster.HasMoved(q.id) }
 
 // WaitingMessage is a message in a queue.
 type WaitingMessage struct {

@@ -170,7 +170,7 @@ type OpenRequest struct {
 	// SourcesUntil is the stamp of the registration that has replaced the last former owner with messages of the session, or 0
 	// if there is none. Such an owner may have delivered the entries with an earlier Delivery.Stamp. See Manager.SetMissing.
 	SourcesUntil uint64
-	// SilentUntil is the same for the QoS 2 jobs. It also covers the owners whose replicas were merged, but that may have continued.
+	// SilentUntil is the same for QoS 2. It also covers the owners whose replicas were merged, but that may have continued.
 	SilentUntil uint64
 	// WillFetch: the former owners are about to be asked, and SetMissing follows.
 	WillFetch bool

@@ -120,6 +120,7 @@ func (r *rig) start() {
 			cfg.Store = r.wrap(s)
 		}
 	}
+	cfg.Cluster = surroundings{r: r}
 	m, err := New(cfg)
 	if err != nil {
 		r.t.Fatal(err)
@@ -129,7 +130,6 @@ func (r *rig) start() {
 	}
 	r.m = m
 	m.SetGroups(r.groups)
-	m.SetCluster(surroundings{r: r})
 	m.SetWills(surroundings{r: r})
 	m.Start()
 }

@@ -418,12 +418,11 @@ func (n *node) start() {
 			cfg.Store = n.tap(n.store)
 		}
 	}
-	cfg.Txns = txn.New(cfg.Store)
+	cfg.Txns, cfg.Cluster = txn.New(cfg.Store), queueCluster{n: n}
 	var err error
 	if n.queues, err = queue.New(cfg); err != nil {
 		n.t.Fatal(err)
 	}
-	n.queues.SetCluster(queueCluster{n: n})
 	n.queues.SetWills(queueCluster{n: n})
 	if n.router == nil {
 		n.router = &fakeRouter{subs: map[message.SessionID]map[string]message.Subscription{}, retained: map[string]*message.Message{}}

@@ -19,13 +19,13 @@ type Kind string
 
 // The kinds. Each comment names the unit of Wait.Count.
 const (
-	// HeldWork is the stored work that the holder of this node's replica may have delivered. Only its jobs are counted.
+	// HeldWork is the stored work that the holder of this node's replica may have delivered. Its jobs and Wait.Messages are counted.
 	HeldWork Kind = "held_work"
 	// Takeover is the work of an unreachable node whose replica is on this node. Only its waiting jobs are counted.
 	Takeover Kind = "takeover"
 	// DispatchedJobs are the jobs that this node has given to clean members on an unreachable node.
 	DispatchedJobs Kind = "dispatched_jobs"
-	// DoubtfulJobs are the QoS 2 jobs on this node that an unreachable node may have accepted or delivered too.
+	// DoubtfulJobs are the QoS 2 jobs and messages on this node that an unreachable node may have accepted or delivered too.
 	DoubtfulJobs Kind = "doubtful_jobs"
 	// TopicOrder are the jobs with the policy by_topic while an unreachable node may have older ones.
 	TopicOrder Kind = "topic_order"
@@ -71,10 +71,12 @@ type Wait struct {
 	// Count is the amount of work, and Groups has the part of each shared group in it.
 	Count  int64
 	Groups map[groupinfo.Key]int64
+	// Messages is the part of Count that consists of QoS 2 messages for ordinary subscribers. Those of an offline session may be missing.
+	Messages int64
 	// Until is the time at which the wait ends without that node. It is zero or has passed if no time limit applies.
 	Until    time.Time
 	Obstacle Obstacle
-	// NeedsProof: Until does not apply to jobs of QoS 0 and 2. They wait for that node or for an operator.
+	// NeedsProof: Until does not apply to QoS 2, nor to jobs of QoS 0. They wait for that node or for an operator.
 	NeedsProof bool
 	// RefusesClients: this node serves nobody meanwhile.
 	RefusesClients bool
@@ -89,6 +91,12 @@ func (w *Wait) AddGroup(k groupinfo.Key, count int64) {
 		w.Groups = map[groupinfo.Key]int64{}
 	}
 	w.Groups[k] += count
+	w.Count += count
+}
+
+// AddMessages counts some messages for ordinary subscribers.
+func (w *Wait) AddMessages(count int64) {
+	w.Messages += count
 	w.Count += count
 }
 
@@ -120,7 +128,7 @@ func (w *Wait) merge(other Wait) {
 	for k, count := range other.Groups {
 		w.AddGroup(k, count)
 	}
-	w.Count = total
+	w.Count, w.Messages = total, w.Messages+other.Messages
 	if other.Until.After(w.Until) {
 		w.Until = other.Until
 	}

@@ -80,5 +80,13 @@ func (i *Issuer[Q]) Issue(queue Q, now Time) Ticket {
 	return t
 }
 
+// IssueAside is Issue for a second series of entries, which may arrive long after later ones of the first. Its tickets have another run,
+// because a span of the first series would cover them.
+func (i *Issuer[Q]) IssueAside(series Q, now Time) Ticket {
+	t := i.Issue(series, now)
+	t.Run ^= 2 // the lowest bit has a meaning for restores
+	return t
+}
+
 // Forget frees the memory for a queue. If the queue gets another ticket after all, its Set needs one more span.
 func (i *Issuer[Q]) Forget(queue Q) { delete(i.last, queue) }

@@ -179,9 +179,9 @@ func (s *stack) openEngine() {
 	nextIDs := func(n int) message.ID {
 		return message.ID{Origin: self, Incarnation: incarnation, Sequence: seq.Add(uint64(n)) - uint64(n) + 1}
 	}
-	txns, lateCluster := txn.New(s.store), &struct{ router.Cluster }{}
+	txns, lateCluster, lateOwners := txn.New(s.store), &struct{ router.Cluster }{}, &struct{ queue.Cluster }{}
 	var err error
-	s.queues, err = queue.New(queue.Config{Store: s.store, Txns: txns, Metrics: s.registry, Logger: log})
+	s.queues, err = queue.New(queue.Config{Store: s.store, Txns: txns, Cluster: lateOwners, Metrics: s.registry, Logger: log})
 	s.must(err)
 	s.router = router.New(router.Config{
 		Self: self, Queues: s.queues, Links: s.port, Metadata: s.meta, Subscriptions: s.meta, Routes: s.meta, Retained: s.meta,
@@ -207,7 +207,7 @@ func (s *stack) openEngine() {
 		Metrics: s.registry, Logger: log,
 	})
 	lateCluster.Cluster = s.cluster.Failover
-	s.queues.SetCluster(s.cluster)
+	lateOwners.Cluster = s.cluster
 	s.queues.SetWills(s.cluster.Wills)
 	plugins := hook.New(hook.Options{})
 	s.must(plugins.Attach("gatekeeper", gatekeeper{}))

@@ -7,6 +7,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/failover/phase"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
@@ -58,3 +59,12 @@ func (NoStandIns) FlushReplica(context.Context, message.NodeID, message.NodeID, 
 
 // FlushRemoved implements cluster.StandIns.
 func (NoStandIns) FlushRemoved(context.Context, message.NodeID) error { return nil }
+
+// HasResent implements queue.ResentKeeper.
+func (NoStandIns) HasResent() bool { return false }
+
+// ListResent implements queue.ResentKeeper.
+func (NoStandIns) ListResent() []queue.Attempt { return nil }
+
+// SettleResent implements queue.ResentKeeper.
+func (NoStandIns) SettleResent(queue.Repeats) {}

@@ -73,10 +73,11 @@ func (metadata) Unsubscribe(context.Context, message.SessionID, message.Epoch, [
 // healthyCluster implements router.Cluster.
 type healthyCluster struct{}
 
-func (healthyCluster) HasCurrentView() bool              { return true }
-func (healthyCluster) AcceptsOffers() bool               { return true }
-func (healthyCluster) KnowsAllMembers() bool             { return true }
-func (healthyCluster) CanDispatchTo(message.NodeID) bool { return true }
+func (healthyCluster) HasCurrentView() bool                  { return true }
+func (healthyCluster) AcceptsOffers() bool                   { return true }
+func (healthyCluster) KnowsAllMembers() bool                 { return true }
+func (healthyCluster) MustHoldResent(message.SessionID) bool { return false }
+func (healthyCluster) CanDispatchTo(message.NodeID) bool     { return true }
 
 type silentClient struct{}
 
