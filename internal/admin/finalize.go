@@ -13,6 +13,8 @@ import (
 type Finalizer interface {
 	// Finalize turns on the formats of this release, and reports whether that was still to do.
 	Finalize(ctx context.Context, isDryRun bool) (wasPending bool, err error)
+	// IsFinalized reports whether they are on.
+	IsFinalized() bool
 }
 
 func (c clusterService) FinalizeUpgrade(ctx context.Context, req *pb.FinalizeUpgradeRequest) (*pb.FinalizeUpgradeResponse, error) {

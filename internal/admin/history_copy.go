@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"sync/atomic"
 
@@ -21,7 +22,7 @@ import (
 
 const messagesCopied = "messages_copied"
 
-// CopyHistory lets each node copy its part of the history to its own partition of the other group.
+// CopyHistory lets each node copy its part of the history to its own partition of the other group, unless that group needs mergeParts.
 func (v groupService) CopyHistory(req *pb.CopyHistoryRequest, stream grpc.ServerStreamingServer[pb.CopyHistoryResponse]) error {
 	if req.GetTo() == "" {
 		return missing("to", "the name of the group that receives the messages is missing")
@@ -37,6 +38,7 @@ func (v groupService) CopyHistory(req *pb.CopyHistoryRequest, stream grpc.Server
 			Done: p.GetDone(), Total: p.GetTotal(), Copied: copied.Load(),
 		}}})
 	}}}
+	c.out = partSender{send}
 	var result *pb.CopyHistoryResult
 	if req.GetLocalOnly() {
 		c.tally.add(0, 0) // the other node waits only briefly for the first response
@@ -54,6 +56,9 @@ type historyCopy struct {
 	period groupinfo.Period
 	filter string
 	tally  *tally
+	// out gets the messages of COPY_STEP_SEND, and parts is groupinfo.Copy.Parts.
+	out   io.Writer
+	parts []io.Reader
 }
 
 func (c historyCopy) runOnNodes(ctx context.Context) (*pb.CopyHistoryResult, error) {
@@ -78,12 +83,19 @@ func (c historyCopy) runOnNodes(ctx context.Context) (*pb.CopyHistoryResult, err
 	c.req.ToTopic, c.req.LocalOnly = target.GetTopic(), true
 	c.req.Step, c.req.Records = pb.CopyStep_COPY_STEP_UNSPECIFIED, nil
 	isLastPart := c.prepareRecords(ctx, from.failed)
-	parts, failures, unconfirmed := c.askNodes(ctx, names, from.failed)
+	run, isOrdered := c.askNodes, c.v.ordersTopics(ctx, target) && len(c.listDataNodes()) > 1
+	if isOrdered && c.canMerge() {
+		run = c.mergeParts
+	}
+	parts, failures, unconfirmed := run(ctx, names, from.failed)
 	sum := c.sumResults(parts, failures, unconfirmed)
 	if isLastPart && len(sum.GetFailures()) == 0 && !c.req.GetDryRun() {
 		c.runStep(ctx, pb.CopyStep_COPY_STEP_FORGET, from.failed) // a record that remains makes the next copy warn
 	}
 	sum.Effect.Warnings = slices.Concat(doubts, c.listWarnings(sum, failures))
+	if isOrdered {
+		sum.Effect.Warnings = append(sum.Effect.Warnings, c.listOrderWarnings(sum, failures)...)
+	}
 	sum.Incomplete = len(doubts) > 0 || sum.GetMissed() > 0
 	return sum, nil
 }
@@ -199,7 +211,7 @@ func (c historyCopy) runHere(ctx context.Context, onCopied func(total int)) *pb.
 	defer context.AfterFunc(c.v.s.stopping, cancel)() // so that the count still reaches the caller
 	groups, order := c.v.s.cfg.Groups, groupinfo.Copy{
 		From: groupspec.KeyOf(c.req), To: groupinfo.Key{Mountpoint: c.req.GetMountpoint(), Name: c.req.GetTo(), Filter: c.req.GetToTopic()},
-		Period: c.period, Topic: c.filter, IsDryRun: c.req.GetDryRun(), Earlier: c.req.GetRecords(),
+		Period: c.period, Topic: c.filter, IsDryRun: c.req.GetDryRun(), Earlier: c.req.GetRecords(), Parts: c.parts,
 	}
 	if c.req.GetStep() == pb.CopyStep_COPY_STEP_INSPECT {
 		record, isInterrupted := groups.FindCopy(order)
@@ -212,7 +224,13 @@ func (c historyCopy) runHere(ctx context.Context, onCopied func(total int)) *pb.
 		onCopied(n.Copied)
 		onProgress(&pb.JobProgress{Done: uint64(n.Total - n.Left), Total: uint64(n.Total)})
 	}
-	n, err := groups.CopyHistory(ctx, order)
+	var n groupinfo.CopyCounts
+	var err error
+	if c.req.GetStep() == pb.CopyStep_COPY_STEP_SEND {
+		err = groups.SendHistory(ctx, order, c.out)
+	} else {
+		n, err = groups.CopyHistory(ctx, order)
+	}
 	if err != nil && c.v.s.stopping.Err() != nil {
 		err = errors.New("the node is stopping")
 	}
@@ -220,7 +238,7 @@ func (c historyCopy) runHere(ctx context.Context, onCopied func(total int)) *pb.
 		Effect: newEffect(c.req, counts{messagesCopied: n.Copied}), Failures: c.v.describeOwnFailure(err), CopiedBefore: uint64(n.CopiedBefore),
 		Skipped: uint64(n.Skipped), Expired: uint64(n.Expired), Missed: uint64(n.Missed), Left: uint64(n.Left),
 	}
-	if err == nil {
+	if err == nil && c.parts == nil {
 		result.TakenOverNodes = listTakenOver()
 	}
 	return result
@@ -234,6 +252,10 @@ func (c historyCopy) runOn(ctx context.Context, node string) (result *pb.CopyHis
 		if p := resp.GetProgress(); p != nil {
 			copied = p.GetCopied()
 			onProgress(&pb.JobProgress{Done: p.GetDone(), Total: p.GetTotal()})
+		}
+		if part := resp.GetPart(); len(part) > 0 {
+			_, err := c.out.Write(part)
+			return err
 		}
 		result = resp.GetResult()
 		return nil

@@ -32,6 +32,8 @@ const (
 	CopyStep_COPY_STEP_INSPECT CopyStep = 1
 	// Delete that record.
 	CopyStep_COPY_STEP_FORGET CopyStep = 2
+	// Send the messages to the caller, which merges the parts of all nodes.
+	CopyStep_COPY_STEP_SEND CopyStep = 3
 )
 
 // Enum value maps for CopyStep.
@@ -40,11 +42,13 @@ var (
 		0: "COPY_STEP_UNSPECIFIED",
 		1: "COPY_STEP_INSPECT",
 		2: "COPY_STEP_FORGET",
+		3: "COPY_STEP_SEND",
 	}
 	CopyStep_value = map[string]int32{
 		"COPY_STEP_UNSPECIFIED": 0,
 		"COPY_STEP_INSPECT":     1,
 		"COPY_STEP_FORGET":      2,
+		"COPY_STEP_SEND":        3,
 	}
 )
 
@@ -663,6 +667,7 @@ type CopyHistoryResponse struct {
 	//
 	//	*CopyHistoryResponse_Progress
 	//	*CopyHistoryResponse_Result
+	//	*CopyHistoryResponse_Part
 	Event         isCopyHistoryResponse_Event `protobuf_oneof:"event"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -723,6 +728,15 @@ func (x *CopyHistoryResponse) GetResult() *CopyHistoryResult {
 	return nil
 }
 
+func (x *CopyHistoryResponse) GetPart() []byte {
+	if x != nil {
+		if x, ok := x.Event.(*CopyHistoryResponse_Part); ok {
+			return x.Part
+		}
+	}
+	return nil
+}
+
 type isCopyHistoryResponse_Event interface {
 	isCopyHistoryResponse_Event()
 }
@@ -737,9 +751,16 @@ type CopyHistoryResponse_Result struct {
 	Result *CopyHistoryResult `protobuf:"bytes,2,opt,name=result,proto3,oneof"`
 }
 
+type CopyHistoryResponse_Part struct {
+	// During COPY_STEP_SEND, the next bytes of the node's messages in an internal format.
+	Part []byte `protobuf:"bytes,3,opt,name=part,proto3,oneof"`
+}
+
 func (*CopyHistoryResponse_Progress) isCopyHistoryResponse_Event() {}
 
 func (*CopyHistoryResponse_Result) isCopyHistoryResponse_Event() {}
+
+func (*CopyHistoryResponse_Part) isCopyHistoryResponse_Event() {}
 
 // CopyHistoryProgress counts the messages between since and until, whatever their topics.
 type CopyHistoryProgress struct {
@@ -1014,10 +1035,11 @@ const file_mqadmin_v1_history_proto_rawDesc = "" +
 	"\arestart\x18\f \x01(\bR\arestart\x12(\n" +
 	"\x04step\x18\r \x01(\x0e2\x14.mqadmin.v1.CopyStepR\x04step\x12\x18\n" +
 	"\arecords\x18\x0e \x03(\fR\arecordsB\x10\n" +
-	"\x0e_message_topic\"\x96\x01\n" +
+	"\x0e_message_topic\"\xac\x01\n" +
 	"\x13CopyHistoryResponse\x12=\n" +
 	"\bprogress\x18\x01 \x01(\v2\x1f.mqadmin.v1.CopyHistoryProgressH\x00R\bprogress\x127\n" +
-	"\x06result\x18\x02 \x01(\v2\x1d.mqadmin.v1.CopyHistoryResultH\x00R\x06resultB\a\n" +
+	"\x06result\x18\x02 \x01(\v2\x1d.mqadmin.v1.CopyHistoryResultH\x00R\x06result\x12\x14\n" +
+	"\x04part\x18\x03 \x01(\fH\x00R\x04partB\a\n" +
 	"\x05event\"W\n" +
 	"\x13CopyHistoryProgress\x12\x12\n" +
 	"\x04done\x18\x01 \x01(\x04R\x04done\x12\x14\n" +
@@ -1037,11 +1059,12 @@ const file_mqadmin_v1_history_proto_rawDesc = "" +
 	"\rcopied_before\x18\t \x01(\x04R\fcopiedBefore\x12\x16\n" +
 	"\x06record\x18\n" +
 	" \x01(\fR\x06record\x12 \n" +
-	"\vinterrupted\x18\v \x01(\bR\vinterrupted*R\n" +
+	"\vinterrupted\x18\v \x01(\bR\vinterrupted*f\n" +
 	"\bCopyStep\x12\x19\n" +
 	"\x15COPY_STEP_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11COPY_STEP_INSPECT\x10\x01\x12\x14\n" +
-	"\x10COPY_STEP_FORGET\x10\x02B5Z3github.com/mqadmin/mqadmin/api/mqadmin/v1;mqadminv1b\x06proto3"
+	"\x10COPY_STEP_FORGET\x10\x02\x12\x12\n" +
+	"\x0eCOPY_STEP_SEND\x10\x03B5Z3github.com/mqadmin/mqadmin/api/mqadmin/v1;mqadminv1b\x06proto3"
 
 var (
 	file_mqadmin_v1_history_proto_rawDescOnce sync.Once
@@ -1107,6 +1130,7 @@ func file_mqadmin_v1_history_proto_init() {
 	file_mqadmin_v1_history_proto_msgTypes[5].OneofWrappers = []any{
 		(*CopyHistoryResponse_Progress)(nil),
 		(*CopyHistoryResponse_Result)(nil),
+		(*CopyHistoryResponse_Part)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -20,6 +20,9 @@ type Finalizer struct {
 	node *local.Node
 }
 
+// IsFinalized reports whether that period is over.
+func (f *Finalizer) IsFinalized() bool { return f.node.Meta.IsFinalized() }
+
 // versionTimeout limits the question for the version of one member.
 const versionTimeout = 3 * time.Second
 

@@ -25,7 +25,7 @@ func (m *Manager) CopyHistory(ctx context.Context, c groupinfo.Copy) (groupinfo.
 	if c.From.Mountpoint != c.To.Mountpoint || m.findDeclaration(c.To).IsHistory() {
 		return groupinfo.CopyCounts{}, errors.New("messages can be copied only to a group in the same mountpoint that is not a history")
 	}
-	r, err := m.openHistory(c.From, c.Period, "")
+	r, err := m.openCopySource(c)
 	if err != nil {
 		return groupinfo.CopyCounts{}, err
 	}
@@ -39,14 +39,28 @@ func (m *Manager) CopyHistory(ctx context.Context, c groupinfo.Copy) (groupinfo.
 	for err == nil && cp.counts.Left > 0 {
 		entries, readErr := r.readNext()
 		entries, err = cp.addAll(ctx, slices.DeleteFunc(entries, cp.omit))
-		err = cmp.Or(err, readErr, ctx.Err())
-		cp.counts.Left, cp.counts.Missed = r.countLeft()+len(entries), r.missed
+		err = cmp.Or(err, ctx.Err(), readErr)
+		cp.counts.Left, cp.counts.Missed = r.countLeft()+len(entries), r.countMissed()
 		c.OnProgress(cp.counts)
 	}
 	if err == nil && !c.IsDryRun {
 		m.cfg.Txns.Do(func(tx *txn.Tx) { m.endCopy(tx, cp.name) })
 	}
 	return cp.counts, err
+}
+
+// copySource has the methods of historyReader that a copy needs.
+type copySource interface {
+	readNext() ([]historyEntry, error)
+	countLeft() int
+	countMissed() int
+}
+
+func (m *Manager) openCopySource(c groupinfo.Copy) (copySource, error) {
+	if c.Parts != nil {
+		return openParts(c.Parts)
+	}
+	return m.openHistory(c.From, c.Period, "")
 }
 
 // copier adds the messages of a Copy to their group.
@@ -65,7 +79,7 @@ type copier struct {
 func (c *copier) omit(e historyEntry) bool {
 	switch {
 	case c.Topic != "" && !topic.Match(c.Topic, e.Message.Topic):
-	case c.earlier.added[e.segment.id()].Has(ticket.Time(e.Seq)):
+	case c.earlier.added[e.segmentID].Has(ticket.Time(e.Seq)):
 		c.counts.CopiedBefore++
 	case !topic.Match(c.To.Filter, e.Message.Topic): // see Move
 		c.counts.Skipped++

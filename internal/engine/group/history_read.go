@@ -35,13 +35,13 @@ type historyRange struct {
 // historyEntry is a message that has been read from a segment.
 type historyEntry struct {
 	msgstore.Stored
-	segment *segment
+	segmentID string
 	// before is that of its historyRange.
 	before uint64
 }
 
-func (s *segment) formatPosition(e *msgstore.Stored) string {
-	return fmt.Sprintf("%014x-%s-%012x", e.Entry.Job.Since, s.id(), e.Seq)
+func formatPosition(segmentID string, e *msgstore.Stored) string {
+	return fmt.Sprintf("%014x-%s-%012x", e.Entry.Job.Since, segmentID, e.Seq)
 }
 
 // openHistory selects the durable messages of a history from a position on.
@@ -89,7 +89,7 @@ func (r *historyRange) narrow(period groupinfo.Period, from string) (err error) 
 	}
 	r.notBefore = head.Entry.Job.Since
 	r.after, err = s.findLast(r.after, r.last, func(it *disklist.Item) bool {
-		return toWall(it.Entry.Job.Since).Before(period.Since) || s.formatPosition(&it.Stored) < from
+		return toWall(it.Entry.Job.Since).Before(period.Since) || formatPosition(s.id(), &it.Stored) < from
 	})
 	return err
 }
@@ -150,6 +150,8 @@ func (r *historyReader) countLeft() (n int) {
 	return n
 }
 
+func (r *historyReader) countMissed() int { return r.missed }
+
 // readNext returns the next messages, up to about a page. They are valid after an error too.
 func (r *historyReader) readNext() (entries []historyEntry, err error) {
 	for count, bytes := 0, 0; len(r.ranges) > 0 && count < disklist.PageSize && bytes < msgstore.PageBytes; count++ {
@@ -164,7 +166,7 @@ func (r *historyReader) readNext() (entries []historyEntry, err error) {
 			next := oldest.page[0]
 			oldest.page, oldest.notBefore = oldest.page[1:], next.Entry.Job.Since
 			bytes += next.Message.Size()
-			entries = append(entries, historyEntry{next, oldest.segment, oldest.before})
+			entries = append(entries, historyEntry{next, oldest.segment.id(), oldest.before})
 		}
 		r.ranges = slices.DeleteFunc(r.ranges, (*historyRange).isAtEnd)
 	}
@@ -191,7 +193,7 @@ func (m *Manager) ReadHistory(ctx context.Context, k Key, period groupinfo.Perio
 		for _, e := range entries {
 			j := &e.Entry.Job
 			if !visit(groupinfo.HistoryMessage{
-				Position: e.segment.formatPosition(&e.Stored), Message: e.Message, Accepted: m.toWall(j.Since), ReceivedAt: j.FirstReceived(),
+				Position: formatPosition(e.segmentID, &e.Stored), Message: e.Message, Accepted: m.toWall(j.Since), ReceivedAt: j.FirstReceived(),
 			}) {
 				return nil
 			}

@@ -68,7 +68,7 @@ func (m *Manager) recordCopied(tx *txn.Tx, name message.SessionID, added []histo
 	record := m.ensureCopy(name)
 	record.isDone = false
 	for _, e := range added {
-		record.add(e.segment.id(), ticket.Span{After: ticket.Time(e.before), Until: ticket.Time(e.Seq)})
+		record.add(e.segmentID, ticket.Span{After: ticket.Time(e.before), Until: ticket.Time(e.Seq)})
 	}
 	tx.Batch().PutNote(name, 0, record.encode())
 }

@@ -3,6 +3,7 @@ package groupinfo
 import (
 	"context"
 	"errors"
+	"io"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -78,6 +79,9 @@ type Copy struct {
 	IsDryRun bool
 	// Earlier has the results of FindCopy on all nodes. The copy leaves out their messages.
 	Earlier [][]byte
+	// Parts is nil for a copy of this node's messages. Otherwise it has the output of SendHistory on some nodes, which the copy merges
+	// by age. A part without any byte is left out.
+	Parts []io.Reader
 	// OnProgress is called before the first message, and after each page.
 	OnProgress func(CopyCounts)
 }
@@ -103,6 +107,8 @@ type Histories interface {
 	// CopyHistory adds the selected messages to a group as new jobs, the oldest first. It waits for room while that group has workers,
 	// and otherwise stops with ErrHalfFull. The counts are valid after an error too.
 	CopyHistory(ctx context.Context, c Copy) (CopyCounts, error)
+	// SendHistory writes the messages that a Copy selects, for Copy.Parts on any node.
+	SendHistory(ctx context.Context, c Copy, to io.Writer) error
 	// FindCopy returns the record of what this node has added for an unfinished copy, or nil. A copy is identified by its groups
 	// and its Topic, and is unfinished until ForgetCopy.
 	FindCopy(c Copy) (record []byte, isInterrupted bool)
