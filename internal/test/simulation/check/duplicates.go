@@ -2,6 +2,7 @@ package check
 
 import (
 	"slices"
+	"time"
 
 	"github.com/mqadmin/mqadmin/internal/test/simulation/record"
 )
@@ -144,18 +145,37 @@ func (k *checker) wasProgressDestroyed(d duplicate) bool {
 	})
 }
 
+// wasRepeatedAfterRelease reports whether an operator has let a node continue without another one, which had handled the message.
+func (k *checker) wasRepeatedAfterRelease(d duplicate) bool {
+	return k.wasReleased(k.findSeparation(d.First().At, d.second.At)) && (k.wasHandledOnBothSides(d) || k.wasAcceptedAgain(d))
+}
+
+// wasReleased reports whether an operator has removed a node during a separation, or has set a time for it that has passed.
+func (k *checker) wasReleased(apart record.Interval) bool {
+	limit, err := time.ParseDuration(k.Settings["message_store.reassign_after"])
+	return err == nil && apart.To-apart.From >= limit ||
+		k.hasTrouble(apart.From, apart.To, func(t trouble) bool { return t.Has(record.Removed) })
+}
+
+// findSeparation extends an interval to the beginning of the troubles that it overlaps, because a takeover can precede the message.
+func (k *checker) findSeparation(from, to record.Time) record.Interval {
+	for _, t := range k.troubles {
+		if t.From < from && t.To >= from {
+			return k.findSeparation(t.From, to)
+		}
+	}
+	return record.Interval{From: from, To: to}
+}
+
 // wasHandledOnBothSides reports whether nodes that may work without a majority have both handled the message, without contact.
 func (k *checker) wasHandledOnBothSides(d duplicate) bool {
 	isApart := func(first, again step) bool { return k.isHidden(first, again) || k.isBeyondCut(d, first, again) }
-	return d.QoS == 2 && k.maySplit() && k.wasTakeoverDue(d) && k.hasRepeatedStep(d, isApart)
+	return d.QoS == 2 && k.maySplit() && k.hasRepeatedStep(d, isApart)
 }
 
 // wasAcceptedAgain reports whether a node has accepted a resent PUBLISH, although it could not learn the outcome of the earlier
 // attempt from that node or from a copy that is known to be complete.
 func (k *checker) wasAcceptedAgain(d duplicate) bool {
-	if d.to.isGroup() && !k.wasTakeoverDue(d) {
-		return false
-	}
 	return k.hasRepeatedStep(d, func(first, again step) bool {
 		if first.action != accepted {
 			return false

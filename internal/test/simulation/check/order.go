@@ -151,3 +151,8 @@ func (s swap) hasBypassed(t trouble) bool {
 	isDown := t.Has(record.Down) && !t.Has(record.Removed) && !t.hits(s.copies[0].Node)
 	return isDown && t.From < s.later.First().At && arrived < t.repaired && arrived < s.later.copies[0].At+transit
 }
+
+// wasPassedWhileResent reports whether the message was waiting as a resent one, or behind one, when another node accepted the later message.
+func (k *checker) wasPassedWhileResent(s swap) bool {
+	return s.later.Last().Node != s.Last().Node && k.wasHeldAsResent(s.delivery, s.later.copies[0].At)
+}

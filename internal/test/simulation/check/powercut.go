@@ -39,9 +39,9 @@ func (k *checker) wasHandledDuring(d delivery, a absence) bool {
 }
 
 // wasOpenOnMissingNode reports whether the exchange with the publisher or the subscriber was open when its node died, and another
-// node has handled the message before that one was back. Only a majority serves then, and it repeats no job.
+// node has handled the message before that one was back. Only a majority serves then, and it repeats only QoS 1.
 func (k *checker) wasOpenOnMissingNode(d duplicate) bool {
-	mustWait := k.Nodes == 2 || d.QoS == 2 && d.to.isGroup()
+	mustWait := k.Nodes == 2 || d.isAtMostOnce()
 	return !mustWait && k.hasAbsence(func(a absence) bool {
 		// A simulated node still reads and writes while its disk is copied.
 		mayHaveArrived := func(x record.Attempt) bool { return x.Node == a.node && x.At < a.died+transit }

@@ -187,6 +187,32 @@ func (k *checker) hasWaitedForOutcome(d delay) bool {
 	return slices.ContainsFunc(path, isSuspended) || slices.ContainsFunc(append(k.listStandIns(d.delivery, path, d.due), path...), isApart)
 }
 
+func (k *checker) hasWaitedForResent(d delay) bool { return k.wasHeldAsResent(d.delivery, d.due) }
+
+// wasHeldAsResent reports whether the node of a QoS 2 message had got it, or an older one of its topic, as a repeated PUBLISH, and could
+// not ask another node about that until some time. Jobs do not wait behind each other.
+func (k *checker) wasHeldAsResent(d delivery, until record.Time) bool {
+	at := d.Last().Node
+	isResent := func(m *record.Message) bool {
+		isRepeat := func(a record.Attempt) bool {
+			return a.Node == at && a.At <= d.Acknowledged && k.lacksAnyNode(at, a.At, until)
+		}
+		isAhead := m == d.Message || m.QoS == 2 && m.Topic == d.Topic && !d.to.isGroup()
+		return isAhead && len(m.Attempts) > 1 && slices.ContainsFunc(m.Attempts[1:], isRepeat)
+	}
+	return d.QoS == 2 && slices.ContainsFunc(k.Publishers, func(p *record.Publisher) bool { return slices.ContainsFunc(p.Messages, isResent) })
+}
+
+// lacksAnyNode reports whether some node was out of reach of another one both at the beginning and at the end of an interval.
+func (k *checker) lacksAnyNode(asker string, from, to record.Time) bool {
+	isApart := func(from, to record.Time) bool {
+		return slices.ContainsFunc(k.Faults, func(f record.Fault) bool {
+			return slices.ContainsFunc(slices.Concat(f.Nodes, f.Peers), func(n string) bool { return n != asker && n != clients && k.areApart(n, asker, from, to) })
+		})
+	}
+	return isApart(from, from+transit) && isApart(to-Patience, to)
+}
+
 // hasWaitedForMember reports whether the job was with a member whose connection had broken. It waits until the broker can notice that,
 // and at QoS 2 until a durable member returns [MQTT-4.8.2-4].
 func (k *checker) hasWaitedForMember(d delay) bool {

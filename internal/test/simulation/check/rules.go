@@ -28,6 +28,7 @@ const (
 	limitUndeclared = "Undeclared groups"
 	limitSplitBrain = "Separated nodes"
 	limitResent     = "Resent messages"
+	limitReleased   = "Released work"
 	limitReset      = "Session reset"
 	limitOvertaking = "Overtaking"
 	limitCounts     = "Group counts"
@@ -77,19 +78,19 @@ func newRules() rules {
 		},
 		twice: []rule[duplicate]{
 			impossible("twice/destroyed", (*checker).wasProgressDestroyed),
-			chosen("twice/power-cut", limitEarlyService, (*checker).wasOpenOnMissingNode),
-			chosen("twice/split-brain", limitSplitBrain, (*checker).wasHandledOnBothSides),
-			chosen("twice/resent", limitResent, (*checker).wasAcceptedAgain),
+			chosen("twice/released", limitReleased, (*checker).wasRepeatedAfterRelease),
 			chosen("twice/reset", limitReset, (*checker).wasInFlightAtReset),
 		},
 		order: []rule[swap]{
 			chosen("order/power-cut", limitEarlyService, (*checker).wasOvertakenOnMissingNode),
 			chosen("order/held", limitEarlyService, (*checker).wasHeldForMissingNode),
+			chosen("order/resent", limitResent, (*checker).wasPassedWhileResent),
 			chosen("order/unreachable", limitOvertaking, (*checker).wasOvertakenOutOfReach),
 		},
 		lastValue: []rule[relapse]{chosen("last-value/power-cut", limitEarlyService, (*checker).hasComeFromMissingNode)},
 		late: []rule[delay]{
 			impossible("late/unreachable", (*checker).hasWaitedForOutcome),
+			impossible("late/resent", (*checker).hasWaitedForResent),
 			impossible("late/bound-job", (*checker).hasWaitedForMember),
 		},
 		unreleased: []rule[arrival]{impossible("unreleased/destroyed", (*checker).wasOpenOnLostDisk)},

@@ -173,45 +173,55 @@ func listDuplicateExamples() []example {
 			func(s story) { s.Placements = nil },
 		},
 		{
-			"twice/split-brain", // a crash is no split brain
-			func(s story) { s.disturb("n1", record.Cut).move().repeat("m9") },
+			"twice/released", // a crash is no split brain
+			func(s story) { s.release().disturb("n1", record.Cut).move().repeat("m9") },
 			func(s story) { s.Faults = nil; s.disturb("n2", record.Down) },
 		},
 		{
-			"twice/split-brain", // no client has moved, and reassign_after has not passed
+			"twice/released", // a subscriber that changes sides releases nothing
+			func(s story) { s.release().disturb("n1", record.Cut).move().repeat("m9") },
+			func(s story) { clear(s.Settings) },
+		},
+		{
+			"twice/released", // nor does a publisher that resends
+			func(s story) { s.release().resend().lackCopy("n1", 95*sec).disturb("n1", record.Down).Nodes = 3 },
+			func(s story) { clear(s.Settings) },
+		},
+		{
+			"twice/released", // no client has moved, and reassign_after has not passed
 			func(s story) { s.redispatch().Settings["message_store.reassign_after"] = "2s" },
 			func(s story) { clear(s.Settings) },
 		},
 		{
-			"twice/split-brain", // the move of a worker releases no job
+			"twice/released", // the move of a worker releases no job
 			func(s story) { s.redispatch().move().Settings["message_store.reassign_after"] = "2s" },
 			func(s story) { clear(s.Settings) },
 		},
 		{
-			"twice/split-brain", // only the majority of three serves
-			func(s story) { s.disturb("n1", record.Cut).move().repeat("m9") },
+			"twice/released", // only the majority of three serves
+			func(s story) { s.release().disturb("n1", record.Cut).move().repeat("m9") },
 			func(s story) { s.Nodes = 3 },
 		},
 		{
-			"twice/split-brain", // the cut and the lack of a copy had both ended before the first attempt
+			"twice/released", // the cut and the lack of a copy had both ended before the first attempt
 			func(s story) {
-				s.resend().disturb("n1", record.Cut).lackCopy("n1", 90*sec).pub.Messages[9].Attempts[1].At = 100*sec + 100*ms
+				s.release().resend().disturb("n1", record.Cut).lackCopy("n1", 90*sec).pub.Messages[9].Attempts[1].At = 100*sec + 100*ms
 				s.Faults[0].From, s.Faults[0].To, s.Outages[0].To = 90*sec, 100*sec, 100*sec+500*ms
 			},
 			func(s story) { s.Faults[0].To, s.Outages[0].To = 95*sec, 96*sec },
 		},
 		{
-			"twice/split-brain", // the holder of the copy was within reach
-			func(s story) { s.isolate().move().repeat("m9") },
+			"twice/released", // the holder of the copy was within reach
+			func(s story) { s.release().isolate().move().repeat("m9") },
 			func(s story) { s.Holdings[1].Holder, s.Faults[0].From = "n1", 102*sec },
 		},
 		{
-			"twice/split-brain", // a node with a majority has to wait for one of the two disks
-			func(s story) { s.isolate().move().repeat("m9") },
+			"twice/released", // a node with a majority has to wait for one of the two disks
+			func(s story) { s.release().isolate().move().repeat("m9") },
 			func(s story) { s.Outages = nil },
 		},
 		{
-			"twice/split-brain", // the retry has fallen due on one side only
+			"twice/released", // the retry has fallen due on one side only
 			func(s story) {
 				s.redispatchAfterCut().Moves = []record.Move{
 					{Moment: record.Moment{At: 101 * sec, Node: "n1"}, Group: "g", Payload: "m9"},
@@ -221,16 +231,16 @@ func listDuplicateExamples() []example {
 			func(s story) { s.Moves[1].Group = "other" },
 		},
 		{
-			"twice/split-brain", // the job has not left the queue on n1
+			"twice/released", // the job has not left the queue on n1
 			func(s story) {
 				s.redispatchAfterCut().enqueue("m9", "n2", 105*sec).Returns = []record.Entry{{At: 101 * sec, Node: "n1", Client: "sub", Payload: "m9"}}
 			},
 			func(s story) { s.Returns = nil },
 		},
 		{
-			"twice/split-brain", // n1 knows where the publisher has been, and holds the copy of that node
+			"twice/released", // n1 knows where the publisher has been, and holds the copy of that node
 			func(s story) {
-				s.isolate().resend().Holdings[1].Holder = "n1"
+				s.release().isolate().resend().Holdings[1].Holder = "n1"
 				m := s.pub.Messages[9]
 				m.Attempts[0].Node, m.Attempts[1].Node, s.Faults[0].Peers = "n2", "n1", []string{"n3"}
 				s.Placements = []record.Placement{{At: 101 * sec, SeenBy: "n1", Client: "pub", Owner: "n1", Sources: []string{"n3"}}}
@@ -238,8 +248,8 @@ func listDuplicateExamples() []example {
 			func(s story) { s.Placements[0].Sources = []string{"n2"} },
 		},
 		{
-			"twice/resent", // the copy knows the first attempt
-			func(s story) { s.resend().lackCopy("n1", 95*sec).disturb("n1", record.Down).Nodes = 3 },
+			"twice/released", // the copy knows the first attempt
+			func(s story) { s.release().resend().lackCopy("n1", 95*sec).disturb("n1", record.Down).Nodes = 3 },
 			func(s story) { s.Outages = nil },
 		},
 		{
@@ -267,6 +277,16 @@ func listOtherExamples() []example {
 			func(s story) { s.pub.Messages[9].Attempts[0].Node = "n1" },
 		},
 		{
+			"order/resent", // the older message was not resent
+			func(s story) {
+				s.overtake().disturb("n3", record.Down).Faults[0].From = 89 * sec
+				s.pub.Messages[9].Attempts[0].Node = "n2"
+				m := s.pub.Messages[8]
+				m.Attempts = append(m.Attempts, record.Attempt{At: 90*sec + ms, Node: "n1"})
+			},
+			func(s story) { s.pub.Messages[8].Attempts = s.pub.Messages[8].Attempts[:1] },
+		},
+		{
 			"order/unreachable", // the cut had ended too long before
 			func(s story) {
 				s.withhold().disturb("n1", record.Cut).Faults[0].Interval = record.Interval{From: 90 * sec, To: 95 * sec}
@@ -285,6 +305,16 @@ func listOtherExamples() []example {
 			"late/unreachable",
 			func(s story) { s.delayJob().disturb("n1", record.Cut).Faults[0].Peers = []string{"n3"} },
 			func(s story) { s.Faults[0].Nodes = []string{"n4"} },
+		},
+		{
+			"late/resent", // no message of the topic was resent
+			func(s story) {
+				s.disturb("n3", record.Down).Faults[0].From = 89 * sec
+				s.lose("m9").receive("m9", 121*sec)
+				m := s.pub.Messages[8]
+				m.Attempts = append(m.Attempts, record.Attempt{At: 90*sec + ms, Node: "n1"})
+			},
+			func(s story) { s.pub.Messages[8].Attempts = s.pub.Messages[8].Attempts[:1] },
 		},
 		{
 			"late/bound-job",

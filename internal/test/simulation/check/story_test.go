@@ -78,6 +78,12 @@ func (s story) disturb(node string, effects ...record.Effect) story {
 	return s
 }
 
+// release makes the operator accept repeats as soon as a node is missing.
+func (s story) release() story {
+	s.Settings["message_store.reassign_after"] = "0"
+	return s
+}
+
 // resend lets the publisher repeat m9 on n2, which delivers it again.
 func (s story) resend() story {
 	s.pub.Connections[0].To = 100*sec + ms

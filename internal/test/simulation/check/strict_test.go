@@ -39,16 +39,6 @@ func (s story) shareByTopic(policy string) {
 func listPowerCutExamples() []example {
 	return []example{
 		{
-			"twice/power-cut", // the exchange had ended
-			func(s story) { s.cutPower(100*sec + 2*ms).move().repeat("m9") },
-			func(s story) { s.cutPower(102 * sec) },
-		},
-		{
-			"twice/power-cut", // n2 was back
-			func(s story) { s.cutPower(100*sec + 2*ms).move().repeat("m9") },
-			func(s story) { s.Faults[1].To = 101 * sec },
-		},
-		{
 			"order/power-cut", // n1 had the message
 			func(s story) { s.strand().receive("m9", 94*sec); s.sub.QoS = 1 },
 			func(s story) { s.pub.Messages[8].Attempts[0].Node = "n1" },
@@ -69,14 +59,9 @@ func listPowerCutExamples() []example {
 			func(s story) { s.cutPower(95 * sec) },
 		},
 		{
-			"twice/power-cut", // a node of a pair waits for its partner
-			func(s story) { s.cutPower(100*sec + 2*ms).move().repeat("m9") },
+			"last-value/power-cut", // a node of a pair waits for its partner
+			func(s story) { s.cutPower(90*sec + 2*ms).repeatAtQoS1("m8") },
 			func(s story) { s.Nodes = 2 },
-		},
-		{
-			"twice/power-cut", // a job waits for the missing node
-			func(s story) { s.cutPower(100*sec + 2*ms).move().repeat("m9") },
-			func(s story) { s.dispatch() },
 		},
 	}
 }
@@ -87,7 +72,7 @@ func TestStrictRunsDemandMore(t *testing.T) {
 		want  string
 	}{
 		"correct":                        {func(story) {}, ""},
-		"a chosen rule":                  {func(s story) { s.resend().disturb("n1", record.Cut) }, "twice ×1"},
+		"a chosen rule":                  {func(s story) { s.release().resend().disturb("n1", record.Cut) }, "twice ×1"},
 		"the last value repeats":         {func(s story) { s.repeatAtQoS1("m9") }, ""},
 		"an old value repeats":           {func(s story) { s.repeatAtQoS1("m8") }, "last-value ×1"},
 		"the newer value had no answer":  {func(s story) { s.repeatAtQoS1("m8").pub.Messages[9].Acknowledged = record.Never }, ""},
