@@ -223,9 +223,6 @@ func cutApart(ctx context.Context, t *testing.T, seed uint64) outcome {
 	for _, q := range queues {
 		q.receive(ctx)
 	}
-	for _, q := range queues {
-		q.awaitAll(ctx)
-	}
 	<-due
 	restore()
 	r.h.add("FAULT has ended")
@@ -234,8 +231,11 @@ func cutApart(ctx context.Context, t *testing.T, seed uint64) outcome {
 	r.awaitSettled(ctx)
 	r.awaitSameSessions(ctx)
 	took := time.Since(healed)
+	for _, q := range queues { // their QoS 2 messages have waited for the other side
+		q.awaitAll(ctx)
+	}
 	o := combine(f.finish(ctx), queues[0].finish(ctx), queues[1].finish(ctx))
-	r.expectCounted(ctx, o, a, b)
+	r.expectExact(o)
 	if !hasYielded() && o.Disordered > 0 {
 		t.Errorf("messages arrived out of order, and no node has counted that in order_yielded: %+v", o)
 	}

@@ -231,15 +231,6 @@ func (r *ring) expectOrdered(o outcome) outcome {
 	return r.expectExact(o)
 }
 
-// expectCounted fails the test if a message was lost, or if more QoS 2 messages were repeated than the nodes have counted as uncertain.
-func (r *ring) expectCounted(ctx context.Context, o outcome, nodes ...*clustertest.Node) {
-	r.t.Helper()
-	uncertain := r.sumCounter(ctx, "cluster_messages_from_copy_uncertain", nodes...)
-	if o.Lost > 0 || o.Twice+o.Forgotten > uncertain || o.Acked == 0 {
-		r.t.Errorf("a message was lost, or more than %d were repeated: %+v", uncertain, o)
-	}
-}
-
 // combine adds up the outcomes of the parts of one run.
 func combine(parts ...outcome) (sum outcome) {
 	for _, o := range parts {

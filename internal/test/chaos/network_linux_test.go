@@ -81,13 +81,13 @@ func TestNetworkFaults(t *testing.T) {
 }
 
 // underLoad runs disturb while every node has two publishers and a subscriber that stay, and two more
-// subscribers change nodes. Nothing may be lost, and QoS 2 may repeat only after session present = 0, or if
-// one of two nodes cannot know that the other has delivered the message. Only such a pair may deliver messages out of order,
+// subscribers change nodes. Nothing may be lost, and QoS 2 may repeat only after session present = 0.
+// Only a pair may deliver messages out of order,
 // and only if a node has counted that it stopped waiting for older ones.
 func (l *lab) underLoad(name string, disturb func(context.Context)) outcome {
 	ctx, cancel := context.WithTimeout(l.t.Context(), 10*patience)
 	defer cancel()
-	countUncertain, hasYielded := l.watchUncertain(ctx), l.watchYields(ctx)
+	hasYielded := l.watchYields(ctx)
 	f := l.traffic(false)
 	for _, n := range l.nodes {
 		f.subscriber(ctx, n).addrs = addresses{n.MQTT}
@@ -117,37 +117,13 @@ func (l *lab) underLoad(name string, disturb func(context.Context)) outcome {
 	time.Sleep(calmTime)
 	settle()
 	o := f.end(ctx)
-	mayRepeat, isYielded, isPair := countUncertain(), hasYielded(), len(l.nodes) == setup.PairSize
+	isYielded, isPair := hasYielded(), len(l.nodes) == setup.PairSize
 	l.t.Logf("%s: %d acknowledged, %d lost, %d twice, %d out of order; order_yielded has risen: %t", name, o.Acked, o.Lost, o.Twice, o.Disordered, isYielded)
-	if isPair {
-		mayRepeat += len(hoppers) * len(l.nodes) // when the fault begins, each node may have an offer for each of them without an answer
-	}
 	mayOvertake := isPair && isYielded
-	if o.Lost > 0 || o.Twice > mayRepeat || o.Disordered > 0 && !mayOvertake || o.Acked == 0 {
+	if o.Lost > 0 || o.Twice > 0 || o.Disordered > 0 && !mayOvertake || o.Acked == 0 {
 		l.t.Errorf("%s: %+v", name, o)
 	}
 	return o
-}
-
-// watchUncertain returns a function that counts the messages fetched since then from the copy of a node that may have continued alone.
-func (l *lab) watchUncertain(ctx context.Context) (count func() int) {
-	const counter = "cluster_messages_from_copy_uncertain"
-	starts := map[*clustertest.Node]int{}
-	if len(l.nodes) == 2 {
-		for _, n := range l.nodes {
-			starts[n] = l.sumCounter(ctx, counter, n)
-		}
-	}
-	return func() (sum int) {
-		for n, start := range starts {
-			now := l.sumCounter(ctx, counter, n)
-			if now < start { // the node has restarted by itself, because its copy was used
-				start = 0
-			}
-			sum += now - start
-		}
-		return sum
-	}
 }
 
 // hop connects a subscriber to one random node after the other, until ctx ends.
