@@ -96,6 +96,8 @@ func (w *workload) injectFault(s step, rng *rand.Rand) {
 		w.cutLinks(s, bothWays, append(one, rest[:half]...), hostNames(rest[half:]))
 	case faultPause:
 		w.cutLinks(s, bothWays, one, append(hostNames(rest), "client"))
+	case faultProxyStop, faultReset:
+		w.refuseLinks(s, n, hostNames(rest))
 	case faultTear:
 		peers := pick(rng, hostNames(rest), []string{"client"})
 		defer w.timeline.beginCut(s.kind, fmt.Sprint(peers), one, peers)()

@@ -1,7 +1,9 @@
 package simulation_test
 
 import (
+	"flag"
 	"fmt"
+	"math/rand/v2"
 	"testing"
 	"time"
 
@@ -79,4 +81,51 @@ func TestCrashIsTakenOverOnlyOnADirectLink(t *testing.T) {
 			})
 		})
 	}
+}
+
+var middleboxSeeds = flag.Uint64("middlebox-seeds", defaultRestartSeeds, "number of workloads with proxies and resetting firewalls to run")
+
+// TestMiddleboxWorkload runs the clients and checks while links are reset, refused or proxied.
+func TestMiddleboxWorkload(t *testing.T) { runWorkloads(t, "middlebox", *middleboxSeeds) }
+
+// newMiddleboxPlan draws a plan with one fault at a time. Three of four seeds use the pair, and half of all have proxies.
+func newMiddleboxPlan(seed uint64) plan {
+	rng := rand.New(rand.NewPCG(seed, 77))
+	p := drawCluster(rng, seed, seed%4 != 3)
+	p.hasProxies = rng.IntN(2) == 0
+	kinds := []stepKind{faultReset, faultReset, faultIsolate, faultKill}
+	if p.hasProxies {
+		kinds = append(kinds, faultProxyStop, faultProxyStop, faultProxyStop)
+	}
+	p.drawSequence(rng, 2, 22*time.Second, kinds...)
+	return p
+}
+
+// startProxies makes all nodes reconnect through proxies.
+func (w *workload) startProxies() {
+	for i, a := range w.nodes() {
+		for _, b := range w.nodes()[:i] {
+			w.c.Net.StartProxy(a.Name, b.Name)
+			w.c.Net.Reset(a.Name, b.Name)
+		}
+	}
+	time.Sleep(10 * time.Second)
+	w.repeat("connecting through the proxies", w.checkSafeToStop)
+}
+
+// refuseLinks ends the connections between a node and some hosts, and refuses new ones for the time of a step.
+func (w *workload) refuseLinks(s step, n *simulation.Node, hosts []string) {
+	defer w.timeline.beginCut(s.kind, fmt.Sprint(hosts), []*simulation.Node{n}, hosts)()
+	for _, host := range hosts {
+		if s.kind == faultProxyStop {
+			w.c.Net.StopProxy(n.Name, host)
+			defer w.c.Net.StartProxy(n.Name, host)
+			continue
+		}
+		defer w.c.Net.AddFirewall(n.Name, host, simulation.Reject)()
+		defer w.c.Net.AddFirewall(host, n.Name, simulation.Reject)()
+		w.c.Net.Reset(n.Name, host)
+	}
+	time.Sleep(s.lasts)
+	w.stir()
 }

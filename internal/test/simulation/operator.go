@@ -41,10 +41,13 @@ func (n *Node) DialAdmin(context.Context) (grpc.ClientConnInterface, error) {
 	return p.b.ConnectAdmin(admin.Identity{Name: "uid 0", Role: pb.Role_ROLE_ADMIN, IsOnSocket: true}), nil
 }
 
+// JoinAddress returns the argument discovery-node for a join to this node.
+func (n *Node) JoinAddress() string { return n.Name + "@" + n.port() }
+
 // Join makes the node a member of another's cluster.
 func (n *Node) Join(other *Node) error {
 	return n.runCommand(func(ctx context.Context, m *membership.Membership) error {
-		_, err := m.Joiner.Join(ctx, other.Name+"@"+other.port(), func(_ pb.JoinPhase, text string) {
+		_, err := m.Joiner.Join(ctx, other.JoinAddress(), func(_ pb.JoinPhase, text string) {
 			n.c.History.Add(n.Name, "join: %s", text)
 		})
 		return err
@@ -57,7 +60,7 @@ func (n *Node) JoinCluster(ctx context.Context, other *Node, onStep func(pb.Join
 	if p == nil || p.over() {
 		return ErrDown
 	}
-	req := &pb.JoinClusterRequest{DiscoveryNode: other.Name + "@" + other.port()}
+	req := &pb.JoinClusterRequest{DiscoveryNode: other.JoinAddress()}
 	_, err := p.b.Parts().Members.Joiner.JoinCluster(ctx, req, func(step pb.JoinPhase, text string) {
 		n.c.History.Add(n.Name, "join to %s: %s", other.Name, text)
 		onStep(step)

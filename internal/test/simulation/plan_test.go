@@ -28,6 +28,8 @@ const (
 	faultPause      stepKind = "pause"            // a node exchanges no data with nodes or clients
 	faultTear       stepKind = "tear"             // connections break in mid-frame
 	faultSlow       stepKind = "slow"             // long delays or 5 % packet loss
+	faultProxyStop  stepKind = "proxy-stop"       // the proxies between a node and the others end
+	faultReset      stepKind = "reset"            // a firewall resets and rejects the connections between a node and the others
 	faultDiskFull   stepKind = "disk-full"        // no write succeeds
 	faultBadDisk    stepKind = "bad-disk"         // some reads and writes of the message store fail
 	faultClockStep  stepKind = "clock-step"
@@ -138,6 +140,10 @@ type plan struct {
 	badStarts bool
 	// hasFirewalls: some cuts block connections by the host that opens them, and some of those reject packets or reset connections.
 	hasFirewalls bool
+	// hasProxies: the nodes reach each other through proxies.
+	hasProxies bool
+	// hasTwoOperators: the actions overlap, and take their turns only in the brokers.
+	hasTwoOperators bool
 	// failedStarts: some starts of brokers crash or fail, up to three times in a row.
 	failedStarts bool
 	// basic plans have no wills, and the publisher that changes nodes sends no QoS 2.

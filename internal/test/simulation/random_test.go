@@ -30,15 +30,17 @@ var (
 
 // workloads has the function that draws the plans of each workload.
 var workloads = map[string]func(seed uint64) plan{
-	"random":  withSomeWitnesses(withWholeProduct(newPlan)),
-	"product": withWholeProduct(newRestartPlan),
-	"basic":   newBasicPlan,
-	"pair":    newPairPlan,
-	"restart": newRestartPlan,
-	"clock":   newClockPlan,
-	"overlap": newOverlapPlan,
-	"strict":  newStrictPlan,
-	"witness": newWitnessPlan,
+	"random":    withSomeWitnesses(withWholeProduct(newPlan)),
+	"product":   withWholeProduct(newRestartPlan),
+	"basic":     newBasicPlan,
+	"pair":      newPairPlan,
+	"restart":   newRestartPlan,
+	"clock":     newClockPlan,
+	"overlap":   newOverlapPlan,
+	"strict":    newStrictPlan,
+	"witness":   newWitnessPlan,
+	"operators": withWholeProduct(newOperatorsPlan),
+	"middlebox": withWholeProduct(newMiddleboxPlan),
 }
 
 // fixedRandomSeeds is the number of seeds that TestRandomWorkload runs without -seeds and -budget.

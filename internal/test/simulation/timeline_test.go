@@ -14,6 +14,7 @@ var effects = map[stepKind][]record.Effect{
 	eventPowerCut: {record.Down},
 	faultIsolate:  {record.Cut}, faultCutLink: {record.Cut}, faultSplit: {record.Cut},
 	faultPause: {record.Cut}, faultTear: {record.Cut}, faultSlow: {record.Cut},
+	faultProxyStop: {record.Cut}, faultReset: {record.Cut},
 	faultDiskFull: {record.BadDisk}, faultBadDisk: {record.BadDisk},
 	faultClockStep:     {record.ClockStep},
 	faultClockReset:    {record.Down, record.ClockStep},
@@ -75,7 +76,7 @@ func (t *timeline) listSince(at record.Time) []record.Fault {
 // troubledNodes returns the data nodes that run but are separated from others now.
 func (w *workload) troubledNodes() (nodes []*simulation.Node) {
 	for _, f := range w.timeline.listSince(record.Never) {
-		separates := slices.Contains([]stepKind{faultIsolate, faultCutLink, faultSplit, faultPause, faultDiskFull}, stepKind(f.Kind))
+		separates := slices.Contains([]stepKind{faultIsolate, faultCutLink, faultSplit, faultPause, faultDiskFull, faultProxyStop, faultReset}, stepKind(f.Kind))
 		for _, n := range w.c.Nodes {
 			if separates && !n.IsWitness && slices.Contains(f.Nodes, n.Name) {
 				nodes = append(nodes, n)

@@ -223,6 +223,12 @@ func (w *workload) run() {
 	if w.plan.isStrict {
 		addClients, disturb = w.addStrictClients, w.runEvents
 	}
+	if w.plan.hasTwoOperators {
+		disturb = w.runOperators
+	}
+	if w.plan.hasProxies {
+		w.startProxies()
+	}
 	addClients()
 	w.connectAll()
 	awaitWholeSecond()
