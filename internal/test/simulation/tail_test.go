@@ -46,6 +46,15 @@ func (r tailRun) expectKey(key string, want bool) {
 // pause cuts the node off in a way that it knows to be its own fault, as it does after a stall.
 func (r tailRun) pause(on bool) { r.home.Parts().Port.SetIsolated(on) }
 
+// takeOverFromSilence moves the subscriber to the holder. In a pair, its messages need an operator.
+func (r tailRun) takeOverFromSilence() {
+	if len(r.c.Nodes) == 2 {
+		time.Sleep(10 * time.Second)
+		releaseHeld(r.c, r.holder)
+	}
+	r.reconnect(r.holder)
+}
+
 // reopenAfterFence waits until a node has learned that its copy was used, and starts it again as the broker program does.
 func reopenAfterFence(c *simulation.Cluster, n *simulation.Node) {
 	c.T.Helper()
@@ -91,7 +100,7 @@ func TestStoreThatPrecedesItsCopyTakesTheTail(t *testing.T) {
 func (r tailRun) pauseWithOwnTail() {
 	r.pause(true)
 	tail, waiting := r.write("tail", 1), r.write("waiting", 1)
-	r.reconnect(r.holder)
+	r.takeOverFromSilence()
 	r.pause(false)
 	reopenAfterFence(r.c, r.home)
 	if <-tail == nil || <-waiting == nil {
@@ -173,7 +182,7 @@ func TestStoreThatWasAloneDropsNothing(t *testing.T) {
 			c.T.Fatal(err)
 		}
 		r.home.PowerOff()
-		r.reconnect(r.holder)
+		r.takeOverFromSilence()
 		c.Heal()
 		startNode(c, r.home)
 		c.AwaitSettled()
@@ -344,13 +353,16 @@ func TestSplitBrainIsNoticedAfterAWipe(t *testing.T) {
 	})
 }
 
-// splitSession returns a client that has completed its messages on other, and then begun them again on home. The two stay apart.
+// splitSession returns a client that has completed its messages on other, and then begun them again on home. The two stay apart,
+// and an operator has wrongly released the work on both.
 func splitSession(c *simulation.Cluster, home, other *simulation.Node) *simulation.Client {
 	awaitCopies(c)
 	sub := leaveSession(c, "sub", home)
 	sent := publishSeries(c, other, 5, 0)
 	c.Split(c.Nodes[:1], c.Nodes[1:])
 	time.Sleep(10 * time.Second)
+	releaseHeld(c, other)
+	releaseHeld(c, home)
 	mustResume(c, sub, other)
 	expectOnly(c, sub, sent...)
 	sub.Disconnect()

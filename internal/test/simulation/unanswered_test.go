@@ -4,14 +4,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
-
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
 )
 
-// A node that serves alone cannot know whether its partner has delivered an offer that it has not answered. It sends the message rather
-// than lose it. That message comes from its own outbox, so it does not count as one from a second copy.
-func TestOnlyTheUnansweredOfferRepeatsAfterACut(t *testing.T) {
+// A node that serves alone cannot know whether its partner has delivered an offer that it has not answered. That message therefore
+// waits in its own outbox, and does not count as one from a second copy.
+func TestUnansweredOfferWaitsForTheEndOfACut(t *testing.T) {
 	t.Parallel()
 	bubble(t, simulation.Options{Seed: 1, Nodes: 2, Settings: servingAlone}, func(c *simulation.Cluster) {
 		home, other := c.Nodes[0], c.Nodes[1]
@@ -32,11 +30,12 @@ func TestOnlyTheUnansweredOfferRepeatsAfterACut(t *testing.T) {
 			return err
 		})
 		time.Sleep(10 * time.Second)
-		if diff := cmp.Diff([]string{"answered", "later", "unanswered", "unanswered"}, payloads(sub)); diff != "" {
-			c.T.Errorf("the subscriber has other messages (-want +got):\n%s", diff)
-		}
+		expectOnly(c, sub, "answered", "unanswered")
 		if n := metric(c, "cluster_messages_from_copy_uncertain"); n != 0 {
 			c.T.Errorf("%d messages count as fetched from the copy", n)
 		}
+		c.Heal()
+		c.AwaitSettled()
+		expectOnly(c, sub, "answered", "unanswered", "later")
 	})
 }
