@@ -133,7 +133,7 @@ func (c *counters) register(r *metrics.Registry) {
 	c.tooLargeForClient = r.Counter("mqtt_publish_too_large_drop", "Messages not sent because they exceed the maximum packet size of the client.")
 	c.inboundInterrupted = r.Counter("mqtt_publish_resumed", "Incoming QoS 2 messages whose routing was interrupted and later resumed.")
 	c.inboundUnasked = r.Counter("mqtt_publish_unasked", "QoS 2 messages that a client resent after its session moved away from an "+
-		"unreachable node. These messages may be delivered twice, because the unreachable node may already have routed them.")
+		"unreachable node. That node may already have routed them, so they wait until it has answered or its work is released.")
 
 	c.authRounds = r.Counter("mqtt_auth_rounds_exceeded", "MQTT 5 enhanced authentications that the broker aborted because they took "+
 		"more steps than authentication_max_rounds allows.")

@@ -184,7 +184,8 @@ func TestMessagesAcknowledgedAloneAreKept(t *testing.T) {
 	bubble(t, simulation.Options{Seed: 4, Nodes: 2, Settings: servingAlone}, func(c *simulation.Cluster) {
 		f := newFailover(c, c.Nodes[0])
 		c.Split(c.Nodes[:1], c.Nodes[1:])
-		time.Sleep(5 * time.Second)
+		time.Sleep(10 * time.Second)
+		releaseHeld(c, c.Nodes[1])
 		f.reconnect(c.Nodes[1])
 		f.publish(5)
 		time.Sleep(time.Minute)

@@ -111,8 +111,8 @@ func ownerGone(c *simulation.Cluster, end func(*simulation.Node), when, filter s
 }
 
 // TestSentAgainElsewhere: a message that a client had in flight to a node that is dead, and sends
-// again to another one, is counted, as it may arrive twice. If that node can be reached it arrives
-// once.
+// again to another one, is counted, and waits for an operator. If that node can be reached it arrives
+// at once.
 func TestSentAgainElsewhere(t *testing.T) {
 	t.Parallel()
 	for _, dead := range []bool{false, true} {
@@ -126,7 +126,11 @@ func TestSentAgainElsewhere(t *testing.T) {
 			if _, err := pub.Connect(c.Nodes[1]); err != nil {
 				c.T.Fatal(err)
 			}
-			<-s.Done()
+			if <-s.Done(); dead {
+				time.Sleep(time.Minute)
+				expectOnly(c, sub)
+				releaseHeld(c, c.Nodes[1])
+			}
 			expect(c, sub, "m")
 			if n := metric(c, "mqtt_publish_unasked"); (n == 1) != dead || n > 1 {
 				c.T.Errorf("dead %v: counted %d", dead, n)

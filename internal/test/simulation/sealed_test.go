@@ -38,7 +38,7 @@ func TestSealedNodeAloneRepeatsNothing(t *testing.T) {
 		startNode(c, f.home)
 		reconnectAll(c, f.home, f.sub, worker, f.pub)
 		f.publish(1)
-		expectOnly(c, f.sub, f.sent...)
+		expectOnly(c, f.sub, f.sent[:len(f.sent)-1]...) // the new message waits behind those of its topic that are held
 		expect(c, worker, f.sent...)
 		startNode(c, other)
 		c.AwaitSettled()

@@ -198,5 +198,5 @@ func pairSplitBrainReleasesIDs(c *simulation.Cluster, a, b *simulation.Node) {
 	if n := f.sub.CountUnreleased(); n > 0 {
 		c.T.Errorf("the client still holds %d packet identifiers", n)
 	}
-	expect(c, f.sub, slices.Concat(f.sent, f.sent)...) // once from each side
+	expectOnly(c, f.sub, f.sent...)
 }
