@@ -82,6 +82,9 @@ func openStandIn(s *Service, node message.NodeID, frozen replica.Frozen, isRemov
 	in.outboxes.SetGroups(in)
 	taken := s.cfg.Groups.ListTaken(node) // by an earlier stand-in
 	in.txns.Do(func(tx *txn.Tx) { taken.DeleteFrom(tx, in.outboxes) })
+	if !in.isTrusted.Load() {
+		in.outboxes.HoldSelected(func(job *message.Message) bool { return !group.MayRepeat(job) })
+	}
 	in.users.Go(func() { in.outboxes.Run(in.ctx) })
 	in.users.Add(1)
 	s.running.Go(func() {
@@ -117,7 +120,7 @@ func (in *standIn) openQueues(log *slog.Logger) (err error) {
 	if err != nil {
 		return err
 	}
-	boxes := outbox.Config{Txns: in.txns, Store: in.store, Network: cfg.Network, Failover: in, Budget: cfg.Budget, Metrics: metrics.New(), Logger: log}
+	boxes := outbox.Config{Txns: in.txns, Store: in.store, Network: cfg.Network, Budget: cfg.Budget, Metrics: metrics.New(), Logger: log}
 	if in.isRemoved {
 		boxes.Losses = cfg.Losses
 		in.queues.SetGroups(heirs{cfg.Groups, cfg.Txns})
@@ -141,11 +144,6 @@ func (in *standIn) OnUndelivered(_ *txn.Tx, from outbox.Target, job *msgstore.St
 			in.s.cfg.Groups.TakeUndelivered(tx, in.node, from, job)
 		}
 	})
-}
-
-// AwaitsOutcome implements outbox.Failover.
-func (in *standIn) AwaitsOutcome(_ outbox.Kind, _ message.NodeID, job *message.Message) bool {
-	return !group.MayRepeat(job) && !in.isTrusted.Load()
 }
 
 // IsMisdirected implements outbox.Groups. All its jobs are in doubt, so they follow their members.
@@ -175,7 +173,7 @@ func (in *standIn) adoptReplica(isDue func() bool) error {
 // trust hands out the jobs that the stand-in has left to its node so far.
 func (in *standIn) trust() error {
 	in.isTrusted.Store(true)
-	in.outboxes.Wake()
+	in.outboxes.ReleaseJobs()
 	err := in.adoptReplica(in.isDispatching.Load)
 	if err != nil {
 		in.isTrusted.Store(false)

@@ -5,16 +5,21 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
 // A job whose member has ended returns to its group, where it gets a new ticket. The holder of this node's replica may have done that
 // already. So such jobs of a previous process wait for the holder's report, and later entries pass them.
+//
+// The reverse holds for the replica of a node that may be running. That node takes back a job that it has not offered, as if no member had it.
 
 // hold is that state for one outbox.
 type hold struct {
 	// until is the sequence number of the last entry that has to wait, or 0.
 	until uint64
+	// selects is nil unless HoldSelected has begun the hold.
+	selects func(job *message.Message) bool
 	// jobs have left the front. The windows of their members limit their number.
 	jobs []*disklist.Item
 	// taken has the tickets of the jobs that the holder has returned to their groups.
@@ -22,8 +27,11 @@ type hold struct {
 }
 
 // HoldJobs keeps the stored jobs from returning to their groups until ReleaseJobs. It has to precede Run.
-func (m *Manager) HoldJobs() {
-	txn.Visit(m.cfg.Txns, maps.Keys(m.busy), func(b *box, _ *txn.Tx) { b.hold = hold{until: b.list.Last()} })
+func (m *Manager) HoldJobs() { m.HoldSelected(nil) }
+
+// HoldSelected is HoldJobs for a replica. The selected jobs are not offered to their members either, and the others do not wait.
+func (m *Manager) HoldSelected(selects func(job *message.Message) bool) {
+	txn.Visit(m.cfg.Txns, maps.Keys(m.busy), func(b *box, _ *txn.Tx) { b.hold.until, b.hold.selects = b.list.Last(), selects })
 }
 
 // ListWithJobs returns the outboxes from whose replicas the holder may have taken a job, and whether any of them holds jobs back.
@@ -65,7 +73,7 @@ func (m *Manager) ReleaseJobs() (hasWaited bool) {
 	return hasWaited
 }
 
-// isHeld is false for a job whose receiver would recognize the holder's version by its ticket: a durable session that still exists, or
+// isHeld is false after HoldJobs for a job whose receiver would recognize the holder's version by its ticket: a durable session that still exists, or
 // a partition.
 func (b *box) isHeld(it *disklist.Item) bool {
 	e := &it.Entry
@@ -73,7 +81,11 @@ func (b *box) isHeld(it *disklist.Item) bool {
 		return false
 	}
 	isForCleanMember := b.target.Kind == ToGroups && e.To.ClientID != "" && !e.To.IsSearch()
-	return isForCleanMember || b.m.cfg.Network.HasEnded(b.target, e.To)
+	mayReturn := isForCleanMember || b.m.cfg.Network.HasEnded(b.target, e.To)
+	if b.hold.selects != nil {
+		return b.hold.selects(it.Message) && (mayReturn || b.target.Kind == ToSession)
+	}
+	return mayReturn
 }
 
 func (b *box) holdBack(tx *txn.Tx, it *disklist.Item) {

@@ -165,3 +165,33 @@ func TestDefaultTimerReleasesOnlyHeldJobsOfQoS1(t *testing.T) {
 		})
 	}
 }
+
+// The holder has the dispatch of a job, which its node has not offered because no confirmation came. That node may still take the job back.
+func TestCopyOfASilentNodeOffersNoJob(t *testing.T) {
+	t.Parallel()
+	for name, end := range map[string]func(q *workQueue, a, b *simulation.Node){
+		"the cut ends": func(q *workQueue, _, _ *simulation.Node) { q.Heal() },
+		"an operator releases it": func(q *workQueue, a, b *simulation.Node) {
+			b.PowerOff()
+			releaseHeld(q.Cluster, a)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runWorkQueue(t, func(q *workQueue, a, b *simulation.Node) {
+				q.declare(groupRules{})
+				w, mover := q.join(q.newWorker("w", true, 0), a), connect(q.Cluster, "mover", 5, true, b)
+				subscribe(q.Cluster, mover, "other", 2)
+				producer := connect(q.Cluster, "durable producer", 5, true, b)
+				time.Sleep(time.Second)
+				q.Net.Partition(a.Name, b.Name)
+				q.send(producer, 2, "once")
+				time.Sleep(100 * time.Millisecond)
+				q.Split(q.Nodes[:1], q.Nodes[1:])
+				reconnectAll(q.Cluster, a, mover) // a opens the copy
+				q.expectEachOnce(nil, w)
+				end(q, a, b)
+				q.expectEachOnce([]string{"once"}, w)
+			})
+		})
+	}
+}
