@@ -81,6 +81,8 @@ type Groups interface {
 	CountWaiting() int64
 	CountDelayed() int64
 	HasHistory() bool
+	// RefuseCopies lets no copy of a history begin on this node until resume is called. It fails while one is running.
+	RefuseCopies() (resume func(), ok bool)
 }
 
 // Registry keeps the connections and queues of this node in line with the metadata. Implemented by cluster.Cluster.

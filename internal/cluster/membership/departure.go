@@ -46,6 +46,11 @@ func (d *departure) leave(ctx context.Context, req *pb.LeaveClusterRequest, prog
 		if err := checkRemoval(ctx, d.node, d.node.Self, false); err != nil {
 			return err
 		}
+		resume, ok := d.cfg.Groups.RefuseCopies()
+		if !ok {
+			return d.refuse(errors.New("it takes part in a running group copy"))
+		}
+		defer resume() // a node that has left still refuses all messages
 	}
 	progress(&pb.LeaveProgress{Phase: pb.LeavePhase_LEAVE_PHASE_CORDON, Text: "refusing new connections"})
 	wasCordoned := d.status.IsCordoned()
@@ -177,10 +182,15 @@ func (d *departure) confirmEmpty(ctx context.Context, timeout time.Duration) err
 	jobs := d.cfg.Groups.CountWaiting() + d.cfg.Groups.CountDelayed()
 	err := changeMembers(ctx, d.node, func() error { return d.node.Meta.Retire(ctx, jobs) })
 	if errors.Is(err, state.ErrNotEmpty) {
-		return apierror.New(pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING, fmt.Sprintf("node %s stays in the cluster, because %v; "+
-			"repeat the command when other commands have finished", d.node.Name, err))
+		return d.refuse(err)
 	}
 	return err
+}
+
+// refuse returns the error of a leave that another command has prevented.
+func (d *departure) refuse(cause error) error {
+	return apierror.New(pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING,
+		fmt.Sprintf("node %s stays in the cluster, because %v; repeat the command when other commands have finished", d.node.Name, cause))
 }
 
 // removeSelf gives up the replica of this node's store, and removes the node from the metadata.

@@ -20,11 +20,23 @@ import (
 
 // This file copies the messages of a history to another group.
 
+var errLeaving = errors.New("the node is leaving the cluster; repeat the command when it has left")
+
+// RefuseCopies lets no copy begin on this node until resume is called. It fails while one is running. A node that left during a copy
+// would take along the record of what it has added, and would make room for any number of jobs by passing them on.
+func (m *Manager) RefuseCopies() (resume func(), ok bool) {
+	return m.copying.Unlock, m.copying.TryLock()
+}
+
 // CopyHistory implements groupinfo.Histories.
 func (m *Manager) CopyHistory(ctx context.Context, c groupinfo.Copy) (groupinfo.CopyCounts, error) {
 	if c.From.Mountpoint != c.To.Mountpoint || m.findDeclaration(c.To).IsHistory() {
 		return groupinfo.CopyCounts{}, errors.New("messages can be copied only to a group in the same mountpoint that is not a history")
 	}
+	if !m.copying.TryRLock() {
+		return groupinfo.CopyCounts{}, errLeaving
+	}
+	defer m.copying.RUnlock()
 	r, err := m.openCopySource(c)
 	if err != nil {
 		return groupinfo.CopyCounts{}, err

@@ -25,6 +25,10 @@ import (
 
 // SendHistory implements groupinfo.Histories.
 func (m *Manager) SendHistory(ctx context.Context, c groupinfo.Copy, to io.Writer) error {
+	if !m.copying.TryRLock() {
+		return errLeaving
+	}
+	defer m.copying.RUnlock()
 	r, err := m.openHistory(c.From, c.Period, "")
 	if err != nil {
 		return err

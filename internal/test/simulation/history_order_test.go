@@ -60,3 +60,21 @@ func TestCopyReadsThePartOfACrashedNodeInOrder(t *testing.T) {
 		q.expectInOrder(q.join(q.newWorker("w", true, 0), b), values...)
 	})
 }
+
+// The leave would pass the copied jobs on as fast as they are added, until the group is full for its publishers.
+func TestNodeStaysWhileItCopies(t *testing.T) {
+	runWorkQueue(t, func(q *workQueue, a, b *simulation.Node) {
+		values := q.fillHistory(60)
+		q.declare(groupRules{Policy: "by_topic", MaxMessages: 10})
+		worker := q.join(q.newWorker("w", true, 500*time.Millisecond), a)
+		copied := make(chan error)
+		go func() { copied <- runLine(b, "group copy name=history to=g") }()
+		time.Sleep(2 * time.Second)
+		if err := b.Leave(b.FullName()); err == nil || !strings.Contains(err.Error(), "running group copy") {
+			q.T.Errorf("a leave during the copy: %v", err)
+		}
+		q.must(<-copied)
+		q.expectInOrder(worker, values...)
+		q.must(b.Leave(b.FullName()))
+	})
+}
