@@ -50,7 +50,9 @@ type Wait struct {
 	// A description of the wait, in complete sentences.
 	Text string `protobuf:"bytes,11,opt,name=text,proto3" json:"text,omitempty"`
 	// Advice, which also names the consequences of the command.
-	Help          string `protobuf:"bytes,12,opt,name=help,proto3" json:"help,omitempty"`
+	Help string `protobuf:"bytes,12,opt,name=help,proto3" json:"help,omitempty"`
+	// The part of count that consists of QoS 2 messages for ordinary subscribers.
+	Messages      int64 `protobuf:"varint,13,opt,name=messages,proto3" json:"messages,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -169,12 +171,19 @@ func (x *Wait) GetHelp() string {
 	return ""
 }
 
+func (x *Wait) GetMessages() int64 {
+	if x != nil {
+		return x.Messages
+	}
+	return 0
+}
+
 var File_mqadmin_v1_wait_proto protoreflect.FileDescriptor
 
 const file_mqadmin_v1_wait_proto_rawDesc = "" +
 	"\n" +
 	"\x15mqadmin/v1/wait.proto\x12\n" +
-	"mqadmin.v1\"\xde\x02\n" +
+	"mqadmin.v1\"\xfa\x02\n" +
 	"\x04Wait\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12!\n" +
@@ -189,7 +198,8 @@ const file_mqadmin_v1_wait_proto_rawDesc = "" +
 	"is_problem\x18\n" +
 	" \x01(\bR\tisProblem\x12\x12\n" +
 	"\x04text\x18\v \x01(\tR\x04text\x12\x12\n" +
-	"\x04help\x18\f \x01(\tR\x04helpB\x14\n" +
+	"\x04help\x18\f \x01(\tR\x04help\x12\x1a\n" +
+	"\bmessages\x18\r \x01(\x03R\bmessagesB\x14\n" +
 	"\x12_remaining_secondsB5Z3github.com/mqadmin/mqadmin/api/mqadmin/v1;mqadminv1b\x06proto3"
 
 var (

@@ -86,3 +86,12 @@ func TestRecentCountSurvivesARestart(t *testing.T) {
 		t.Errorf("got %d", got)
 	}
 }
+
+func TestWaitIsLeftToItsGroupsUnlessItHasOtherMessages(t *testing.T) {
+	for messages, want := range []int{0, 1} {
+		w := &pb.Wait{Kind: "doubtful_jobs", IsProblem: true, Count: 15, Groups: 1, Messages: int64(messages)}
+		if got := waitProblems("n1", []*pb.Wait{w}); len(got) != want {
+			t.Errorf("with %d messages for subscribers, the node has the problems %v", messages, got)
+		}
+	}
+}

@@ -36,7 +36,8 @@ func waitProblems(node string, list []*pb.Wait) (out []Problem) {
 			p.kind, p.Manual = finding.WorkHeld, remedy.PowerCut
 		case !w.GetIsProblem():
 			p.severity = noted
-		case w.GetGroups() > 0 && w.GetKind() != string(waits.Takeover): // that includes bridges, and groups that only the other node knows
+		case w.GetKind() == string(waits.Takeover): // it includes bridges, and groups that only the other node knows
+		case w.GetGroups() > 0 && w.GetMessages() == 0:
 			continue
 		}
 		out = append(out, p)

@@ -116,7 +116,7 @@ func judgePairLink(view *pb.ShowClusterResponse) []Weakness {
 	slices.Sort(indirect)
 	return []Weakness{{
 		Kind: finding.PairIndirect, Weight: Remark,
-		Text: fmt.Sprintf("If %s crashes, its jobs will wait until it returns or an operator releases them", strings.Join(indirect, " or ")),
+		Text: fmt.Sprintf("If %s crashes, its jobs and QoS 2 messages will wait until it returns or an operator releases them", strings.Join(indirect, " or ")),
 		Help: "The report of a crash does not pass a proxy or address translation, and Windows sends none. Add a witness, or connect the nodes directly.",
 	}}
 }

@@ -51,7 +51,7 @@ func (r report) describe() *pb.Wait {
 	r.awaited = cmp.Or(r.Name, "another node")
 	subject, cause := r.describeWork()
 	out := &pb.Wait{
-		Kind: string(r.Kind), Node: r.node, AwaitedNode: r.Name, Subject: subject, Count: r.Count, Groups: int64(len(r.Groups)),
+		Kind: string(r.Kind), Node: r.node, AwaitedNode: r.Name, Subject: subject, Count: r.Count, Groups: int64(len(r.Groups)), Messages: r.Messages,
 		IsProblem: r.Kind != waits.Spool && r.Kind != waits.TopicGrant, // other findings name their causes
 	}
 	left := math.Ceil(time.Until(r.Until).Seconds())
@@ -107,10 +107,11 @@ func (r report) describeWork() (subject, cause string) {
 		if r.Count > 0 {
 			return jobs + " of " + r.awaited, "because that node may be running or may have done that work"
 		}
-		return "the remaining work of " + r.awaited, "such as jobs or bridges, because that node may be running or may have done that work"
+		return "any remaining work of " + r.awaited, "such as jobs, bridges or QoS 2 queues, because that node may be running or may have done that work"
 	case waits.DoubtfulJobs:
 		if r.Messages > 0 {
-			return r.countJobsAndMessages() + " whose clients have come from " + r.awaited, "because that node may have delivered them too"
+			return r.countJobsAndMessages() + " whose publishers or receivers have come from " + r.awaited,
+				"because that node may have delivered them, or older ones of their topics"
 		}
 		return jobs + " whose publishers or workers have come from " + r.awaited, "because that node may have done that work too"
 	case waits.DispatchedJobs:
