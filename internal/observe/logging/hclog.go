@@ -13,28 +13,20 @@ import (
 
 // HCLog returns a logger for hashicorp libraries (raft.Config.Logger) that
 // writes to l.
-func HCLog(l *slog.Logger) hclog.Logger { return newHCLog(&sink{log: l}) }
-
-// DebugHCLog is HCLog, but writes every record at the debug level.
-func DebugHCLog(l *slog.Logger) hclog.Logger { return newHCLog(&sink{log: l, isDebug: true}) }
-
-func newHCLog(s *sink) hclog.Logger {
+func HCLog(l *slog.Logger) hclog.Logger {
 	h := hclog.NewInterceptLogger(&hclog.LoggerOptions{Output: io.Discard, Level: hclog.Off})
-	h.RegisterSink(s)
+	h.RegisterSink(&sink{log: l})
 	return h
 }
 
 // sink receives the log of a hashicorp library.
-type sink struct {
-	log     *slog.Logger
-	isDebug bool
-}
+type sink struct{ log *slog.Logger }
 
 // Accept forwards one record.
 func (s *sink) Accept(name string, level hclog.Level, msg string, args ...any) {
 	ctx, to := context.Background(), slogLevel(level)
 	switch {
-	case s.isDebug, isRoutine(msg, args):
+	case isRoutine(msg, args):
 		to = slog.LevelDebug
 	case isLostContact(msg, args):
 		to = slog.LevelWarn
