@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/backoff"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/base/neterr"
@@ -102,7 +103,7 @@ func (l *link) keepWatch() {
 		case <-l.ctx.Done():
 			return
 		}
-		for pause := minBackoff; l.isUp() && l.watchOnce() == unwatched; pause = min(2*pause, maxBackoff) {
+		for pause := minBackoff; l.isUp() && l.watchOnce() == unwatched; pause = backoff.Next(pause, minBackoff, maxBackoff) {
 			cadence.Sleep(l.ctx, pause)
 			if l.ctx.Err() != nil {
 				return
