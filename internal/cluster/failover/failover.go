@@ -131,6 +131,8 @@ type Failover struct {
 	// workersLostAt is explained at ExpectWorkers. generation is that of the last Reset.
 	workersLostAt monotonic.Atomic
 	generation    atomic.Uint32
+	// apartAt is when isApart was last seen to be true, or 0.
+	apartAt monotonic.Atomic
 	// hasAcceptedAlone: this process has resumed a session without a majority, so even a sealed replica may be outdated.
 	hasAcceptedAlone atomic.Bool
 	// isStopping: this node has announced its stop.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/fields"
+	"github.com/mqadmin/mqadmin/internal/base/monotonic"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/failover/phase"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
@@ -21,16 +22,31 @@ import (
 // accounted for.
 
 // abandonedRetention is how long after the last outage this node can still answer for the packet identifiers that clients have left open.
+// It also asks for that long after a netsplit, because the registrations of the other side arrive later than its link and the leader.
 const abandonedRetention = time.Minute
 
 // MayHaveAccepted implements group.Failover.
 func (f *Failover) MayHaveAccepted(publisher message.SessionID) bool {
 	s, isRegistered := f.cfg.Meta.Session(publisher)
-	return slices.ContainsFunc(f.listUnaccounted(), func(m *state.Member) bool {
+	return slices.ContainsFunc(f.listOthers(), func(m *state.Member) bool {
 		r, _ := f.cfg.Meta.Replica(m.ID)
 		mayHaveServedUnseen := r.MayGoAlone || f.cfg.Settings.RegistersAlone()
+		if f.cfg.Port.IsUp(m.ID) {
+			return mayHaveServedUnseen && f.wasApart()
+		}
 		return mayHaveServedUnseen || isRegistered && s.AwaitsNode(m.ID)
 	})
+}
+
+// isApart reports whether this node or another one has been without a majority for long enough to serve alone.
+func (f *Failover) isApart() bool {
+	return !f.cfg.Meta.Status().NetsplitSince.IsZero() || f.findLongAbsent() != 0
+}
+
+// wasApart reports whether the netsplit of isApart lasts, or is recent.
+func (f *Failover) wasApart() bool {
+	at := f.apartAt.Load()
+	return at != 0 && monotonic.Now().Sub(at) < abandonedRetention || !f.cfg.Meta.Status().NetsplitSince.IsZero()
 }
 
 // MustHoldResent implements router.Cluster. The previous release would not find the outboxes of such messages.
@@ -38,11 +54,16 @@ func (f *Failover) MustHoldResent(publisher message.SessionID) bool {
 	return f.MayHaveAccepted(publisher) && f.cfg.Meta.IsFinalized()
 }
 
-// listUnaccounted returns the data nodes for which nobody can answer at present.
-func (f *Failover) listUnaccounted() []*state.Member {
+// listOthers returns the data nodes that have to answer for a resent message.
+func (f *Failover) listOthers() []*state.Member {
 	return slices.DeleteFunc(slices.Clone(f.cfg.Meta.DataNodes()), func(m *state.Member) bool {
-		return m.ID == f.cfg.Self || m.Joining || f.cfg.Port.IsUp(m.ID) || f.IsAccounted(m.ID)
+		return m.ID == f.cfg.Self || m.Joining || f.IsAccounted(m.ID)
 	})
+}
+
+// listUnaccounted returns those of them that cannot answer at present.
+func (f *Failover) listUnaccounted() []*state.Member {
+	return slices.DeleteFunc(f.listOthers(), func(m *state.Member) bool { return f.cfg.Port.IsUp(m.ID) })
 }
 
 // followResent runs until the node stops.
@@ -55,14 +76,18 @@ func (f *Failover) followResent() {
 				f.settleResent(ctx, keeper)
 			}
 		}
-		awaited := f.findLongAwaited()
-		if awaited != 0 && !hasYielded { // other messages pass the resent ones
+		awaited := f.findLongAbsent()
+		yields := awaited != 0 && f.cfg.Outboxes.HasResent() // other messages pass the resent ones
+		if yields && !hasYielded {
 			f.CountYield(awaited)
 		}
-		hasYielded = awaited != 0
+		hasYielded = yields
+		if f.isApart() {
+			f.apartAt.Store(monotonic.Now())
+		}
 		if len(f.cfg.ListLinkedDataNodes())+1 < len(f.cfg.Meta.DataNodes()) {
 			lastOutage = time.Now()
-		} else if time.Since(lastOutage) > abandonedRetention {
+		} else if time.Since(lastOutage) > abandonedRetention && !f.wasApart() {
 			f.cfg.Queues.ForgetAbandoned()
 		}
 		select {
@@ -73,11 +98,8 @@ func (f *Failover) followResent() {
 	}
 }
 
-// findLongAwaited returns a node for which resent messages in the outboxes wait, and that has been absent for netsplit_grace, or 0.
-func (f *Failover) findLongAwaited() message.NodeID {
-	if !f.cfg.Outboxes.HasResent() {
-		return 0
-	}
+// findLongAbsent returns a node that has been unable to answer for netsplit_grace, or 0.
+func (f *Failover) findLongAbsent() message.NodeID {
 	for _, m := range f.listUnaccounted() {
 		if f.hasWaited(m.ID, f.cfg.Grace) {
 			return m.ID
@@ -106,10 +128,8 @@ func (f *Failover) settleResent(ctx context.Context, keeper queue.ResentKeeper) 
 		}
 		return err
 	})
-	isMissed := func(m *state.Member) bool {
-		return m.ID != f.cfg.Self && !m.Joining && !slices.Contains(asked, m.ID) && !f.IsAccounted(m.ID)
-	}
-	if err == nil && !slices.ContainsFunc(f.cfg.Meta.DataNodes(), isMissed) {
+	isMissed := func(m *state.Member) bool { return !slices.Contains(asked, m.ID) }
+	if err == nil && !slices.ContainsFunc(f.listOthers(), isMissed) {
 		keeper.SettleResent(repeats)
 	}
 }

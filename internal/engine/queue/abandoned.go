@@ -117,12 +117,14 @@ func (q *Queue) rememberRelease(pid uint16) {
 }
 
 // HasAccepted reports whether this node had accepted a message, and still awaited its PUBREL, when another node got it again. Of two
-// nodes that ask each other, only the later one gets true.
+// nodes that ask each other, only the later one gets true. An earlier connection accepts no further QoS 2 message, so a denial holds
+// even if the first attempt is still on its way.
 func (m *Manager) HasAccepted(a Attempt) (bool, error) {
 	if q := m.Get(a.Session); q != nil {
 		q.lock()
 		err := errors.Join(q.loadExtent(), q.loadInbound())
 		q.rememberInbound()
+		q.isSuperseded = q.isSuperseded || q.move.stamp < a.At
 		q.mu.Unlock()
 		if err != nil {
 			return false, err

@@ -58,7 +58,7 @@ func (q *Queue) Attach(c Consumer) (*Attachment, error) {
 		return nil, ErrClosed
 	}
 	old := q.detachConsumer()
-	q.att = a
+	q.att, q.isSuperseded = a, false
 
 	wasOffline := !q.absence.since.IsZero() // according to the history of a former owner
 	q.absence.since, q.absence.reason = time.Time{}, ""

@@ -83,7 +83,7 @@ func (q *Queue) StoreInbound(tx *txn.Tx, pid uint16, id message.ID) error {
 	q.lock()
 	defer q.mu.Unlock()
 	m := q.inbound.findMessage(pid, id)
-	if m == nil || q.closed || q.isBeingDrained() {
+	if m == nil || q.closed || q.isBeingDrained() || q.isSuperseded {
 		return ErrDetached
 	}
 	m.stored, m.isUnrouted = true, false

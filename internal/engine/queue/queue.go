@@ -82,6 +82,7 @@ type Queue struct {
 	windowLoaded   bool          // inflight has been read from the store
 	inboundLoaded  bool
 	resetPending   bool                // see BeginReset
+	isSuperseded   bool                // see HasAccepted
 	unregistered   latch.Latch         // closed once the queue has left the manager's table
 	subs           storedSubscriptions // copy of its subscriptions in the message store
 	startedAt      int64               // Unix nanoseconds

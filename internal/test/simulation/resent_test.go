@@ -294,3 +294,55 @@ func TestResentPublishIsKnownAfterAFailedWriteAndACut(t *testing.T) {
 		expectOnly(c, worker, "once", "next")
 	})
 }
+
+// returnLinkWithoutLeader ends a cut. The election is so slow that neither node learns for a while which clients the other one has accepted.
+func (q *workQueue) returnLinkWithoutLeader(a, b *simulation.Node) {
+	for _, n := range q.Nodes {
+		n.SlowDownMetadata(8 * time.Second)
+	}
+	q.Net.Restore(a.Name, b.Name)
+	q.Net.Restore(b.Name, a.Name)
+	time.Sleep(3 * time.Second)
+}
+
+func TestResentPublishIsKnownBeforeThePairHasALeaderAgain(t *testing.T) {
+	t.Parallel()
+	for name, resend := range map[string]func(q *workQueue, a, b *simulation.Node, pub *simulation.Client){
+		"the first attempt has no answer": func(q *workQueue, a, b *simulation.Node, pub *simulation.Client) {
+			q.returnLinkWithoutLeader(a, b)
+			q.Net.Partition(b.Name, "client")
+			pub.Publish("jobs", "once", 2, false)
+			time.Sleep(100 * time.Millisecond)
+			_, err := pub.TakeOver(a)
+			q.must(err)
+		},
+		"the first attempt arrives last": func(q *workQueue, a, b *simulation.Node, pub *simulation.Client) {
+			q.Net.Partition("client", b.Name)
+			pub.Publish("jobs", "once", 2, false)
+			_, err := pub.TakeOver(a)
+			q.must(err)
+			q.returnLinkWithoutLeader(a, b)
+			q.Net.Restore("client", b.Name)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runWorkQueue(t, func(q *workQueue, a, b *simulation.Node) {
+				q.declare(groupRules{})
+				pub, sub := connect(q.Cluster, "pub", 5, true, a), connect(q.Cluster, "sub", 5, true, a)
+				subscribe(q.Cluster, sub, "jobs", 2)
+				q.Split(q.Nodes[:1], q.Nodes[1:])
+				time.Sleep(10 * time.Second)
+				reconnectAll(q.Cluster, b, pub)
+				resend(q, a, b, pub)
+				time.Sleep(3 * time.Second)
+				q.Heal()
+				a.SlowDownMetadata(0)
+				b.SlowDownMetadata(0)
+				q.AwaitSettled()
+				reconnectAll(q.Cluster, a, pub, sub)
+				q.expectEachOnce([]string{"once"}, q.join(q.newWorker("w", true, 0), a))
+				q.expectEachOnce([]string{"once"}, sub)
+			})
+		})
+	}
+}
