@@ -30,7 +30,7 @@ func (c historyCopy) canMerge() bool {
 }
 
 // mergeParts has the results of askNodes.
-func (c historyCopy) mergeParts(ctx context.Context, names []string, down []*pb.NodeFailure) (parts []*pb.CopyHistoryResult, failures []*pb.NodeFailure, _ int) {
+func (c historyCopy) mergeParts(ctx context.Context, names []string, down []*pb.NodeFailure) ([]*pb.CopyHistoryResult, []*pb.NodeFailure, int) {
 	if c.req.GetDryRun() {
 		return c.askNodes(ctx, names, down)
 	}
@@ -46,7 +46,7 @@ func (c historyCopy) mergeParts(ctx context.Context, names []string, down []*pb.
 		sender.req.Step, sender.req.Records = pb.CopyStep_COPY_STEP_SEND, nil
 		sender.out, sender.parts = out, nil
 		senders.Go(func() {
-			defer out.Close()
+			defer func() { _ = out.Close() }()
 			results[i], unanswered[i], _ = sender.askNodes(sending, []string{name}, down)
 		})
 		c.parts = append(c.parts, in)

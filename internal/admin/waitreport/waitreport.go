@@ -95,11 +95,12 @@ func (r report) describeWork() (subject, cause string) {
 	jobs, sessions := plural.Count(r.Count, "job"), plural.Count(r.Count, "session")
 	switch r.Kind {
 	case waits.HeldWork:
-		if r.Count == 0 {
+		switch {
+		case r.Count == 0:
 			jobs = "its stored work"
-		} else if r.Messages > 0 {
+		case r.Messages > 0:
 			jobs = r.countJobsAndMessages()
-		} else if !r.isOfGroup {
+		case !r.isOfGroup:
 			jobs = plural.Count(r.Count, "old job") + " and its QoS 2 messages"
 		}
 		return jobs, "which " + r.awaited + " may have delivered from the second copy"

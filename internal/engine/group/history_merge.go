@@ -102,12 +102,14 @@ func (p *sentPart) decodePage(r *fields.Reader) (err error) {
 		e := &page[i]
 		e.Seq, e.before = r.Number(), r.Number()
 		e.Entry, e.segmentID = msgstore.ReadEntry(r), r.Text()
-		if e.Message, err = message.Decode([]byte(r.Text())); err != nil {
+		e.Message, err = message.Decode([]byte(r.Text()))
+		if err != nil {
 			return err
 		}
 	}
 	if r.Err == nil {
-		p.page, p.left, p.missed = page, left, missed
+		p.page = page
+		p.left, p.missed = left, missed
 	}
 	return r.Err
 }

@@ -29,8 +29,8 @@ type move struct {
 // waits at any QoS, because both nodes would count it, and a merge would not recognize it after a return to its group.
 func (v move) isInDoubt(e *entry) bool {
 	mustNotRepeat := e.qos == 2 || e.isJob()
-	mayBeOnSource := e.stamp < v.missing && !v.isMerged(e)
-	return e.seq != 0 && mustNotRepeat && mayBeOnSource || v.awaitsSilentNode(e)
+	mayBeOnSource := e.seq != 0 && e.stamp < v.missing && !v.isMerged(e)
+	return mustNotRepeat && mayBeOnSource || v.awaitsSilentNode(e)
 }
 
 // awaitsSilentNode is isInDoubt if only a node that is not accounted for knows the outcome. That doubt can last for days.
