@@ -402,6 +402,8 @@ func TestStoredJobOfQoS0IsNotTakenBackFromADeadNode(t *testing.T) {
 		publisher.Publish("jobs", "job", 0, false)
 		time.Sleep(7 * time.Second)
 		mustResume(c, mover, holder) // opens the copy
+		expectOnly(c, first, "before")
+		releaseHeld(c, holder)
 		expect(c, first, "before", "job")
 		holder.Kill()
 		c.Heal()
