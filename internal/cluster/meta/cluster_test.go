@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/hashicorp/raft"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
@@ -481,4 +482,19 @@ func TestSettled(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestLeaderFinishesAnInterruptedRemoval(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := cluster(t, 3)
+		lead := leaderOf(t, nodes)
+		leaving := nodes[(slices.Index(nodes, lead)+1)%len(nodes)]
+		id := leaving.store.self()
+		if err := lead.store.runningNode().raft.RemoveServer(raft.ServerID(id.String()), 0, 0).Error(); err != nil {
+			t.Fatal(err)
+		}
+		if time.Sleep(5 * time.Second); lead.store.IsMember(id) {
+			t.Error("a node that Raft has removed is still a member")
+		}
+	})
 }

@@ -198,6 +198,22 @@ func (l *leadership) removeMember(ctx context.Context, id message.NodeID) (*meta
 	return l.controlResponse(s.committed(), false), nil
 }
 
+// finishRemovals drops the members that a former leader has removed only from Raft.
+func (l *leadership) finishRemovals() {
+	if !l.reconfiguring.TryAcquire(1) {
+		return
+	}
+	defer l.reconfiguring.Release(1)
+	for _, m := range l.store.committed().Members() {
+		if _, isServer := l.node.server(m.ID); isServer {
+			continue
+		}
+		if err := l.dropMember(l.ctx, m.ID); err != nil {
+			l.store.log.Warn("could not finish the removal of a member; retrying", "member", m.Name, "error", err)
+		}
+	}
+}
+
 // dropMember removes another node. The caller holds reconfiguring.
 func (l *leadership) dropMember(ctx context.Context, id message.NodeID) error {
 	if sv, ok := l.node.server(id); ok {

@@ -132,6 +132,7 @@ func (l *leadership) run(ctx context.Context) {
 	trimmed := time.Now()
 	for cadence.Sleep(ctx, updateEvery) {
 		l.updateMembers()
+		l.finishRemovals()
 		l.raiseVisible()
 		l.proposeNextTrim()
 		if now := time.Now(); now.Sub(trimmed) > trimEvery {
