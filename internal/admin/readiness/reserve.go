@@ -21,11 +21,18 @@ type Reservations interface {
 	HoldsStop() bool
 }
 
+// Membership knows about joins, leaves and removals. It is implemented by membership.Status.
+type Membership interface {
+	// FindBusyMember returns the name of another member that is changing the membership, or "".
+	FindBusyMember(ctx context.Context) string
+}
+
 // Reserver takes and ends the reservations of this node. Only the holder ends a reservation, so the reservation lasts for as long
 // as the holder is down, and no node depends on the clock of another.
 type Reserver struct {
-	store  Reservations
-	status func() *pb.GetNodeStatusResponse
+	store   Reservations
+	members Membership
+	status  func() *pb.GetNodeStatusResponse
 
 	busy *semaphore.Weighted // acquired while the reservation changes; guards until
 	// until is the time limit of the reservation that this process has granted. It is zero for one from before a restart.
@@ -33,8 +40,8 @@ type Reserver struct {
 }
 
 // NewReserver returns the Reserver of the node that status describes.
-func NewReserver(store Reservations, status func() *pb.GetNodeStatusResponse) *Reserver {
-	return &Reserver{store: store, status: status, busy: semaphore.NewWeighted(1)}
+func NewReserver(store Reservations, members Membership, status func() *pb.GetNodeStatusResponse) *Reserver {
+	return &Reserver{store: store, members: members, status: status, busy: semaphore.NewWeighted(1)}
 }
 
 // Reserve follows a check that has passed. It takes the reservation, or renews its time limit, and repeats the check, because
@@ -50,9 +57,12 @@ func (r *Reserver) Reserve(ctx context.Context, fetch Fetch, limit time.Duration
 	if err := r.store.ReserveStop(ctx); err != nil {
 		return nil, err
 	}
+	busy := r.members.FindBusyMember(ctx) // a change that begins later waits for the reservation
 	resp, err := CheckSafeToStop(ctx, fetch, &pb.CheckSafeToStopRequest{})
 	switch {
 	case err != nil || !resp.GetSafeToStop():
+	case busy != "":
+		resp.SafeToStop, resp.Problem = false, busy+" is joining, leaving or removing a member"
 	case r.store.HoldsStop():
 		r.until = time.Now().Add(limit)
 	default:

@@ -63,3 +63,31 @@ func TestOnlyOneNodeStops(t *testing.T) {
 		}
 	})
 }
+
+// With both at once, the third node would be left without a majority.
+func TestLeaveAndPlannedStopTakeTurns(t *testing.T) {
+	t.Parallel()
+	bubble(t, simulation.Options{Seed: 1, Nodes: 3, LeaveTimeout: time.Minute}, func(c *simulation.Cluster) {
+		ctx, stopping, leaving := c.T.Context(), c.Nodes[0], c.Nodes[2]
+		leaveQueues(c, leaving)
+		c.Await("the reservation", func() error { return reserveStop(ctx, stopping) })
+		c.Net.SetDelay(50 * time.Millisecond) // so that the leave takes a while
+		began, left := time.Now(), make(chan error, 1)
+		go func() { left <- leaving.Leave(leaving.FullName()) }()
+		c.Await("the leave to refuse clients", func() error {
+			if _, err := c.Client("probe", 5, false).Connect(leaving); err == nil {
+				return errors.New("it accepts them")
+			}
+			return nil
+		})
+		if waited := time.Since(began); waited < 19*time.Second {
+			c.T.Errorf("the leave began %v into a reservation of 20 s", waited)
+		}
+		if err := reserveStop(ctx, stopping); err == nil && len(left) == 0 {
+			c.T.Error("a stop was reserved during a leave")
+		}
+		if err := <-left; err != nil {
+			c.T.Error(err)
+		}
+	})
+}
