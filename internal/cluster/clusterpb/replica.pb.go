@@ -592,7 +592,9 @@ type HoldRequest struct {
 	// so that the store fetches the rest. Since release 0.7.
 	InStepAt uint64 `protobuf:"varint,14,opt,name=in_step_at,json=inStepAt,proto3" json:"in_step_at,omitempty"`
 	// The id under which the store was last used, if the caller has lost its metadata since. The call then only returns the fence.
-	FormerNode    uint64 `protobuf:"fixed64,18,opt,name=former_node,json=formerNode,proto3" json:"former_node,omitempty"`
+	FormerNode uint64 `protobuf:"fixed64,18,opt,name=former_node,json=formerNode,proto3" json:"former_node,omitempty"`
+	// The caller answers batches without the holder, so the replica has to catch up. Since release 0.10.
+	Alone         bool `protobuf:"varint,19,opt,name=alone,proto3" json:"alone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -688,6 +690,13 @@ func (x *HoldRequest) GetFormerNode() uint64 {
 		return x.FormerNode
 	}
 	return 0
+}
+
+func (x *HoldRequest) GetAlone() bool {
+	if x != nil {
+		return x.Alone
+	}
+	return false
 }
 
 type HoldResponse struct {
@@ -950,7 +959,7 @@ const file_replica_proto_rawDesc = "" +
 	"\x15DescribeHolderRequest\x12\x18\n" +
 	"\aapplied\x18n \x01(\x04R\aapplied\",\n" +
 	"\x16DescribeHolderResponse\x12\x12\n" +
-	"\x04zone\x18\x01 \x01(\tR\x04zone\"\x8f\x02\n" +
+	"\x04zone\x18\x01 \x01(\tR\x04zone\"\xa5\x02\n" +
 	"\vHoldRequest\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\x06R\x05store\x12\x16\n" +
 	"\x06copied\x18\x02 \x01(\x04R\x06copied\x12\x10\n" +
@@ -963,7 +972,8 @@ const file_replica_proto_rawDesc = "" +
 	"\n" +
 	"in_step_at\x18\x0e \x01(\x04R\binStepAt\x12\x1f\n" +
 	"\vformer_node\x18\x12 \x01(\x06R\n" +
-	"formerNodeJ\x04\b\n" +
+	"formerNode\x12\x14\n" +
+	"\x05alone\x18\x13 \x01(\bR\x05aloneJ\x04\b\n" +
 	"\x10\vJ\x04\b\x0f\x10\x12\"~\n" +
 	"\fHoldResponse\x12\x1a\n" +
 	"\brequired\x18\x01 \x01(\x04R\brequired\x12\x1b\n" +

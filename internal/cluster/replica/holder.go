@@ -195,7 +195,7 @@ func (s service) Hold(ctx context.Context, req *clusterpb.HoldRequest) (*cluster
 	if err != nil {
 		return nil, err
 	}
-	if req.GetLog() != 0 && !replica.awaitRecord(ctx, req.GetLog()) {
+	if req.GetLog() != 0 && !replica.awaitRecord(ctx, req.GetLog(), req.GetAlone()) {
 		return nil, status.Error(codes.Unavailable, "the node has not caught up with the metadata")
 	}
 	defer lock(replica.control)()
@@ -214,11 +214,13 @@ func (s service) Hold(ctx context.Context, req *clusterpb.HoldRequest) (*cluster
 	return &clusterpb.HoldResponse{Required: uint64(answer.Required), LogEnded: answer.HasLogEnded, Fence: takeoverToPB(answer.Takeover)}, nil
 }
 
-// awaitRecord reports whether the metadata of this node names it as the holder or next holder of a log before ctx ends.
-func (r *storedReplica) awaitRecord(ctx context.Context, log uint64) bool {
+// awaitRecord reports whether the metadata of this node names it as the holder or next holder of a log before ctx ends. If the
+// primary has gone alone without a majority, the record also has to say Behind. A replica counts as recent as soon as it follows the log,
+// so it would otherwise be trusted if the primary crashed before it has caught up.
+func (r *storedReplica) awaitRecord(ctx context.Context, log uint64, isAlone bool) bool {
 	return r.cfg.Metadata.Changes().Await(ctx, func() bool {
 		record, _ := r.cfg.Metadata.Replica(r.node)
-		isHolder := record.Holder == r.cfg.Self && record.Log == log
+		isHolder := record.Holder == r.cfg.Self && record.Log == log && (record.Behind || !isAlone)
 		isNextHolder := record.NextHolder == r.cfg.Self && record.NextHolderLog == log
 		return isHolder || isNextHolder
 	})

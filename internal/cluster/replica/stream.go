@@ -184,6 +184,7 @@ func (s *stream) askToFollow(ctx context.Context) (bool, error) {
 	defer end()
 	resp, err := s.primary.callHold(ctx, s.holder, &clusterpb.HoldRequest{
 		Log: s.id, Seal: uint64(s.seal), FirstPosition: uint64(s.primary.firstPosition), SentLog: s.sentLog, CheckedLog: s.checkedLog,
+		Alone: s.primary.gate.state().isOpen,
 	})
 	switch {
 	case err != nil:

@@ -144,7 +144,7 @@ func (m *model) performOnHolder(action protocol.HolderAction) protocol.HolderEve
 		w.replicaLog = compactLog(a.Log)
 	case protocol.StartFollower:
 		w.holder.followerCopied = uint8(a.Copied)
-		w.hasLeft = w.hasLeft && w.replicaLog != compactLog(a.Log)
+		w.hasLeft = w.hasLeft && (w.replicaLog != compactLog(a.Log) || !w.replica.messages.has(w.answered))
 	case protocol.RescueTail:
 		m.rescueTail(uint8(a.After))
 		return protocol.TailRescued{Request: a.Request}

@@ -99,6 +99,9 @@ func (m *model) askToFollow() bool {
 	if !isDue || !m.isLinked() || !m.isHolderFree() || m.w.record.log != p.log {
 		return false
 	}
+	if p.isOpen && !m.w.record.isBehind && m.removed != behindBeforeCatchUp {
+		return false
+	}
 	switch answer := m.callHold(p.log); {
 	case protocol.IsOutdated(m.lineage(), answer.Required):
 		p.stream = outdated
@@ -122,7 +125,7 @@ func (m *model) sendLog() bool {
 	case w.replicaLog != p.log || hasGap:
 		m.syncGroup() // a checkpoint is durable
 		w.replicaLog, w.replicaCopied = p.log, w.holder.followerCopied
-		p.unsent, w.hasLeft = 0, false
+		p.unsent = 0
 		m.stepHolder(protocol.SnapshotInstalled{Log: expandLog(p.log)})
 	case w.replica.position != head.position:
 		head.messages = w.replica.messages | head.messages&^p.unsent
@@ -131,7 +134,7 @@ func (m *model) sendLog() bool {
 	default:
 		head = w.replica
 	}
-	w.replica, w.isReplicaReset = head, false
+	w.replica, w.isReplicaReset, w.hasLeft = head, false, false
 	if p.stream == agreed {
 		p.stream, p.accepted = working, max(p.accepted, head.position)
 	}

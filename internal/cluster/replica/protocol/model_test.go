@@ -129,7 +129,7 @@ type evidence struct {
 	isUnannounced bool
 	// mayDiverge: the two sides could not know of each other, or a disk has lost what they knew. Messages may arrive twice then.
 	mayDiverge bool
-	// hasLeft: the primary has stopped waiting for a holder that could know it, and the holder has not followed a log since.
+	// hasLeft: the primary has stopped waiting for a holder that could know it, and the replica has not caught up since.
 	hasLeft bool
 	// isReplicaReset: the holder's disk was lost or put back, and has received nothing since.
 	isReplicaReset bool

@@ -13,6 +13,7 @@ type protection string
 const (
 	behindBeforeGate       protection = "Behind is recorded before the gate opens"
 	behindAfterProposal    protection = "Behind is recorded again after a proposal has timed out"
+	behindBeforeCatchUp    protection = "Behind is recorded before the replica catches up"
 	waitForAloneGroups     protection = "Behind is cleared when the holder has the groups that were answered alone"
 	recordAfterSeal        protection = "the record stays as it is after the seal"
 	inStepWritten          protection = "the file in-step is written"
@@ -59,6 +60,7 @@ func listCounterexamples() []counterexample {
 	return []counterexample{
 		{behindBeforeGate, three(1, 1, holderCrashes), inexactReplica},
 		{behindAfterProposal, bounds{3, 1, 0, 3, holderStalls | timeouts}, inexactReplica},
+		{behindBeforeCatchUp, two(1, 2, primaryStalls|primaryCrashes), usedOutdatedReplica},
 		{waitForAloneGroups, three(1, 1, holderCrashes), inexactReplica},
 		{recordAfterSeal, three(1, 1, plannedStops), sealedBehind},
 		{inStepWritten, three(1, 2, primaryCrashes), answeredAfterTakeover},
