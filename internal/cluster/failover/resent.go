@@ -25,6 +25,8 @@ import (
 // It also asks for that long after a netsplit, because the registrations of the other side arrive later than its link and the leader.
 const abandonedRetention = time.Minute
 
+const resentPoll = 10 * time.Millisecond
+
 // MayHaveAccepted implements group.Failover.
 func (f *Failover) MayHaveAccepted(publisher message.SessionID) bool {
 	s, isRegistered := f.cfg.Meta.Session(publisher)
@@ -96,6 +98,11 @@ func (f *Failover) followResent() {
 		case <-ctx.Done():
 		}
 	}
+}
+
+// AwaitResent waits for the answers about the resent messages in the outboxes, unless a node is missing that has to give one.
+func (f *Failover) AwaitResent(ctx context.Context) {
+	cadence.Await(ctx, resentPoll, func() bool { return f.cfg.Outboxes.CountResent() == 0 || len(f.listUnaccounted()) > 0 })
 }
 
 // findLongAbsent returns a node that has been unable to answer for netsplit_grace, or 0.

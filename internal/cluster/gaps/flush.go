@@ -166,6 +166,7 @@ func (t *Tracker) ServeFlush(ctx context.Context, owner message.NodeID, req *clu
 	if node := message.NodeID(req.GetReplicaOf()); node != 0 {
 		isComplete, err = t.cfg.StandIns.FlushReplica(ctx, node, owner, req.GetMayTakeOver())
 	} else if err = t.cfg.StandIns.FlushRemoved(ctx, owner); err == nil {
+		t.awaitResent(ctx)
 		isComplete, err = t.cfg.Outboxes.FlushTo(ctx, owner, handover.MaxStall)
 	}
 	if err != nil {
@@ -175,4 +176,13 @@ func (t *Tracker) ServeFlush(ctx context.Context, owner message.NodeID, req *clu
 		return nil, status.Errorf(codes.Unavailable, "node %s has no link to node %s", t.cfg.Name, t.cfg.NameOf(owner))
 	}
 	return &clusterpb.FlushOutboxesResponse{IsComplete: isComplete, Clock: uint64(t.cfg.Txns.Observe(0))}, nil
+}
+
+// awaitResent keeps a publisher that changes nodes from overtaking its own resent message. FlushTo passes over such a message.
+func (t *Tracker) awaitResent(ctx context.Context) {
+	if t.cfg.Outboxes.HasResent() {
+		ctx, cancel := context.WithTimeout(ctx, handover.MaxStall)
+		defer cancel()
+		t.cfg.Failover.AwaitResent(ctx)
+	}
 }

@@ -81,7 +81,7 @@ func (m *Manager) await(ctx context.Context, r flushRequest) (areAllAnswered boo
 		switch {
 		case b.list.Len() == 0 || b.answered >= seq:
 			return true
-		case b.isHeadWaiting(): // that can last for days, and must not hold up other topics
+		case b.isHeadWaiting() && !b.isAboutToContinue(): // that can last for days, and must not hold up other topics
 			return true
 		case !b.locate() || b.isStuck():
 			areAllAnswered = false

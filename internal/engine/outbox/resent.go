@@ -90,6 +90,12 @@ func (b *box) isHeadWaiting() bool {
 	return head != nil && b.isWaiting(head.Seq)
 }
 
+// isAboutToContinue reports whether a second outbox has all its answers, and waits only for a first outbox that makes progress.
+func (b *box) isAboutToContinue() bool {
+	first := b.findFirstOutbox()
+	return b.resent.first == noneWaits && first != nil && !first.isStuck()
+}
+
 // findFirstOutbox returns nil if the receiver has none.
 func (b *box) findFirstOutbox() *box {
 	t := b.target

@@ -149,3 +149,32 @@ func TestResentMessagesWaitForTheOtherSideOfACut(t *testing.T) {
 		})
 	}
 }
+
+// For a minute after a cut, a resent message waits for the answer of the other node, although that node has a link.
+func TestPublisherThatChangesNodesStaysBehindItsResentMessage(t *testing.T) {
+	runWorkQueue(t, func(q *workQueue, a, b *simulation.Node) {
+		reader, producer := connect(q.Cluster, "reader", 5, true, b), connect(q.Cluster, "producer", 5, true, a)
+		subscribe(q.Cluster, reader, "jobs", 2)
+		q.Split(q.Nodes[:1], q.Nodes[1:])
+		time.Sleep(10 * time.Second)
+		q.Heal()
+		q.AwaitSettled()
+		time.Sleep(5 * time.Second)
+		reconnectAll(q.Cluster, b, reader)
+		reconnectAll(q.Cluster, a, producer)
+		var want []string
+		for _, name := range numbered("m", 5) { // at different distances from the next question
+			q.Net.Partition("client", a.Name)
+			resent := q.send(producer, 2, name)
+			q.Net.Reset("client", a.Name)
+			q.Net.Restore("client", a.Name)
+			mustResume(q.Cluster, producer, b)
+			q.awaitAnswers(resent)
+			mustResume(q.Cluster, producer, a)
+			q.awaitAnswers(q.send(producer, 2, name+" next"))
+			want = append(want, name, name+" next")
+			time.Sleep(1300 * time.Millisecond)
+		}
+		q.expectInOrder(reader, want...)
+	})
+}
