@@ -11,6 +11,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/observe/logging"
+	"github.com/mqadmin/mqadmin/internal/plugin"
 )
 
 // reloader reloads the configuration file and the files that it names. It implements admin.ConfigFile.
@@ -152,8 +153,12 @@ func (r reloader) rereadFile() {
 func (r reloader) watchedFiles() []watch.Source {
 	var out []watch.Source
 	for _, p := range r.plugins.all() {
+		reload := func() { _ = p.Reload() } // logged, and shown by a gauge
+		if follower, ok := p.(plugin.FileFollower); ok {
+			reload = follower.OnFileChanged
+		}
 		if files := p.Files(); len(files) > 0 {
-			out = append(out, watch.Source{Files: files, Reload: func() { _ = p.Reload() }}) // logged, and shown by a gauge
+			out = append(out, watch.Source{Files: files, Reload: reload})
 		}
 	}
 	return append(out, watch.Source{Files: r.secrets.listFiles(), Reload: func() { _ = r.secrets.reload() }}) // as above

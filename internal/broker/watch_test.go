@@ -26,8 +26,8 @@ func TestFilesAreReadWhenTheyChange(t *testing.T) {
 	cert, key := certtest.SelfSigned("broker").Files(t)
 	writeFile(t, acl, "topic a\n")
 	b := serveBroker(
-		t, "allow_anonymous = off", "plugins.vmq_passwd = on", "vmq_passwd.password_file = "+passwd, "vmq_passwd.password_reload_interval = 0",
-		"plugins.vmq_acl = on", "vmq_acl.acl_file = "+acl, "vmq_acl.acl_reload_interval = 0", "crl_refresh_interval = 0",
+		t, "allow_anonymous = off", "plugins.vmq_passwd = on", "vmq_passwd.password_file = "+passwd, "vmq_passwd.password_reload_interval = 3600",
+		"plugins.vmq_acl = on", "vmq_acl.acl_file = "+acl, "vmq_acl.acl_reload_interval = 3600", "crl_refresh_interval = 0",
 		"listener.ssl.s = 127.0.0.1:0", "listener.ssl.certfile = "+cert, "listener.ssl.keyfile = "+key,
 	)
 	tcp := addressOf(t, b, "listener.tcp.default")
@@ -65,6 +65,12 @@ func TestFilesAreReadWhenTheyChange(t *testing.T) {
 	}
 	writeFile(t, acl, "topic b\n")
 	poll.Until(t, "the good ACL", func() bool { return !failed(authfile.ACLName) })
+	if r := c.publish("a"); r.Failed() {
+		t.Errorf("a file that may be unfinished is in force: %s", r)
+	}
+	for _, p := range b.plugins.all() {
+		_ = p.Reload()
+	}
 	if r := c.publish("a"); r != packet.NotAuthorized {
 		t.Errorf("an ACL that is gone is in force: %s", r)
 	}

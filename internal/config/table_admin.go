@@ -6,6 +6,9 @@ import (
 	"unicode/utf8"
 )
 
+const reloadRule = "A change that only adds access applies at once. One that takes access away applies at the first reload at which the file has " +
+	"been unchanged for 5 seconds. With 0, the file is read only at SIGHUP or `mqadmin config reload`."
+
 func authSettings() []Setting {
 	return []Setting{
 		{Key: "plugins.vmq_passwd", Type: TypeFlag, Default: on, Doc: "Authenticate clients with the password file."},
@@ -20,7 +23,7 @@ func authSettings() []Setting {
 		},
 		{
 			Key: "vmq_passwd.password_reload_interval", Type: TypeDuration, Unit: Seconds, Default: "10", Runtime: true,
-			Doc: "How often the password file is reloaded; 0 disables periodic reloading.",
+			Doc: "How often the password file is reloaded. " + reloadRule,
 		},
 		{
 			Key: "vmq_passwd.max_checks_per_address", Type: TypeInt, Min: 0, Max: atLeast, Default: "1000", Runtime: true,
@@ -44,7 +47,7 @@ func authSettings() []Setting {
 		},
 		{
 			Key: "vmq_acl.acl_reload_interval", Type: TypeDuration, Unit: Seconds, Default: "10", Runtime: true,
-			Doc: "How often the ACL file is reloaded; 0 disables periodic reloading.",
+			Doc: "How often the ACL file is reloaded. " + reloadRule,
 		},
 		{
 			Key: "authentication_methods", Type: TypeList, Runtime: true, Connect: true,

@@ -65,3 +65,6 @@ func (NoFiles) Files() []string { return nil }
 
 // Reload implements Instance.
 func (NoFiles) Reload() error { return nil }
+
+// FileFollower is an Instance that treats a change of its files differently from an operator's request to reload them.
+type FileFollower interface{ OnFileChanged() }

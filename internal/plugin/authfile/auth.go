@@ -79,6 +79,7 @@ type file[T any] struct {
 	path     string
 	interval time.Duration
 	sum      [sha256.Size]byte // of the content in good
+	seen     sighting          // of content that is not in effect yet
 	lastErr  string            // so that a lasting error is logged once
 	replaced []*T              // the former versions that have not been compared with the connected clients
 }
@@ -103,7 +104,9 @@ func newFile[T any](plugin string, o FileOptions, parse func(string, []byte) (*T
 }
 
 // load reads the file and replaces the content if it is good and new.
-func (f *file[T]) load() error {
+func (f *file[T]) load() error { return f.loadAt(operatorsWord) }
+
+func (f *file[T]) loadAt(why occasion) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	data, err := f.readContent(f.path)
@@ -117,6 +120,7 @@ func (f *file[T]) load() error {
 	}
 	sum := sha256.Sum256(data)
 	if f.good.Load() != nil && sum == f.sum {
+		f.seen = sighting{}
 		f.clearFailure()
 		return nil
 	}
@@ -124,8 +128,12 @@ func (f *file[T]) load() error {
 	if err != nil {
 		return f.fail(err)
 	}
+	if f.mustPostpone(v, sum, why) {
+		f.clearFailure()
+		return nil
+	}
 	former := f.good.Swap(v)
-	f.sum = sum
+	f.sum, f.seen = sum, sighting{}
 	if former != nil {
 		f.keepReplaced(former)
 	}
@@ -267,7 +275,7 @@ func (f *file[T]) run(ctx context.Context, recheck func(context.Context, []*T)) 
 		case <-ctx.Done():
 		case <-f.wake:
 		case <-tick:
-			_ = f.load() // logged, and shown by the gauge
+			_ = f.loadAt(endOfInterval) // logged, and shown by the gauge
 		}
 		if timer != nil {
 			timer.Stop()

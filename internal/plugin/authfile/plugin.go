@@ -21,6 +21,7 @@ type fileAuth interface {
 	// Check returns an error if a file cannot be used.
 	Check(path string) error
 	listWarnings() []string
+	onFileChanged()
 }
 
 // instance applies the settings to a fileAuth.
@@ -34,6 +35,9 @@ func (p *instance) Hooks() any { return p.fileAuth }
 
 // Files implements plugin.Instance.
 func (p *instance) Files() []string { return []string{p.File()} }
+
+// OnFileChanged implements plugin.FileFollower.
+func (p *instance) OnFileChanged() { p.onFileChanged() }
 
 // Check implements plugin.Instance.
 func (p *instance) Check(before, after *config.Config) error {

@@ -5,19 +5,14 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 )
 
 // This file applies a changed file to the clients that are connected.
 
-const (
-	// settleTime lets a program finish a file that it writes in place, so that half a file disconnects nobody.
-	settleTime = 500 * time.Millisecond
-	// secondCheckDelay is for the logins and subscriptions that the former file had allowed, and that were not complete at the first check.
-	secondCheckDelay = 15 * time.Second
-)
+// secondCheckDelay is for the logins and subscriptions that the former file had allowed, and that were not complete at the first check.
+const secondCheckDelay = 15 * time.Second
 
 // Clients are the clients of this node.
 type Clients interface {
@@ -55,9 +50,6 @@ func (f *file[T]) followChanges(ctx context.Context, recheck func(ctx context.Co
 			recheck(ctx, checkedOnce)
 			checkedOnce = nil
 		case <-f.wasReplaced:
-			if !cadence.Sleep(ctx, settleTime) {
-				return
-			}
 			replaced := f.takeReplaced()
 			recheck(ctx, append(checkedOnce, replaced...))
 			checkedOnce, secondCheck = replaced, time.After(secondCheckDelay)
