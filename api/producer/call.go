@@ -1,6 +1,7 @@
 package producer
 
 import (
+	"cmp"
 	"fmt"
 	"sync"
 
@@ -11,6 +12,9 @@ import (
 type call struct {
 	jobs []*pb.NewJob // nil for an invalid one
 	done chan struct{}
+	// topic selects the lane, and next is the first job without a slot. Only the loop uses them.
+	topic string
+	next  int
 
 	mu sync.Mutex // guards the fields below until done is closed
 	// results has the zero value for a job without a result, and left counts those.
@@ -24,6 +28,7 @@ func newCall(jobs []Job) *call {
 	c := &call{jobs: make([]*pb.NewJob, len(jobs)), results: make([]Result, len(jobs)), done: make(chan struct{})}
 	for i, job := range jobs {
 		if c.jobs[i], c.results[i].Err = encodeJob(job); c.jobs[i] != nil {
+			c.topic = cmp.Or(c.topic, job.Topic)
 			c.left++
 		}
 	}

@@ -23,7 +23,9 @@ import (
 
 const (
 	// window limits the exchanges that are open at once.
-	window = 2048
+	window = 4 * laneJobs
+	// A lane may have only so many jobs without an answer, so that a full group leaves room for the others.
+	laneJobs, laneBytes = 2048, 4 << 20
 	// The pauses before another link.
 	firstPause, longestPause = 100 * time.Millisecond, 2 * time.Second
 	// heartbeatInterval is well below the minute after which proxies usually end a silent call.
@@ -40,6 +42,15 @@ type exchange struct {
 
 func (e exchange) job() *pb.NewJob { return e.call.jobs[e.index] }
 
+// lane has the calls whose first jobs have the same topic.
+type lane struct {
+	// jobs and bytes count the unanswered jobs, and blocked has the calls that wait for their answers.
+	jobs, bytes int
+	blocked     fifo.Queue[*call]
+}
+
+func (n *lane) isFull() bool { return n.jobs >= laneJobs || n.bytes >= laneBytes }
+
 // loop is the state of a producer, and belongs to one goroutine.
 type loop struct {
 	Config
@@ -53,21 +64,24 @@ type loop struct {
 	// clockOffset is the broker's time minus the local one.
 	clockOffset time.Duration
 
-	// waiting has the calls with jobs that have no slot yet, and nextJob is the first such job of the first one.
+	// waiting has the calls with jobs that have no slot yet, unless they are blocked.
 	waiting fifo.Queue[*call]
-	nextJob int
-	// open has the exchanges by their slot, and unanswered counts those with a call.
+	// lanes has those with unanswered jobs or blocked calls. unblocked has those whose blocked calls may continue.
+	lanes, unblocked map[string]*lane
+	// open has the exchanges by their slot.
 	open       map[uint32]exchange
-	unanswered int
 	lastSlot   uint32
 	lastNumber uint64
 }
 
 func newLoop(cfg Config, nodes *nodelist.List) *loop {
-	return &loop{Config: cfg, nodes: nodes, secret: []byte(rand.Text()), open: map[uint32]exchange{}}
+	return &loop{
+		Config: cfg, nodes: nodes, secret: []byte(rand.Text()), open: map[uint32]exchange{},
+		lanes: map[string]*lane{}, unblocked: map[string]*lane{},
+	}
 }
 
-func (l *loop) hasJobs() bool { return l.waiting.Len() > 0 || l.unanswered > 0 }
+func (l *loop) hasJobs() bool { return l.waiting.Len() > 0 || len(l.lanes) > 0 }
 
 // run returns when closing is closed and all jobs have their results, or when ctx ends.
 func (l *loop) run(ctx context.Context, calls <-chan *call, closing <-chan struct{}) {
@@ -109,7 +123,6 @@ func (l *loop) onHeartbeat() {
 	}
 	for l.waiting.Len() > 0 && l.waiting.All()[0].hasEnded() {
 		l.waiting.PopFront()
-		l.nextJob = 0
 	}
 }
 
@@ -119,27 +132,50 @@ func (l *loop) sendJobs(calls <-chan *call) {
 		return
 	}
 	defer l.link.flush()
+	for topic, n := range l.unblocked {
+		l.sendBlocked(topic, n)
+	}
 	for len(l.open) < window {
-		if l.waiting.Len() == 0 {
+		var c *call
+		if l.waiting.Len() > 0 {
+			c = l.waiting.PopFront()
+		} else {
 			select {
-			case c := <-calls:
-				l.waiting.Push(c)
+			case c = <-calls:
 			default:
 				return
 			}
 		}
-		next := exchange{l.waiting.All()[0], l.nextJob}
-		if l.nextJob++; l.nextJob == len(next.call.jobs) {
-			l.waiting.PopFront()
-			l.nextJob = 0
+		if l.lanes[c.topic] == nil {
+			l.lanes[c.topic] = &lane{}
 		}
-		if next.call.markSent(next.index) {
-			l.beginExchange(next)
-		}
+		l.lanes[c.topic].blocked.Push(c)
+		l.sendBlocked(c.topic, l.lanes[c.topic])
 	}
 }
 
-func (l *loop) beginExchange(e exchange) {
+// sendBlocked sends the jobs of a lane while there is room for them.
+func (l *loop) sendBlocked(topic string, n *lane) {
+	for n.blocked.Len() > 0 && !n.isFull() {
+		if len(l.open) >= window {
+			l.unblocked[topic] = n
+			return
+		}
+		c := n.blocked.Front()
+		if c.markSent(c.next) {
+			l.beginExchange(exchange{c, c.next}, n)
+		}
+		if c.next++; c.next == len(c.jobs) {
+			n.blocked.PopFront()
+		}
+	}
+	delete(l.unblocked, topic)
+	if n.jobs == 0 {
+		delete(l.lanes, topic)
+	}
+}
+
+func (l *loop) beginExchange(e exchange, n *lane) {
 	for isTaken := true; isTaken; {
 		l.lastSlot = l.lastSlot%math.MaxUint16 + 1
 		_, isTaken = l.open[l.lastSlot]
@@ -149,7 +185,7 @@ func (l *loop) beginExchange(e exchange) {
 	job.Slot, job.Number = l.lastSlot, l.lastNumber
 	job.SentAt = timestamppb.New(time.Now().Add(l.clockOffset))
 	l.open[l.lastSlot] = e
-	l.unanswered++
+	n.jobs, n.bytes = n.jobs+1, n.bytes+len(job.GetPayload())
 	l.link.addJob(job)
 }
 
@@ -158,7 +194,13 @@ func (l *loop) answerJob(slot uint32, r Result) {
 	if e := l.open[slot]; e.call != nil {
 		e.call.answer(e.index, r)
 		l.open[slot] = exchange{}
-		l.unanswered--
+		n := l.lanes[e.call.topic]
+		n.jobs, n.bytes = n.jobs-1, n.bytes-len(e.job().GetPayload())
+		if n.blocked.Len() > 0 {
+			l.unblocked[e.call.topic] = n
+		} else if n.jobs == 0 {
+			delete(l.lanes, e.call.topic)
+		}
 	}
 }
 
@@ -238,5 +280,11 @@ func (l *loop) failJobs(err error) {
 	for l.waiting.Len() > 0 {
 		l.waiting.PopFront().end(err)
 	}
-	l.nextJob = 0
+	for _, n := range l.lanes {
+		for _, c := range n.blocked.All() {
+			c.end(err)
+		}
+	}
+	clear(l.lanes)
+	clear(l.unblocked)
 }

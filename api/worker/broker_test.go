@@ -51,6 +51,7 @@ func configureNode(dir string, lines ...string) brokertest.Source {
 		"data_dir = " + dir + "/data", "run_dir = " + dir + "/run", "log_dir = " + dir + "/log", "admin.socket = " + filepath.Join(dir, "s"),
 		"listener.tcp.default = 127.0.0.1:0", "listener.vmq.clustering = 127.0.0.1:0", "listener.http.default = 127.0.0.1:0",
 		"plugins.vmq_passwd = off", "plugins.vmq_acl = off", "log.console = off", "delayed_publish = on", "max_message_size = 8000000",
+		"overflow_wait = 60",
 	}, lines...)...)
 }
 

@@ -196,3 +196,29 @@ func TestKeyPublishesOnlyToItsTopics(t *testing.T) {
 	must(err)
 	expect(t.Context(), p, "billing", codes.Unauthenticated)
 }
+
+func TestFullGroupDelaysNoOtherJob(t *testing.T) {
+	t.Parallel()
+	full, idle := newGroup(&pb.GroupSettings{MaxMessages: new(int64(1))}), newGroup(nil)
+	p := newProducer(t, producer.Config{Conn: admin})
+	jobs := make([]producer.Job, 10_000) // more than the producer's window
+	for i := range jobs {
+		jobs[i] = producer.Job{Topic: full.name, Payload: fmt.Append(nil, i)}
+	}
+	batchEnded := make(chan error, 1)
+	go func() {
+		_, err := p.PublishBatch(t.Context(), jobs)
+		batchEnded <- err
+	}()
+	full.awaitFigures(t, figures{Waiting: 1})
+	_, err := p.Publish(t.Context(), producer.Job{Topic: idle.name})
+	must(err)
+	_, err = pb.NewGroupServiceClient(admin).SetGroup(t.Context(), &pb.SetGroupRequest{
+		Name: full.name, Topic: full.name, Settings: &pb.GroupSettings{MaxMessages: new(int64(len(jobs)))},
+	})
+	must(err)
+	if err := <-batchEnded; err != nil {
+		t.Fatalf("the other job was answered only after a refusal: %v", err)
+	}
+	full.awaitFigures(t, figures{Waiting: 10_000})
+}
