@@ -45,5 +45,5 @@ func (r Room) Percent() int64 {
 // findShare returns the space for the short backlogs of one class. It shrinks with the reserve, but not to nothing, because the
 // full disk may be that of another node.
 func (r Room) findShare() int64 {
-	return max(r.reserve+min(r.Left, 0), r.reserve/8) / int64(classCount+1)
+	return max(r.reserve+min(r.Left, 0), r.reserve/8) / int64(Expendable+1)
 }

@@ -2,7 +2,7 @@
 //
 // Backlogs have no limit until only the reserve is left, on the node's own disk or on that of its second copy. From then on, the
 // large ones cannot grow, and the reserve serves the short ones. Queues, groups and outboxes apply the Limits, and a Monitor
-// updates them. Histories shrink before that happens.
+// updates them. Histories and the backlogs of clean sessions shrink before that happens.
 package diskshare
 
 import (
@@ -21,6 +21,10 @@ const (
 	Offline
 	// Spooled backlogs wait for another node.
 	Spooled
+	// Expendable backlogs are only for clean sessions. They never stop growing, and drop their oldest messages at their limit.
+	Expendable
+	// Leftover backlogs are the same, but no client waits for them.
+	Leftover
 	classCount
 )
 

@@ -129,30 +129,48 @@ func (m *Monitor) findRoom(d Disk) Room {
 
 // update sets the limits and the status, and returns the number of backlogs that it has looked at.
 func (m *Monitor) update(room Room) (count int) {
-	inHistories := m.cfg.Histories.Limit(room.findHistorySize())
-	if room.isOnlyForHistories {
-		room = Room{}
-	}
+	givingWay := m.cfg.Histories.Limit(room.findHistorySize())
 	var largest [classCount]Backlog
 	if room.Percent() >= warningPercent {
 		largest = m.collectSizes()
 	} else {
 		clear(m.sizes[:])
 	}
+	// Unlike histories, expendable backlogs keep the share of short ones, so that a full disk does not cost clean sessions each short backlog.
+	free, share := room.findHistorySize(), room.findShare()
+	inExpendable := m.shrinkClass(Expendable, max(free, share))
+	givingWay += max(inExpendable-2*share, 0) // they exceed their limit until the next measurement
+	givingWay += m.shrinkClass(Leftover, max(free-inExpendable, 0))
+	if room.isOnlyForHistories {
+		room, largest = Room{}, [classCount]Backlog{}
+	}
 	status := Status{Room: room}
-	for c, b := range largest {
+	for c, b := range largest[:Expendable] {
 		count += len(m.sizes[c])
 		limit := FindLimit(m.sizes[c], room.findShare())
-		if b.Bytes >= max(limit, inHistories) && b.Bytes > status.Largest.Bytes {
+		if b.Bytes >= max(limit, givingWay) && b.Bytes > status.Largest.Bytes {
 			status.Largest = b
 		}
-		if room.Left >= 0 || inHistories > 0 {
+		if room.Left >= 0 || givingWay > 0 {
 			limit = 0
 		}
 		m.cfg.Limits.Set(Class(c), limit)
 	}
 	m.publishStatus(status)
 	return count
+}
+
+// shrinkClass makes the backlogs of a class shrink to a total size, and returns the size that they have now.
+func (m *Monitor) shrinkClass(c Class, room int64) (used int64) {
+	limit := int64(0)
+	if len(m.sizes[c]) > 0 {
+		limit = max(FindEqualShare(m.sizes[c], room), 1)
+	}
+	m.cfg.Limits.Set(c, limit)
+	for _, size := range m.sizes[c] {
+		used += size
+	}
+	return used
 }
 
 // collectSizes returns the largest session or group of each class.

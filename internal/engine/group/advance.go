@@ -99,6 +99,8 @@ func (p *partition) findDropReason(tx *txn.Tx, it *disklist.Item, hasEnded bool)
 	switch j := &it.Entry.Job; {
 	case it.Message.Expired(tx.Millis()) || p.isOverdue(tx, it):
 		return loss.Expired, true
+	case p.mustGiveWay(p.classifyJobs()):
+		return loss.QueueFull, true
 	case len(j.Refusers) > 0 && p.pool.HaveAllRefused(j.Refusers):
 		if j.IsTooLarge {
 			return loss.TooLarge, true

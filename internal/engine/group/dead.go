@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
+	"github.com/mqadmin/mqadmin/internal/engine/diskshare"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -85,7 +86,7 @@ func (p *partition) findDeadLimit() amount {
 // hasSurplusDead reports whether the first dead letter of s has to be deleted.
 func (p *partition) hasSurplusDead(tx *txn.Tx, s *segment) bool {
 	switch {
-	case p.isForgettable(tx) && (p.isDeleted || p.hasExpired(tx, s.findHead())):
+	case p.isForgettable(tx) && (p.isDeleted || p.hasExpired(tx, s.findHead())), p.mustGiveWay(diskshare.Leftover):
 		return true
 	case p.roster == nil && p.endedAt.IsZero(): // the declaration may only be unknown
 		return false

@@ -9,7 +9,7 @@ import (
 // own, it applies its overflow policy instead.
 func (p *partition) lacksDiskRoom(tx *txn.Tx, a *Arrival) bool {
 	disk := p.m.cfg.Disk
-	if !disk.IsShort() || a.IsImported {
+	if !disk.IsShort() || a.IsImported || p.isTransient() {
 		return false
 	}
 	_, bytes := p.measureFor(a)
@@ -32,7 +32,13 @@ func (p *partition) isFromBusyMember(a *Arrival) bool {
 // EachBacklog lists the partitions, including that of the delayed messages.
 func (m *Manager) EachBacklog(yield func(diskshare.Backlog) bool) {
 	more := true
-	m.visit(func(p *partition, _ *txn.Tx) { more = more && yield(p.describeBacklog()) })
+	m.visit(func(p *partition, _ *txn.Tx) {
+		if p.isTransient() {
+			more = more && yield(p.describeDroppable(diskshare.Expendable)) && yield(p.describeDroppable(diskshare.Leftover))
+		} else {
+			more = more && yield(p.describeBacklog())
+		}
+	})
 }
 
 func (p *partition) describeBacklog() diskshare.Backlog {

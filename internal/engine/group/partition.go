@@ -25,6 +25,7 @@ type partition struct {
 	version, linkEdition uint64
 	hasFreshRoster       bool                   // a job of this transaction has brought the roster, so advance need not look it up
 	declared             *groupinfo.Declaration // as of updateMembers; may be nil
+	promise              promise
 	// isDeleted: the group has ended by losing its declaration.
 	isDeleted bool
 	// endedAt is the time since which the group has had neither members nor a declaration, or zero.
@@ -177,12 +178,14 @@ func (p *partition) updateMembers(tx *txn.Tx, r Roster) {
 		p.linkEdition = edition
 		p.replaceMembers(tx, r)
 	}
+	p.updatePromise()
 	p.topics.Reassign()
 }
 
 func (p *partition) setDeclaration(d *groupinfo.Declaration) {
 	if d != p.declared { // the policy or the retries may have changed
 		p.declared = d
+		p.updatePromise()
 		p.resetIndex()
 		if p.isByTopic(&msgstore.Job{}) {
 			p.useOrder()

@@ -175,6 +175,8 @@ func (p *partition) addOpenSegment(tx *txn.Tx, c class, isExpendable bool) *segm
 	name := nameSegment(p.key, c, id)
 	if isExpendable {
 		name = nameExpendableSegment(p.key, id)
+	} else if p.promise == promiseNone {
+		name = nameTransientSegment(p.key, c, id)
 	}
 	s := p.addSegment(p.m.cfg.Store, name, msgstore.QueueInfo{})
 	s.isOpen = true

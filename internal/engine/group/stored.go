@@ -49,6 +49,15 @@ func nameExpendableSegment(k Key, id ticket.ID) message.SessionID {
 	return nameOf(fmt.Sprintf("%s%c%014x%s%x", prefixSegment, classDead, id.Time, expendableMark, id.Run), k)
 }
 
+// transientMark has the same place, in the segments that were opened while their group was transient.
+const transientMark = "t"
+
+func nameTransientSegment(k Key, c class, id ticket.ID) message.SessionID {
+	return nameOf(fmt.Sprintf("%s%c%014x%s%x", prefixSegment, c, id.Time, transientMark, id.Run), k)
+}
+
+func isTransientSegment(id string) bool { return strings.Contains(id, transientMark) }
+
 // ParseSegment returns the group whose waiting jobs are in a queue of the message store, and false for any other queue.
 func ParseSegment(name message.SessionID) (Key, bool) { return parseName(prefixSegment, name) }
 
@@ -72,6 +81,7 @@ func (m *Manager) restore() error {
 		k, _ := ParseSegment(name)
 		s := m.findPartition(k).addSegment(m.cfg.Store, name, on)
 		s.isHeld = true
+		s.p.restorePromise(s)
 		err = errors.Join(err, s.restoreResent())
 	}
 	return err
