@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
@@ -58,8 +59,8 @@ func (m messageService) PublishMessage(ctx context.Context, req *pb.PublishMessa
 	}
 	isExempt := strings.HasPrefix(req.GetTopic(), ProbePrefix) || strings.HasPrefix(req.GetTopic(), session.DelayPrefix)
 	switch {
-	case strings.HasPrefix(req.GetTopic(), "$") && !isExempt:
-		return nil, invalidArgument("topic", "topics that begin with $ are reserved for the broker")
+	case topic.IsReserved(req.GetTopic()) && !isExempt:
+		return nil, invalidArgument("topic", topic.ReservedText)
 	case req.GetQos() > 2:
 		return nil, invalidArgument("qos", "the QoS must be 0, 1 or 2")
 	}
@@ -67,6 +68,9 @@ func (m messageService) PublishMessage(ctx context.Context, req *pb.PublishMessa
 	err := m.s.cfg.Jobs.Messages.Publish(ctx, req.GetMountpoint(), p, req.GetDryRun())
 	if errors.Is(err, session.ErrMessageTooLarge) {
 		return nil, invalidArgument("message", err.Error())
+	}
+	if full, ok := errors.AsType[*session.FullError](err); ok {
+		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_LIMIT_REACHED, full.Explain())
 	}
 	if errors.Is(err, session.ErrDelayInvalid) || errors.Is(err, session.ErrDelayOff) {
 		return nil, invalidArgument("topic", err.Error())

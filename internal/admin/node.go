@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"context"
+	"strings"
 
 	"google.golang.org/grpc"
 
@@ -28,7 +29,19 @@ func (n nodeService) GetNodeStatus(ctx context.Context, req *pb.GetNodeStatusReq
 	if req.GetFullLimits() && n.s.cfg.ListFullLimits != nil {
 		status.FullLimits = n.s.cfg.ListFullLimits()
 	}
+	if req.GetClientTroubles() && n.s.cfg.ListTroubles != nil {
+		for _, t := range n.s.cfg.ListTroubles() {
+			status.ClientTroubles = append(status.ClientTroubles, &pb.ClientTrouble{
+				Kind: troubleKinds[t.Kind], ClientId: t.Session.ClientID, Mountpoint: t.Session.Mountpoint,
+				Cause: strings.ToValidUTF8(t.Cause, "?"), Count: int64(t.Count),
+			})
+		}
+	}
 	return status, err
+}
+
+var troubleKinds = [...]pb.ClientTrouble_Kind{
+	session.FellBehind: pb.ClientTrouble_KIND_FELL_BEHIND, session.Loops: pb.ClientTrouble_KIND_LOOPS, session.Blocks: pb.ClientTrouble_KIND_BLOCKS,
 }
 
 // countOwnSubscriptions returns the number of subscriptions of the sessions that belong to this node.

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"google.golang.org/grpc"
@@ -9,6 +10,7 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
@@ -173,6 +175,33 @@ func (ss sessionService) ReauthorizeSession(ctx context.Context, req *pb.Reautho
 	}
 	resp.DeletedJobs = leaving.countLostJobs(groups)
 	return resp, nil
+}
+
+func (ss sessionService) HandOverSession(ctx context.Context, req *pb.HandOverSessionRequest) (*pb.HandOverSessionResponse, error) {
+	id, err := sessionID(req)
+	if err != nil {
+		return nil, err
+	}
+	if req.GetUser() == "" {
+		return nil, missing("user", "no user name was given")
+	}
+	isChange, err := ss.s.cfg.HandOver(ctx, id, req.GetUser(), req.GetDryRun())
+	if errors.Is(err, queue.ErrNoSession) {
+		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_SESSION_UNKNOWN, fmt.Sprintf("there is no durable session for %s", id),
+			"client_id", id.ClientID, "mountpoint", id.Mountpoint)
+	} else if err != nil {
+		return nil, err
+	}
+	if !isChange {
+		return &pb.HandOverSessionResponse{Effect: newEffect(req, nil)}, nil
+	}
+	// The former user cannot return now.
+	ended, err := ss.DisconnectSession(ctx, &pb.DisconnectSessionRequest{ClientId: id.ClientID, Mountpoint: id.Mountpoint, DryRun: req.GetDryRun()})
+	effect := newEffect(req, counts{"sessions_transferred": 1, "clients_disconnected": oneIf(ended.GetDisconnected())})
+	if err != nil {
+		effect.Warnings = append(effect.Warnings, "the former client may still be connected: "+err.Error())
+	}
+	return &pb.HandOverSessionResponse{Effect: effect}, nil
 }
 
 func (ss sessionService) reauthorize(ctx context.Context, id message.SessionID, req *pb.ReauthorizeSessionRequest) (*pb.ReauthorizeSessionResponse, error) {

@@ -8,7 +8,6 @@ import (
 	"io"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"google.golang.org/grpc"
@@ -153,10 +152,8 @@ func (c *produceCall) forwardRequests(ctx context.Context) error {
 		}
 		_ = c.producer.Flush() // Receive reports the end of the connection with its reason
 		if isHeartbeat || len(refusals) > 0 {
-			select {
-			case c.local <- &pb.ProduceJobsResponse{Answers: refusals}:
-			case <-ctx.Done():
-				return ctx.Err()
+			if err := c.answerLocally(ctx, refusals...); err != nil {
+				return err
 			}
 		}
 	}
@@ -171,7 +168,16 @@ func (c *produceCall) addPackets(ctx context.Context, req *pb.ProduceJobsRequest
 		c.producer.Release(uint16(slot))
 	}
 	for _, job := range req.GetJobs() {
-		if err := c.completePayload(job); err != nil {
+		if job.GetPayloadSize() > packet.MaxRemaining {
+			return nil, invalidArgument("payload_size", fmt.Sprintf("a payload can have at most %d bytes", packet.MaxRemaining))
+		}
+		if tooLarge := c.s.cfg.CheckPayloadSize(job.GetPayloadSize()); tooLarge != nil {
+			if err := c.refuseUnread(ctx, job, tooLarge); err != nil {
+				return nil, err
+			}
+			continue
+		}
+		if err := c.readParts(job, func(part []byte) { job.Payload = append(job.Payload, part...) }); err != nil {
 			return nil, err
 		}
 		if refusal := c.publishJob(ctx, job); refusal != nil {
@@ -181,19 +187,34 @@ func (c *produceCall) addPackets(ctx context.Context, req *pb.ProduceJobsRequest
 	return refusals, nil
 }
 
-// completePayload reads the further parts of a payload. It takes memory only for what has arrived.
-func (c *produceCall) completePayload(job *pb.NewJob) error {
-	if job.GetPayloadSize() > packet.MaxRemaining {
-		return invalidArgument("payload_size", fmt.Sprintf("a payload can have at most %d bytes", packet.MaxRemaining))
+// refuseUnread answers a job, and then discards its payload.
+func (c *produceCall) refuseUnread(ctx context.Context, job *pb.NewJob, why error) error {
+	if err := c.answerLocally(ctx, &pb.JobAnswer{Slot: job.GetSlot(), Code: uint32(codes.InvalidArgument), Error: why.Error()}); err != nil {
+		return err
 	}
-	for int64(len(job.GetPayload())) < job.GetPayloadSize() {
+	return c.readParts(job, func([]byte) {})
+}
+
+func (c *produceCall) answerLocally(ctx context.Context, answers ...*pb.JobAnswer) error {
+	select {
+	case c.local <- &pb.ProduceJobsResponse{Answers: answers}:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// readParts reads the further parts of a payload.
+func (c *produceCall) readParts(job *pb.NewJob, take func(part []byte)) error {
+	for size := int64(len(job.GetPayload())); size < job.GetPayloadSize(); {
 		req, err := c.stream.Recv()
 		if errors.Is(err, io.EOF) || err == nil && len(req.GetPayloadPart()) == 0 {
 			return invalidArgument("payload_part", "the rest of a payload is missing")
 		} else if err != nil {
 			return err
 		}
-		job.Payload = append(job.Payload, req.GetPayloadPart()...)
+		take(req.GetPayloadPart())
+		size += int64(len(req.GetPayloadPart()))
 	}
 	return nil
 }
@@ -208,8 +229,8 @@ func (c *produceCall) publishJob(ctx context.Context, job *pb.NewJob) *status.St
 		p.Topic = fmt.Sprint(session.DelayPrefix, job.GetDelaySeconds(), "/", p.Topic)
 	}
 	switch {
-	case strings.HasPrefix(job.GetTopic(), "$"):
-		return status.New(codes.InvalidArgument, "topics that begin with $ are reserved for the broker")
+	case topic.IsReserved(job.GetTopic()):
+		return status.New(codes.InvalidArgument, topic.ReservedText)
 	case c.caller.IsWorker() && !c.caller.Key.MayPublish(job.GetTopic()):
 		return status.Newf(codes.PermissionDenied, "%s may publish jobs to %.200q, but not to %.200q", c.caller.Name, c.caller.Key.Topics, job.GetTopic())
 	case job.GetSentAt().GetSeconds() <= 0 || !job.GetSentAt().IsValid():

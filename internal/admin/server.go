@@ -26,6 +26,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/budget"
 	"github.com/mqadmin/mqadmin/internal/base/steady"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/engine/session"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
@@ -95,8 +97,15 @@ type Config struct {
 	Workers Workers
 	// ListTakenOver returns the nodes that are down, and whose jobs this node delivers. It may be nil.
 	ListTakenOver func() []string
-	// ListFullLimits may be nil.
+	// ListFullLimits and ListTroubles may be nil.
 	ListFullLimits func() []*pb.FullLimit
+	ListTroubles   func() []session.Trouble
+	// CheckPayloadSize returns the limit that a job would exceed. It is needed with Workers.
+	CheckPayloadSize func(size int64) error
+	// HandOver reserves a session for a user, and reports whether that is a change.
+	HandOver func(ctx context.Context, id message.SessionID, user string, dryRun bool) (isChange bool, err error)
+	// ResolveTopic is session.Manager.ResolveTopic. It may be nil.
+	ResolveTopic func(name string) (string, error)
 	// Users, Access and Manifests are all set or all nil.
 	Users     Users
 	Access    AccessChecker

@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"encoding/base64"
+	"errors"
 	"fmt"
 
 	"google.golang.org/grpc"
@@ -12,6 +13,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/account"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
@@ -171,6 +173,12 @@ func (v userService) CheckAccess(_ context.Context, req *pb.CheckAccessRequest) 
 	}
 	if err := validate(name, v.s.cfg.MaxTopicDepth()); err != nil {
 		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, fmt.Sprintf("invalid %s: %v", noun, err), "argument", "topic")
+	}
+	if resolve := v.s.cfg.ResolveTopic; resolve != nil && access == account.Write {
+		var exception error
+		if name, exception = resolve(name); exception != nil {
+			return &pb.CheckAccessResponse{Allowed: errors.Is(exception, session.ErrNeedsNoRule), Explanation: exception.Error()}, nil
+		}
 	}
 	client := &hook.Client{
 		ID:       message.SessionID{Mountpoint: req.GetMountpoint(), ClientID: req.GetClientId()},

@@ -41,6 +41,7 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 		Groups: b.groups, Delayed: b.groups.Delayed(), GroupMonitor: b.groupMonitor, Declarations: b.declarations(),
 		Sinks: b.sinks, Workers: b.workers, ListTakenOver: b.standIns.ListTakenOver,
 		Clock: b.clock, Settings: settings, Backups: b.backups, Budget: b.budget, ListFullLimits: limits.listFull,
+		ListTroubles: b.sessions.Troubles, CheckPayloadSize: b.sessions.CheckPayloadSize, ResolveTopic: b.sessions.ResolveTopic, HandOver: b.cluster.HandOver,
 		Users: provisioner, Manifests: provisioner, Access: b.users, MaxUploadBytes: int(b.cfg.Bytes("admin.max_upload_size")),
 		Jobs: &admin.Jobs{
 			Sessions: b.cluster, Cordon: b.cordon, Remover: b.members.Leaver, Replacer: b.members.Replacer,

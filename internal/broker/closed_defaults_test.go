@@ -29,16 +29,18 @@ func replaceFile(t *testing.T, path, content string) string {
 func TestSessionBelongsToItsUser(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		b := serveBroker(t)
+		runAdmin(t, b, "secret", "user", "add", "name=ann", "--password-stdin")
 		connect := func(user string, isClean bool) (*client, *packet.Connack) {
 			c := dialClient(t, "tcp", addressOf(t, b, "listener.tcp.default"))
 			c.write(&packet.Connect{
 				Version: packet.V5, ClientID: "gate 1", Username: user, HasUsername: true, CleanStart: isClean, SessionExpiry: 3600, HasSessionExpiry: true,
+				Password: []byte("secret"), HasPassword: true,
 			})
 			return c, c.read().(*packet.Connack)
 		}
 		ann, _ := connect("ann", false)
 		ann.hangUp()
-		if _, ack := connect("bob", true); !strings.HasSuffix(ack.ReasonString, "mqadmin session disconnect client-id='gate 1' --cleanup") {
+		if _, ack := connect("bob", true); !strings.HasSuffix(ack.ReasonString, "mqadmin session hand-over client-id='gate 1' user=NAME") {
 			t.Fatalf("bob got %+v", ack)
 		}
 		if _, ack := connect("ann", false); !ack.SessionPresent {

@@ -33,6 +33,7 @@ func contractCases() []contractCase {
 			line: "session reauthorize username=ann client-id=c4", shows: subscriptions,
 			before: []string{"subscriptions add c4 c 0", "plugin disable --name=vmq_acl --node={n2}"},
 		},
+		{line: "session hand-over client-id=c1 user=bob", shows: "session hand-over client-id=c1 user=bob --dry-run"},
 		{line: "pub topic=plant/oven message=21 --retain", kind: repeats, shows: "retain show"},
 
 		{line: "session show"},

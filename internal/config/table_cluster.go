@@ -121,7 +121,8 @@ func linkSettings() []Setting {
 		{
 			Key: "cluster_spool_full", Type: TypeEnum, Words: []string{"refuse", "drop"}, Default: "refuse", Runtime: true,
 			Doc: "What the broker does with new messages when the disk buffer (spool) for an unreachable node is full. " +
-				"With `refuse`, the publisher gets no acknowledgement. With `drop`, the message is dropped and counted in a metric.",
+				"With `refuse`, the publisher gets no acknowledgement. With `drop`, the message is dropped and counted in a metric. " +
+				"The messages for clean sessions never cause a refusal: the oldest ones are dropped, and their clients are disconnected.",
 		},
 		{
 			Key: "cluster_spool_max_bytes", Type: TypeBytes, Words: []string{"auto"}, Default: "auto",

@@ -59,7 +59,7 @@ func flowControlSettings() []Setting {
 			Doc: "The maximum total size of the messages that the broker holds in memory for one connected client; 0 means no limit. " +
 				"The limit covers both queued and in-flight messages. " +
 				"When the limit is reached, further QoS 1 and 2 messages of a durable session wait on disk. " +
-				"Those of a clean session make their publishers wait, unless you have set this limit; see queue_overflow. " +
+				"A clean session slows its publishers down for a few seconds and is then disconnected, unless you have set this limit; see queue_overflow. " +
 				"The broker drops QoS 0 messages that do not fit, and counts them in the metric queue_message_drop_bytes. " +
 				"The broker always accepts at least one message for a client, even if that message is larger than the limit.",
 		},
@@ -175,19 +175,19 @@ func jobSettings() []Setting {
 			Key: "shared_subscription_overflow", Type: TypeEnum, Words: []string{"drop", "refuse"}, Default: "drop", Runtime: true,
 			Doc: "What the broker does with a QoS 1 or 2 message for a full shared group that is not declared. With `refuse`, the publisher " +
 				"waits for up to `overflow_wait` and is then refused. On each node, such a group holds as much as the limits that you have set " +
-				"allow the queues of all its members.",
+				"allow the queues of all its members. With `drop`, a group that has had only clean members also drops its oldest jobs when the disk is nearly full.",
 		},
 		{
 			Key: "queue_overflow", Type: TypeEnum, Words: []string{"drop", "refuse"}, Default: "drop", Runtime: true,
 			Doc: "What the broker does with a QoS 1 or 2 message for a client whose queue has reached a limit that you have set. " +
 				"With `refuse`, the publisher waits for up to `overflow_wait` and is then refused, " +
-				"so one slow or offline client stops its topics for all subscribers. " +
+				"so one slow or offline client stops its topics for all subscribers. A client with a clean session is disconnected instead. " +
 				"Messages that other nodes have already accepted are kept, and can exceed the limit of the queue.",
 		},
 		{
 			Key: "overflow_wait", Type: TypeDuration, Unit: Seconds, Default: "5s", Runtime: true,
 			Doc: "How long a PUBLISH waits for room in a full group or queue that refuses messages. After this time, an MQTT 5 client gets the " +
-				"reason code 0x97, and an MQTT 3 client is disconnected without an acknowledgement.",
+				"reason code 0x97, and an MQTT 3 client goes on waiting.",
 		},
 		{
 			Key: "delayed_publish", Type: TypeFlag, Default: off, Runtime: true,

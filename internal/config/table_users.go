@@ -35,7 +35,7 @@ func userSettings() []Setting {
 		{
 			Key: ReserveSessions, Type: TypeFlag, Default: on, Runtime: true, Connect: true,
 			Doc: "Refuse a client if another user has a session with its client id, whether that session is online or offline. " +
-				"The id is free again when the session ends, expires or is deleted. Sessions without a user name are not reserved. " +
+				"The id is free again when the session ends, expires or is deleted. Only a user name that the broker has checked reserves a session. " +
 				"A node applies the setting to the clients that connect to it, so set it for all nodes.",
 		},
 		{

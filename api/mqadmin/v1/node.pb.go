@@ -23,6 +23,63 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// Kind says what is wrong.
+type ClientTrouble_Kind int32
+
+const (
+	// Not used.
+	ClientTrouble_KIND_UNSPECIFIED ClientTrouble_Kind = 0
+	// Its clean session was ended in the last 15 minutes, because it fell too far behind its messages.
+	ClientTrouble_KIND_FELL_BEHIND ClientTrouble_Kind = 1
+	// It is disconnected again and again for a packet that resending cannot cure.
+	ClientTrouble_KIND_LOOPS ClientTrouble_Kind = 2
+	// Its queue is full, so publishers have waited or were refused in the last minute.
+	ClientTrouble_KIND_BLOCKS ClientTrouble_Kind = 3
+)
+
+// Enum value maps for ClientTrouble_Kind.
+var (
+	ClientTrouble_Kind_name = map[int32]string{
+		0: "KIND_UNSPECIFIED",
+		1: "KIND_FELL_BEHIND",
+		2: "KIND_LOOPS",
+		3: "KIND_BLOCKS",
+	}
+	ClientTrouble_Kind_value = map[string]int32{
+		"KIND_UNSPECIFIED": 0,
+		"KIND_FELL_BEHIND": 1,
+		"KIND_LOOPS":       2,
+		"KIND_BLOCKS":      3,
+	}
+)
+
+func (x ClientTrouble_Kind) Enum() *ClientTrouble_Kind {
+	p := new(ClientTrouble_Kind)
+	*p = x
+	return p
+}
+
+func (x ClientTrouble_Kind) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (ClientTrouble_Kind) Descriptor() protoreflect.EnumDescriptor {
+	return file_mqadmin_v1_node_proto_enumTypes[0].Descriptor()
+}
+
+func (ClientTrouble_Kind) Type() protoreflect.EnumType {
+	return &file_mqadmin_v1_node_proto_enumTypes[0]
+}
+
+func (x ClientTrouble_Kind) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use ClientTrouble_Kind.Descriptor instead.
+func (ClientTrouble_Kind) EnumDescriptor() ([]byte, []int) {
+	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{4, 0}
+}
+
 // Kind says what is limited.
 type FullLimit_Kind int32
 
@@ -76,11 +133,11 @@ func (x FullLimit_Kind) String() string {
 }
 
 func (FullLimit_Kind) Descriptor() protoreflect.EnumDescriptor {
-	return file_mqadmin_v1_node_proto_enumTypes[0].Descriptor()
+	return file_mqadmin_v1_node_proto_enumTypes[1].Descriptor()
 }
 
 func (FullLimit_Kind) Type() protoreflect.EnumType {
-	return &file_mqadmin_v1_node_proto_enumTypes[0]
+	return &file_mqadmin_v1_node_proto_enumTypes[1]
 }
 
 func (x FullLimit_Kind) Number() protoreflect.EnumNumber {
@@ -89,7 +146,7 @@ func (x FullLimit_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use FullLimit_Kind.Descriptor instead.
 func (FullLimit_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{4, 0}
+	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{5, 0}
 }
 
 // StopNodeRequest has no arguments.
@@ -211,9 +268,11 @@ type GetNodeStatusRequest struct {
 	// If true, the response has rule_warnings. This reads the ACL rules that the cluster stores.
 	RuleWarnings bool `protobuf:"varint,10,opt,name=rule_warnings,json=ruleWarnings,proto3" json:"rule_warnings,omitempty"`
 	// If true, the response has full_limits. This may read all sessions and retained messages.
-	FullLimits    bool `protobuf:"varint,11,opt,name=full_limits,json=fullLimits,proto3" json:"full_limits,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	FullLimits bool `protobuf:"varint,11,opt,name=full_limits,json=fullLimits,proto3" json:"full_limits,omitempty"`
+	// If true, the response has client_troubles.
+	ClientTroubles bool `protobuf:"varint,12,opt,name=client_troubles,json=clientTroubles,proto3" json:"client_troubles,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *GetNodeStatusRequest) Reset() {
@@ -263,6 +322,13 @@ func (x *GetNodeStatusRequest) GetRuleWarnings() bool {
 func (x *GetNodeStatusRequest) GetFullLimits() bool {
 	if x != nil {
 		return x.FullLimits
+	}
+	return false
+}
+
+func (x *GetNodeStatusRequest) GetClientTroubles() bool {
+	if x != nil {
+		return x.ClientTroubles
 	}
 	return false
 }
@@ -344,8 +410,11 @@ type GetNodeStatusResponse struct {
 	FollowerLags map[string]*durationpb.Duration `protobuf:"bytes,51,rep,name=follower_lags,json=followerLags,proto3" json:"follower_lags,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Names of the running members whose crash this node could not tell from a network cut. See Member.
 	IndirectMembers []string `protobuf:"bytes,52,rep,name=indirect_members,json=indirectMembers,proto3" json:"indirect_members,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The clients that have recently had or caused a problem on this node, the most frequent first.
+	// The list is empty unless the request asks for it.
+	ClientTroubles []*ClientTrouble `protobuf:"bytes,53,rep,name=client_troubles,json=clientTroubles,proto3" json:"client_troubles,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *GetNodeStatusResponse) Reset() {
@@ -609,6 +678,95 @@ func (x *GetNodeStatusResponse) GetIndirectMembers() []string {
 	return nil
 }
 
+func (x *GetNodeStatusResponse) GetClientTroubles() []*ClientTrouble {
+	if x != nil {
+		return x.ClientTroubles
+	}
+	return nil
+}
+
+// ClientTrouble is a recent problem of one client. A node keeps at most 100 of each kind.
+type ClientTrouble struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What is wrong.
+	Kind ClientTrouble_Kind `protobuf:"varint,1,opt,name=kind,proto3,enum=mqadmin.v1.ClientTrouble_Kind" json:"kind,omitempty"`
+	// MQTT client id.
+	ClientId string `protobuf:"bytes,2,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
+	// Mountpoint. An empty value means the default mountpoint.
+	Mountpoint string `protobuf:"bytes,3,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
+	// The cause of the last refusal. It is empty for a client that fell behind.
+	Cause string `protobuf:"bytes,4,opt,name=cause,proto3" json:"cause,omitempty"`
+	// How often it has happened.
+	Count         int64 `protobuf:"varint,5,opt,name=count,proto3" json:"count,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ClientTrouble) Reset() {
+	*x = ClientTrouble{}
+	mi := &file_mqadmin_v1_node_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ClientTrouble) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ClientTrouble) ProtoMessage() {}
+
+func (x *ClientTrouble) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_node_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ClientTrouble.ProtoReflect.Descriptor instead.
+func (*ClientTrouble) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *ClientTrouble) GetKind() ClientTrouble_Kind {
+	if x != nil {
+		return x.Kind
+	}
+	return ClientTrouble_KIND_UNSPECIFIED
+}
+
+func (x *ClientTrouble) GetClientId() string {
+	if x != nil {
+		return x.ClientId
+	}
+	return ""
+}
+
+func (x *ClientTrouble) GetMountpoint() string {
+	if x != nil {
+		return x.Mountpoint
+	}
+	return ""
+}
+
+func (x *ClientTrouble) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *ClientTrouble) GetCount() int64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
 // FullLimit is a limit that is reached or nearly reached, with its largest consumer.
 type FullLimit struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -633,7 +791,7 @@ type FullLimit struct {
 
 func (x *FullLimit) Reset() {
 	*x = FullLimit{}
-	mi := &file_mqadmin_v1_node_proto_msgTypes[4]
+	mi := &file_mqadmin_v1_node_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -645,7 +803,7 @@ func (x *FullLimit) String() string {
 func (*FullLimit) ProtoMessage() {}
 
 func (x *FullLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_node_proto_msgTypes[4]
+	mi := &file_mqadmin_v1_node_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -658,7 +816,7 @@ func (x *FullLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FullLimit.ProtoReflect.Descriptor instead.
 func (*FullLimit) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{4}
+	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *FullLimit) GetKind() FullLimit_Kind {
@@ -725,7 +883,7 @@ type NotReadyReason struct {
 
 func (x *NotReadyReason) Reset() {
 	*x = NotReadyReason{}
-	mi := &file_mqadmin_v1_node_proto_msgTypes[5]
+	mi := &file_mqadmin_v1_node_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -737,7 +895,7 @@ func (x *NotReadyReason) String() string {
 func (*NotReadyReason) ProtoMessage() {}
 
 func (x *NotReadyReason) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_node_proto_msgTypes[5]
+	mi := &file_mqadmin_v1_node_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -750,7 +908,7 @@ func (x *NotReadyReason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotReadyReason.ProtoReflect.Descriptor instead.
 func (*NotReadyReason) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{5}
+	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *NotReadyReason) GetCode() string {
@@ -785,7 +943,7 @@ type Autonomy struct {
 
 func (x *Autonomy) Reset() {
 	*x = Autonomy{}
-	mi := &file_mqadmin_v1_node_proto_msgTypes[6]
+	mi := &file_mqadmin_v1_node_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -797,7 +955,7 @@ func (x *Autonomy) String() string {
 func (*Autonomy) ProtoMessage() {}
 
 func (x *Autonomy) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_node_proto_msgTypes[6]
+	mi := &file_mqadmin_v1_node_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -810,7 +968,7 @@ func (x *Autonomy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Autonomy.ProtoReflect.Descriptor instead.
 func (*Autonomy) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{6}
+	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Autonomy) GetObstacles() []string {
@@ -856,7 +1014,7 @@ type NodeMemory struct {
 
 func (x *NodeMemory) Reset() {
 	*x = NodeMemory{}
-	mi := &file_mqadmin_v1_node_proto_msgTypes[7]
+	mi := &file_mqadmin_v1_node_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -868,7 +1026,7 @@ func (x *NodeMemory) String() string {
 func (*NodeMemory) ProtoMessage() {}
 
 func (x *NodeMemory) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_node_proto_msgTypes[7]
+	mi := &file_mqadmin_v1_node_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -881,7 +1039,7 @@ func (x *NodeMemory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeMemory.ProtoReflect.Descriptor instead.
 func (*NodeMemory) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{7}
+	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *NodeMemory) GetBudget() int64 {
@@ -996,7 +1154,7 @@ type NodeListener struct {
 
 func (x *NodeListener) Reset() {
 	*x = NodeListener{}
-	mi := &file_mqadmin_v1_node_proto_msgTypes[8]
+	mi := &file_mqadmin_v1_node_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1008,7 +1166,7 @@ func (x *NodeListener) String() string {
 func (*NodeListener) ProtoMessage() {}
 
 func (x *NodeListener) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_node_proto_msgTypes[8]
+	mi := &file_mqadmin_v1_node_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1021,7 +1179,7 @@ func (x *NodeListener) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeListener.ProtoReflect.Descriptor instead.
 func (*NodeListener) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{8}
+	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *NodeListener) GetType() string {
@@ -1075,7 +1233,7 @@ type PingNodeRequest struct {
 
 func (x *PingNodeRequest) Reset() {
 	*x = PingNodeRequest{}
-	mi := &file_mqadmin_v1_node_proto_msgTypes[9]
+	mi := &file_mqadmin_v1_node_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1087,7 +1245,7 @@ func (x *PingNodeRequest) String() string {
 func (*PingNodeRequest) ProtoMessage() {}
 
 func (x *PingNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_node_proto_msgTypes[9]
+	mi := &file_mqadmin_v1_node_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1100,7 +1258,7 @@ func (x *PingNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PingNodeRequest.ProtoReflect.Descriptor instead.
 func (*PingNodeRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{9}
+	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{10}
 }
 
 // PingNodeResponse identifies the node that responded.
@@ -1124,7 +1282,7 @@ type PingNodeResponse struct {
 
 func (x *PingNodeResponse) Reset() {
 	*x = PingNodeResponse{}
-	mi := &file_mqadmin_v1_node_proto_msgTypes[10]
+	mi := &file_mqadmin_v1_node_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1136,7 +1294,7 @@ func (x *PingNodeResponse) String() string {
 func (*PingNodeResponse) ProtoMessage() {}
 
 func (x *PingNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_node_proto_msgTypes[10]
+	mi := &file_mqadmin_v1_node_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1149,7 +1307,7 @@ func (x *PingNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PingNodeResponse.ProtoReflect.Descriptor instead.
 func (*PingNodeResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{10}
+	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *PingNodeResponse) GetNode() string {
@@ -1205,13 +1363,14 @@ const file_mqadmin_v1_node_proto_rawDesc = "" +
 	"\x10StopNodeResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1a\n" +
 	"\bsessions\x18\x02 \x01(\x03R\bsessions\x12\x1a\n" +
-	"\bwarnings\x18\x03 \x03(\tR\bwarnings\"\x89\x01\n" +
+	"\bwarnings\x18\x03 \x03(\tR\bwarnings\"\xb2\x01\n" +
 	"\x14GetNodeStatusRequest\x12+\n" +
 	"\x11own_subscriptions\x18\x01 \x01(\bR\x10ownSubscriptions\x12#\n" +
 	"\rrule_warnings\x18\n" +
 	" \x01(\bR\fruleWarnings\x12\x1f\n" +
 	"\vfull_limits\x18\v \x01(\bR\n" +
-	"fullLimits\"\xfd\f\n" +
+	"fullLimits\x12'\n" +
+	"\x0fclient_troubles\x18\f \x01(\bR\x0eclientTroubles\"\xc1\r\n" +
 	"\x15GetNodeStatusResponse\x12\x1d\n" +
 	"\n" +
 	"num_online\x18\x01 \x01(\x03R\tnumOnline\x12\x1f\n" +
@@ -1252,7 +1411,8 @@ const file_mqadmin_v1_node_proto_rawDesc = "" +
 	"\vfull_limits\x182 \x03(\v2\x15.mqadmin.v1.FullLimitR\n" +
 	"fullLimits\x12X\n" +
 	"\rfollower_lags\x183 \x03(\v23.mqadmin.v1.GetNodeStatusResponse.FollowerLagsEntryR\ffollowerLags\x12)\n" +
-	"\x10indirect_members\x184 \x03(\tR\x0findirectMembers\x1a:\n" +
+	"\x10indirect_members\x184 \x03(\tR\x0findirectMembers\x12B\n" +
+	"\x0fclient_troubles\x185 \x03(\v2\x19.mqadmin.v1.ClientTroubleR\x0eclientTroubles\x1a:\n" +
 	"\fMembersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\bR\x05value:\x028\x01\x1a?\n" +
@@ -1261,7 +1421,21 @@ const file_mqadmin_v1_node_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\x1aZ\n" +
 	"\x11FollowerLagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12/\n" +
-	"\x05value\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x05value:\x028\x01\"\xeb\x02\n" +
+	"\x05value\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x05value:\x028\x01\"\x81\x02\n" +
+	"\rClientTrouble\x122\n" +
+	"\x04kind\x18\x01 \x01(\x0e2\x1e.mqadmin.v1.ClientTrouble.KindR\x04kind\x12\x1b\n" +
+	"\tclient_id\x18\x02 \x01(\tR\bclientId\x12\x1e\n" +
+	"\n" +
+	"mountpoint\x18\x03 \x01(\tR\n" +
+	"mountpoint\x12\x14\n" +
+	"\x05cause\x18\x04 \x01(\tR\x05cause\x12\x14\n" +
+	"\x05count\x18\x05 \x01(\x03R\x05count\"S\n" +
+	"\x04Kind\x12\x14\n" +
+	"\x10KIND_UNSPECIFIED\x10\x00\x12\x14\n" +
+	"\x10KIND_FELL_BEHIND\x10\x01\x12\x0e\n" +
+	"\n" +
+	"KIND_LOOPS\x10\x02\x12\x0f\n" +
+	"\vKIND_BLOCKS\x10\x03\"\xeb\x02\n" +
 	"\tFullLimit\x12.\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1a.mqadmin.v1.FullLimit.KindR\x04kind\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -1338,57 +1512,61 @@ func file_mqadmin_v1_node_proto_rawDescGZIP() []byte {
 	return file_mqadmin_v1_node_proto_rawDescData
 }
 
-var file_mqadmin_v1_node_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_mqadmin_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_mqadmin_v1_node_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_mqadmin_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_mqadmin_v1_node_proto_goTypes = []any{
-	(FullLimit_Kind)(0),           // 0: mqadmin.v1.FullLimit.Kind
-	(*StopNodeRequest)(nil),       // 1: mqadmin.v1.StopNodeRequest
-	(*StopNodeResponse)(nil),      // 2: mqadmin.v1.StopNodeResponse
-	(*GetNodeStatusRequest)(nil),  // 3: mqadmin.v1.GetNodeStatusRequest
-	(*GetNodeStatusResponse)(nil), // 4: mqadmin.v1.GetNodeStatusResponse
-	(*FullLimit)(nil),             // 5: mqadmin.v1.FullLimit
-	(*NotReadyReason)(nil),        // 6: mqadmin.v1.NotReadyReason
-	(*Autonomy)(nil),              // 7: mqadmin.v1.Autonomy
-	(*NodeMemory)(nil),            // 8: mqadmin.v1.NodeMemory
-	(*NodeListener)(nil),          // 9: mqadmin.v1.NodeListener
-	(*PingNodeRequest)(nil),       // 10: mqadmin.v1.PingNodeRequest
-	(*PingNodeResponse)(nil),      // 11: mqadmin.v1.PingNodeResponse
-	nil,                           // 12: mqadmin.v1.GetNodeStatusResponse.MembersEntry
-	nil,                           // 13: mqadmin.v1.GetNodeStatusResponse.SpooledBytesEntry
-	nil,                           // 14: mqadmin.v1.GetNodeStatusResponse.FollowerLagsEntry
-	(*timestamppb.Timestamp)(nil), // 15: google.protobuf.Timestamp
-	(*Wait)(nil),                  // 16: mqadmin.v1.Wait
-	(*RefusedSubscription)(nil),   // 17: mqadmin.v1.RefusedSubscription
-	(*durationpb.Duration)(nil),   // 18: google.protobuf.Duration
+	(ClientTrouble_Kind)(0),       // 0: mqadmin.v1.ClientTrouble.Kind
+	(FullLimit_Kind)(0),           // 1: mqadmin.v1.FullLimit.Kind
+	(*StopNodeRequest)(nil),       // 2: mqadmin.v1.StopNodeRequest
+	(*StopNodeResponse)(nil),      // 3: mqadmin.v1.StopNodeResponse
+	(*GetNodeStatusRequest)(nil),  // 4: mqadmin.v1.GetNodeStatusRequest
+	(*GetNodeStatusResponse)(nil), // 5: mqadmin.v1.GetNodeStatusResponse
+	(*ClientTrouble)(nil),         // 6: mqadmin.v1.ClientTrouble
+	(*FullLimit)(nil),             // 7: mqadmin.v1.FullLimit
+	(*NotReadyReason)(nil),        // 8: mqadmin.v1.NotReadyReason
+	(*Autonomy)(nil),              // 9: mqadmin.v1.Autonomy
+	(*NodeMemory)(nil),            // 10: mqadmin.v1.NodeMemory
+	(*NodeListener)(nil),          // 11: mqadmin.v1.NodeListener
+	(*PingNodeRequest)(nil),       // 12: mqadmin.v1.PingNodeRequest
+	(*PingNodeResponse)(nil),      // 13: mqadmin.v1.PingNodeResponse
+	nil,                           // 14: mqadmin.v1.GetNodeStatusResponse.MembersEntry
+	nil,                           // 15: mqadmin.v1.GetNodeStatusResponse.SpooledBytesEntry
+	nil,                           // 16: mqadmin.v1.GetNodeStatusResponse.FollowerLagsEntry
+	(*timestamppb.Timestamp)(nil), // 17: google.protobuf.Timestamp
+	(*Wait)(nil),                  // 18: mqadmin.v1.Wait
+	(*RefusedSubscription)(nil),   // 19: mqadmin.v1.RefusedSubscription
+	(*durationpb.Duration)(nil),   // 20: google.protobuf.Duration
 }
 var file_mqadmin_v1_node_proto_depIdxs = []int32{
-	15, // 0: mqadmin.v1.GetNodeStatusResponse.started_at:type_name -> google.protobuf.Timestamp
-	12, // 1: mqadmin.v1.GetNodeStatusResponse.members:type_name -> mqadmin.v1.GetNodeStatusResponse.MembersEntry
-	8,  // 2: mqadmin.v1.GetNodeStatusResponse.memory:type_name -> mqadmin.v1.NodeMemory
-	9,  // 3: mqadmin.v1.GetNodeStatusResponse.listeners:type_name -> mqadmin.v1.NodeListener
-	13, // 4: mqadmin.v1.GetNodeStatusResponse.spooled_bytes:type_name -> mqadmin.v1.GetNodeStatusResponse.SpooledBytesEntry
-	6,  // 5: mqadmin.v1.GetNodeStatusResponse.not_ready_reasons:type_name -> mqadmin.v1.NotReadyReason
-	7,  // 6: mqadmin.v1.GetNodeStatusResponse.autonomy:type_name -> mqadmin.v1.Autonomy
-	16, // 7: mqadmin.v1.GetNodeStatusResponse.waits:type_name -> mqadmin.v1.Wait
-	17, // 8: mqadmin.v1.GetNodeStatusResponse.refused_subscriptions:type_name -> mqadmin.v1.RefusedSubscription
-	5,  // 9: mqadmin.v1.GetNodeStatusResponse.full_limits:type_name -> mqadmin.v1.FullLimit
-	14, // 10: mqadmin.v1.GetNodeStatusResponse.follower_lags:type_name -> mqadmin.v1.GetNodeStatusResponse.FollowerLagsEntry
-	0,  // 11: mqadmin.v1.FullLimit.kind:type_name -> mqadmin.v1.FullLimit.Kind
-	15, // 12: mqadmin.v1.PingNodeResponse.time:type_name -> google.protobuf.Timestamp
-	18, // 13: mqadmin.v1.PingNodeResponse.clock_step:type_name -> google.protobuf.Duration
-	18, // 14: mqadmin.v1.PingNodeResponse.clock_step_age:type_name -> google.protobuf.Duration
-	18, // 15: mqadmin.v1.GetNodeStatusResponse.FollowerLagsEntry.value:type_name -> google.protobuf.Duration
-	3,  // 16: mqadmin.v1.NodeService.GetNodeStatus:input_type -> mqadmin.v1.GetNodeStatusRequest
-	1,  // 17: mqadmin.v1.NodeService.StopNode:input_type -> mqadmin.v1.StopNodeRequest
-	10, // 18: mqadmin.v1.NodeService.PingNode:input_type -> mqadmin.v1.PingNodeRequest
-	4,  // 19: mqadmin.v1.NodeService.GetNodeStatus:output_type -> mqadmin.v1.GetNodeStatusResponse
-	2,  // 20: mqadmin.v1.NodeService.StopNode:output_type -> mqadmin.v1.StopNodeResponse
-	11, // 21: mqadmin.v1.NodeService.PingNode:output_type -> mqadmin.v1.PingNodeResponse
-	19, // [19:22] is the sub-list for method output_type
-	16, // [16:19] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	17, // 0: mqadmin.v1.GetNodeStatusResponse.started_at:type_name -> google.protobuf.Timestamp
+	14, // 1: mqadmin.v1.GetNodeStatusResponse.members:type_name -> mqadmin.v1.GetNodeStatusResponse.MembersEntry
+	10, // 2: mqadmin.v1.GetNodeStatusResponse.memory:type_name -> mqadmin.v1.NodeMemory
+	11, // 3: mqadmin.v1.GetNodeStatusResponse.listeners:type_name -> mqadmin.v1.NodeListener
+	15, // 4: mqadmin.v1.GetNodeStatusResponse.spooled_bytes:type_name -> mqadmin.v1.GetNodeStatusResponse.SpooledBytesEntry
+	8,  // 5: mqadmin.v1.GetNodeStatusResponse.not_ready_reasons:type_name -> mqadmin.v1.NotReadyReason
+	9,  // 6: mqadmin.v1.GetNodeStatusResponse.autonomy:type_name -> mqadmin.v1.Autonomy
+	18, // 7: mqadmin.v1.GetNodeStatusResponse.waits:type_name -> mqadmin.v1.Wait
+	19, // 8: mqadmin.v1.GetNodeStatusResponse.refused_subscriptions:type_name -> mqadmin.v1.RefusedSubscription
+	7,  // 9: mqadmin.v1.GetNodeStatusResponse.full_limits:type_name -> mqadmin.v1.FullLimit
+	16, // 10: mqadmin.v1.GetNodeStatusResponse.follower_lags:type_name -> mqadmin.v1.GetNodeStatusResponse.FollowerLagsEntry
+	6,  // 11: mqadmin.v1.GetNodeStatusResponse.client_troubles:type_name -> mqadmin.v1.ClientTrouble
+	0,  // 12: mqadmin.v1.ClientTrouble.kind:type_name -> mqadmin.v1.ClientTrouble.Kind
+	1,  // 13: mqadmin.v1.FullLimit.kind:type_name -> mqadmin.v1.FullLimit.Kind
+	17, // 14: mqadmin.v1.PingNodeResponse.time:type_name -> google.protobuf.Timestamp
+	20, // 15: mqadmin.v1.PingNodeResponse.clock_step:type_name -> google.protobuf.Duration
+	20, // 16: mqadmin.v1.PingNodeResponse.clock_step_age:type_name -> google.protobuf.Duration
+	20, // 17: mqadmin.v1.GetNodeStatusResponse.FollowerLagsEntry.value:type_name -> google.protobuf.Duration
+	4,  // 18: mqadmin.v1.NodeService.GetNodeStatus:input_type -> mqadmin.v1.GetNodeStatusRequest
+	2,  // 19: mqadmin.v1.NodeService.StopNode:input_type -> mqadmin.v1.StopNodeRequest
+	12, // 20: mqadmin.v1.NodeService.PingNode:input_type -> mqadmin.v1.PingNodeRequest
+	5,  // 21: mqadmin.v1.NodeService.GetNodeStatus:output_type -> mqadmin.v1.GetNodeStatusResponse
+	3,  // 22: mqadmin.v1.NodeService.StopNode:output_type -> mqadmin.v1.StopNodeResponse
+	13, // 23: mqadmin.v1.NodeService.PingNode:output_type -> mqadmin.v1.PingNodeResponse
+	21, // [21:24] is the sub-list for method output_type
+	18, // [18:21] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_node_proto_init() }
@@ -1404,8 +1582,8 @@ func file_mqadmin_v1_node_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_mqadmin_v1_node_proto_rawDesc), len(file_mqadmin_v1_node_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   14,
+			NumEnums:      2,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1803,6 +1803,125 @@ func (x *ReauthorizeSessionResponse) GetDeletedJobs() uint64 {
 	return 0
 }
 
+// HandOverSessionRequest identifies a session and its new user.
+type HandOverSessionRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// MQTT client id.
+	ClientId string `protobuf:"bytes,1,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
+	// Mountpoint. An empty value means the default mountpoint.
+	Mountpoint string `protobuf:"bytes,2,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
+	// Name of the user who gets the session.
+	User string `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
+	// If true, nothing is changed, and the response reports what would be done.
+	DryRun        bool `protobuf:"varint,4,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HandOverSessionRequest) Reset() {
+	*x = HandOverSessionRequest{}
+	mi := &file_mqadmin_v1_session_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HandOverSessionRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HandOverSessionRequest) ProtoMessage() {}
+
+func (x *HandOverSessionRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_session_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HandOverSessionRequest.ProtoReflect.Descriptor instead.
+func (*HandOverSessionRequest) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_session_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *HandOverSessionRequest) GetClientId() string {
+	if x != nil {
+		return x.ClientId
+	}
+	return ""
+}
+
+func (x *HandOverSessionRequest) GetMountpoint() string {
+	if x != nil {
+		return x.Mountpoint
+	}
+	return ""
+}
+
+func (x *HandOverSessionRequest) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *HandOverSessionRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+// HandOverSessionResponse reports what was done.
+type HandOverSessionResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What the call changed. It counts sessions_transferred and clients_disconnected.
+	Effect        *Effect `protobuf:"bytes,1,opt,name=effect,proto3" json:"effect,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HandOverSessionResponse) Reset() {
+	*x = HandOverSessionResponse{}
+	mi := &file_mqadmin_v1_session_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HandOverSessionResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HandOverSessionResponse) ProtoMessage() {}
+
+func (x *HandOverSessionResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_session_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HandOverSessionResponse.ProtoReflect.Descriptor instead.
+func (*HandOverSessionResponse) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_session_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *HandOverSessionResponse) GetEffect() *Effect {
+	if x != nil {
+		return x.Effect
+	}
+	return nil
+}
+
 // ImportSessionRequest contains a session from another broker.
 type ImportSessionRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1822,7 +1941,7 @@ type ImportSessionRequest struct {
 
 func (x *ImportSessionRequest) Reset() {
 	*x = ImportSessionRequest{}
-	mi := &file_mqadmin_v1_session_proto_msgTypes[16]
+	mi := &file_mqadmin_v1_session_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1834,7 +1953,7 @@ func (x *ImportSessionRequest) String() string {
 func (*ImportSessionRequest) ProtoMessage() {}
 
 func (x *ImportSessionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_session_proto_msgTypes[16]
+	mi := &file_mqadmin_v1_session_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1847,7 +1966,7 @@ func (x *ImportSessionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportSessionRequest.ProtoReflect.Descriptor instead.
 func (*ImportSessionRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_session_proto_rawDescGZIP(), []int{16}
+	return file_mqadmin_v1_session_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ImportSessionRequest) GetClientId() string {
@@ -1902,7 +2021,7 @@ type ImportedSubscription struct {
 
 func (x *ImportedSubscription) Reset() {
 	*x = ImportedSubscription{}
-	mi := &file_mqadmin_v1_session_proto_msgTypes[17]
+	mi := &file_mqadmin_v1_session_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1914,7 +2033,7 @@ func (x *ImportedSubscription) String() string {
 func (*ImportedSubscription) ProtoMessage() {}
 
 func (x *ImportedSubscription) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_session_proto_msgTypes[17]
+	mi := &file_mqadmin_v1_session_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1927,7 +2046,7 @@ func (x *ImportedSubscription) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportedSubscription.ProtoReflect.Descriptor instead.
 func (*ImportedSubscription) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_session_proto_rawDescGZIP(), []int{17}
+	return file_mqadmin_v1_session_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ImportedSubscription) GetTopic() string {
@@ -1974,7 +2093,7 @@ type ImportSessionResponse struct {
 
 func (x *ImportSessionResponse) Reset() {
 	*x = ImportSessionResponse{}
-	mi := &file_mqadmin_v1_session_proto_msgTypes[18]
+	mi := &file_mqadmin_v1_session_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1986,7 +2105,7 @@ func (x *ImportSessionResponse) String() string {
 func (*ImportSessionResponse) ProtoMessage() {}
 
 func (x *ImportSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_session_proto_msgTypes[18]
+	mi := &file_mqadmin_v1_session_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1999,7 +2118,7 @@ func (x *ImportSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportSessionResponse.ProtoReflect.Descriptor instead.
 func (*ImportSessionResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_session_proto_rawDescGZIP(), []int{18}
+	return file_mqadmin_v1_session_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ImportSessionResponse) GetOutcome() ImportOutcome {
@@ -2247,7 +2366,16 @@ const file_mqadmin_v1_session_proto_rawDesc = "" +
 	"\x1aReauthorizeSessionResponse\x12\x18\n" +
 	"\aremoved\x18\x01 \x03(\tR\aremoved\x12\x1a\n" +
 	"\breplaced\x18\x02 \x03(\tR\breplaced\x12!\n" +
-	"\fdeleted_jobs\x18\x03 \x01(\x04R\vdeletedJobs\"\xdf\x01\n" +
+	"\fdeleted_jobs\x18\x03 \x01(\x04R\vdeletedJobs\"\x82\x01\n" +
+	"\x16HandOverSessionRequest\x12\x1b\n" +
+	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x1e\n" +
+	"\n" +
+	"mountpoint\x18\x02 \x01(\tR\n" +
+	"mountpoint\x12\x12\n" +
+	"\x04user\x18\x03 \x01(\tR\x04user\x12\x17\n" +
+	"\adry_run\x18\x04 \x01(\bR\x06dryRun\"E\n" +
+	"\x17HandOverSessionResponse\x12*\n" +
+	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\xdf\x01\n" +
 	"\x14ImportSessionRequest\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x1e\n" +
 	"\n" +
@@ -2271,14 +2399,15 @@ const file_mqadmin_v1_session_proto_rawDesc = "" +
 	"\x16IMPORT_OUTCOME_CREATED\x10\x01\x12\x1a\n" +
 	"\x16IMPORT_OUTCOME_UPDATED\x10\x02\x12\x1c\n" +
 	"\x18IMPORT_OUTCOME_UNCHANGED\x10\x03\x12\x17\n" +
-	"\x13IMPORT_OUTCOME_KEPT\x10\x042\xdc\a\n" +
+	"\x13IMPORT_OUTCOME_KEPT\x10\x042\xe7\b\n" +
 	"\x0eSessionService\x12j\n" +
 	"\fShowSessions\x12\x1f.mqadmin.v1.ShowSessionsRequest\x1a .mqadmin.v1.ShowSessionsResponse\"\x15\xc8\xc1\x18\x01\xd2\xc1\x18\rGET /sessions0\x01\x12\x8f\x01\n" +
 	"\x11DisconnectSession\x12$.mqadmin.v1.DisconnectSessionRequest\x1a%.mqadmin.v1.DisconnectSessionResponse\"-\xc8\xc1\x18\x02\xd2\xc1\x18%POST /sessions/{client_id}/disconnect\x12\x88\x01\n" +
 	"\x12DisconnectSessions\x12%.mqadmin.v1.DisconnectSessionsRequest\x1a&.mqadmin.v1.DisconnectSessionsResponse\"!\xc8\xc1\x18\x02\xd2\xc1\x18\x19POST /sessions/disconnect0\x01\x12\x8f\x01\n" +
 	"\x10SubscribeSession\x12#.mqadmin.v1.SubscribeSessionRequest\x1a$.mqadmin.v1.SubscribeSessionResponse\"0\xc8\xc1\x18\x02\xd2\xc1\x18(POST /sessions/{client_id}/subscriptions\x12\x97\x01\n" +
 	"\x12UnsubscribeSession\x12%.mqadmin.v1.UnsubscribeSessionRequest\x1a&.mqadmin.v1.UnsubscribeSessionResponse\"2\xc8\xc1\x18\x02\xd2\xc1\x18*DELETE /sessions/{client_id}/subscriptions\x12\x93\x01\n" +
-	"\x12ReauthorizeSession\x12%.mqadmin.v1.ReauthorizeSessionRequest\x1a&.mqadmin.v1.ReauthorizeSessionResponse\".\xc8\xc1\x18\x02\xd2\xc1\x18&POST /sessions/{client_id}/reauthorize\x12\x7f\n" +
+	"\x12ReauthorizeSession\x12%.mqadmin.v1.ReauthorizeSessionRequest\x1a&.mqadmin.v1.ReauthorizeSessionResponse\".\xc8\xc1\x18\x02\xd2\xc1\x18&POST /sessions/{client_id}/reauthorize\x12\x88\x01\n" +
+	"\x0fHandOverSession\x12\".mqadmin.v1.HandOverSessionRequest\x1a#.mqadmin.v1.HandOverSessionResponse\",\xc8\xc1\x18\x02\xd2\xc1\x18$POST /sessions/{client_id}/hand-over\x12\x7f\n" +
 	"\rImportSession\x12 .mqadmin.v1.ImportSessionRequest\x1a!.mqadmin.v1.ImportSessionResponse\")\xc8\xc1\x18\x02\xd2\xc1\x18!POST /sessions/{client_id}/importB5Z3github.com/mqadmin/mqadmin/api/mqadmin/v1;mqadminv1b\x06proto3"
 
 var (
@@ -2294,7 +2423,7 @@ func file_mqadmin_v1_session_proto_rawDescGZIP() []byte {
 }
 
 var file_mqadmin_v1_session_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_mqadmin_v1_session_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+var file_mqadmin_v1_session_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_mqadmin_v1_session_proto_goTypes = []any{
 	(ImportOutcome)(0),                 // 0: mqadmin.v1.ImportOutcome
 	(*ShowSessionsRequest)(nil),        // 1: mqadmin.v1.ShowSessionsRequest
@@ -2313,52 +2442,57 @@ var file_mqadmin_v1_session_proto_goTypes = []any{
 	(*UnsubscribeSessionResponse)(nil), // 14: mqadmin.v1.UnsubscribeSessionResponse
 	(*ReauthorizeSessionRequest)(nil),  // 15: mqadmin.v1.ReauthorizeSessionRequest
 	(*ReauthorizeSessionResponse)(nil), // 16: mqadmin.v1.ReauthorizeSessionResponse
-	(*ImportSessionRequest)(nil),       // 17: mqadmin.v1.ImportSessionRequest
-	(*ImportedSubscription)(nil),       // 18: mqadmin.v1.ImportedSubscription
-	(*ImportSessionResponse)(nil),      // 19: mqadmin.v1.ImportSessionResponse
-	(*Filter)(nil),                     // 20: mqadmin.v1.Filter
-	(*durationpb.Duration)(nil),        // 21: google.protobuf.Duration
-	(*Order)(nil),                      // 22: mqadmin.v1.Order
-	(*NodeFailure)(nil),                // 23: mqadmin.v1.NodeFailure
-	(*Effect)(nil),                     // 24: mqadmin.v1.Effect
-	(*RefusedSubscription)(nil),        // 25: mqadmin.v1.RefusedSubscription
+	(*HandOverSessionRequest)(nil),     // 17: mqadmin.v1.HandOverSessionRequest
+	(*HandOverSessionResponse)(nil),    // 18: mqadmin.v1.HandOverSessionResponse
+	(*ImportSessionRequest)(nil),       // 19: mqadmin.v1.ImportSessionRequest
+	(*ImportedSubscription)(nil),       // 20: mqadmin.v1.ImportedSubscription
+	(*ImportSessionResponse)(nil),      // 21: mqadmin.v1.ImportSessionResponse
+	(*Filter)(nil),                     // 22: mqadmin.v1.Filter
+	(*durationpb.Duration)(nil),        // 23: google.protobuf.Duration
+	(*Order)(nil),                      // 24: mqadmin.v1.Order
+	(*NodeFailure)(nil),                // 25: mqadmin.v1.NodeFailure
+	(*Effect)(nil),                     // 26: mqadmin.v1.Effect
+	(*RefusedSubscription)(nil),        // 27: mqadmin.v1.RefusedSubscription
 }
 var file_mqadmin_v1_session_proto_depIdxs = []int32{
-	20, // 0: mqadmin.v1.ShowSessionsRequest.filters:type_name -> mqadmin.v1.Filter
-	21, // 1: mqadmin.v1.ShowSessionsRequest.row_timeout:type_name -> google.protobuf.Duration
-	22, // 2: mqadmin.v1.ShowSessionsRequest.order_by:type_name -> mqadmin.v1.Order
+	22, // 0: mqadmin.v1.ShowSessionsRequest.filters:type_name -> mqadmin.v1.Filter
+	23, // 1: mqadmin.v1.ShowSessionsRequest.row_timeout:type_name -> google.protobuf.Duration
+	24, // 2: mqadmin.v1.ShowSessionsRequest.order_by:type_name -> mqadmin.v1.Order
 	4,  // 3: mqadmin.v1.ShowSessionsResponse.rows:type_name -> mqadmin.v1.SessionRow
 	3,  // 4: mqadmin.v1.ShowSessionsResponse.summary:type_name -> mqadmin.v1.ShowSessionsSummary
-	23, // 5: mqadmin.v1.ShowSessionsResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	23, // 6: mqadmin.v1.ShowSessionsSummary.failures:type_name -> mqadmin.v1.NodeFailure
+	25, // 5: mqadmin.v1.ShowSessionsResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	25, // 6: mqadmin.v1.ShowSessionsSummary.failures:type_name -> mqadmin.v1.NodeFailure
 	9,  // 7: mqadmin.v1.DisconnectSessionsResponse.progress:type_name -> mqadmin.v1.DisconnectProgress
 	10, // 8: mqadmin.v1.DisconnectSessionsResponse.result:type_name -> mqadmin.v1.DisconnectResult
-	23, // 9: mqadmin.v1.DisconnectSessionsResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	23, // 10: mqadmin.v1.DisconnectResult.failures:type_name -> mqadmin.v1.NodeFailure
-	24, // 11: mqadmin.v1.SubscribeSessionResponse.effect:type_name -> mqadmin.v1.Effect
-	24, // 12: mqadmin.v1.UnsubscribeSessionResponse.effect:type_name -> mqadmin.v1.Effect
-	18, // 13: mqadmin.v1.ImportSessionRequest.subscriptions:type_name -> mqadmin.v1.ImportedSubscription
-	0,  // 14: mqadmin.v1.ImportSessionResponse.outcome:type_name -> mqadmin.v1.ImportOutcome
-	25, // 15: mqadmin.v1.ImportSessionResponse.refused_subscriptions:type_name -> mqadmin.v1.RefusedSubscription
-	1,  // 16: mqadmin.v1.SessionService.ShowSessions:input_type -> mqadmin.v1.ShowSessionsRequest
-	5,  // 17: mqadmin.v1.SessionService.DisconnectSession:input_type -> mqadmin.v1.DisconnectSessionRequest
-	7,  // 18: mqadmin.v1.SessionService.DisconnectSessions:input_type -> mqadmin.v1.DisconnectSessionsRequest
-	11, // 19: mqadmin.v1.SessionService.SubscribeSession:input_type -> mqadmin.v1.SubscribeSessionRequest
-	13, // 20: mqadmin.v1.SessionService.UnsubscribeSession:input_type -> mqadmin.v1.UnsubscribeSessionRequest
-	15, // 21: mqadmin.v1.SessionService.ReauthorizeSession:input_type -> mqadmin.v1.ReauthorizeSessionRequest
-	17, // 22: mqadmin.v1.SessionService.ImportSession:input_type -> mqadmin.v1.ImportSessionRequest
-	2,  // 23: mqadmin.v1.SessionService.ShowSessions:output_type -> mqadmin.v1.ShowSessionsResponse
-	6,  // 24: mqadmin.v1.SessionService.DisconnectSession:output_type -> mqadmin.v1.DisconnectSessionResponse
-	8,  // 25: mqadmin.v1.SessionService.DisconnectSessions:output_type -> mqadmin.v1.DisconnectSessionsResponse
-	12, // 26: mqadmin.v1.SessionService.SubscribeSession:output_type -> mqadmin.v1.SubscribeSessionResponse
-	14, // 27: mqadmin.v1.SessionService.UnsubscribeSession:output_type -> mqadmin.v1.UnsubscribeSessionResponse
-	16, // 28: mqadmin.v1.SessionService.ReauthorizeSession:output_type -> mqadmin.v1.ReauthorizeSessionResponse
-	19, // 29: mqadmin.v1.SessionService.ImportSession:output_type -> mqadmin.v1.ImportSessionResponse
-	23, // [23:30] is the sub-list for method output_type
-	16, // [16:23] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	25, // 9: mqadmin.v1.DisconnectSessionsResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	25, // 10: mqadmin.v1.DisconnectResult.failures:type_name -> mqadmin.v1.NodeFailure
+	26, // 11: mqadmin.v1.SubscribeSessionResponse.effect:type_name -> mqadmin.v1.Effect
+	26, // 12: mqadmin.v1.UnsubscribeSessionResponse.effect:type_name -> mqadmin.v1.Effect
+	26, // 13: mqadmin.v1.HandOverSessionResponse.effect:type_name -> mqadmin.v1.Effect
+	20, // 14: mqadmin.v1.ImportSessionRequest.subscriptions:type_name -> mqadmin.v1.ImportedSubscription
+	0,  // 15: mqadmin.v1.ImportSessionResponse.outcome:type_name -> mqadmin.v1.ImportOutcome
+	27, // 16: mqadmin.v1.ImportSessionResponse.refused_subscriptions:type_name -> mqadmin.v1.RefusedSubscription
+	1,  // 17: mqadmin.v1.SessionService.ShowSessions:input_type -> mqadmin.v1.ShowSessionsRequest
+	5,  // 18: mqadmin.v1.SessionService.DisconnectSession:input_type -> mqadmin.v1.DisconnectSessionRequest
+	7,  // 19: mqadmin.v1.SessionService.DisconnectSessions:input_type -> mqadmin.v1.DisconnectSessionsRequest
+	11, // 20: mqadmin.v1.SessionService.SubscribeSession:input_type -> mqadmin.v1.SubscribeSessionRequest
+	13, // 21: mqadmin.v1.SessionService.UnsubscribeSession:input_type -> mqadmin.v1.UnsubscribeSessionRequest
+	15, // 22: mqadmin.v1.SessionService.ReauthorizeSession:input_type -> mqadmin.v1.ReauthorizeSessionRequest
+	17, // 23: mqadmin.v1.SessionService.HandOverSession:input_type -> mqadmin.v1.HandOverSessionRequest
+	19, // 24: mqadmin.v1.SessionService.ImportSession:input_type -> mqadmin.v1.ImportSessionRequest
+	2,  // 25: mqadmin.v1.SessionService.ShowSessions:output_type -> mqadmin.v1.ShowSessionsResponse
+	6,  // 26: mqadmin.v1.SessionService.DisconnectSession:output_type -> mqadmin.v1.DisconnectSessionResponse
+	8,  // 27: mqadmin.v1.SessionService.DisconnectSessions:output_type -> mqadmin.v1.DisconnectSessionsResponse
+	12, // 28: mqadmin.v1.SessionService.SubscribeSession:output_type -> mqadmin.v1.SubscribeSessionResponse
+	14, // 29: mqadmin.v1.SessionService.UnsubscribeSession:output_type -> mqadmin.v1.UnsubscribeSessionResponse
+	16, // 30: mqadmin.v1.SessionService.ReauthorizeSession:output_type -> mqadmin.v1.ReauthorizeSessionResponse
+	18, // 31: mqadmin.v1.SessionService.HandOverSession:output_type -> mqadmin.v1.HandOverSessionResponse
+	21, // 32: mqadmin.v1.SessionService.ImportSession:output_type -> mqadmin.v1.ImportSessionResponse
+	25, // [25:33] is the sub-list for method output_type
+	17, // [17:25] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_session_proto_init() }
@@ -2381,7 +2515,7 @@ func file_mqadmin_v1_session_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_mqadmin_v1_session_proto_rawDesc), len(file_mqadmin_v1_session_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   19,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -25,6 +25,7 @@ const (
 	SessionService_SubscribeSession_FullMethodName   = "/mqadmin.v1.SessionService/SubscribeSession"
 	SessionService_UnsubscribeSession_FullMethodName = "/mqadmin.v1.SessionService/UnsubscribeSession"
 	SessionService_ReauthorizeSession_FullMethodName = "/mqadmin.v1.SessionService/ReauthorizeSession"
+	SessionService_HandOverSession_FullMethodName    = "/mqadmin.v1.SessionService/HandOverSession"
 	SessionService_ImportSession_FullMethodName      = "/mqadmin.v1.SessionService/ImportSession"
 )
 
@@ -98,6 +99,18 @@ type SessionServiceClient interface {
 	//   - NOT_FOUND, with the error reason SESSION_UNKNOWN
 	//   - UNAVAILABLE, with the error reason NODE_DOWN or NO_QUORUM
 	ReauthorizeSession(ctx context.Context, in *ReauthorizeSessionRequest, opts ...grpc.CallOption) (*ReauthorizeSessionResponse, error)
+	// HandOverSession reserves a durable session, with its subscriptions and
+	// messages, for another user. A connected client is disconnected. When the new
+	// user connects, the broker checks the subscriptions against that user's
+	// permissions.
+	//
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT
+	//   - NOT_FOUND, with the error reason SESSION_UNKNOWN
+	//   - FAILED_PRECONDITION, with the error reason VERSION_MISMATCH
+	//   - UNAVAILABLE, with the error reason NO_QUORUM
+	HandOverSession(ctx context.Context, in *HandOverSessionRequest, opts ...grpc.CallOption) (*HandOverSessionResponse, error)
 	// ImportSession creates a durable session for a client that is migrating from
 	// another broker. The session has the subscriptions that the request lists.
 	// The broker queues messages for the imported session even before its client
@@ -200,6 +213,16 @@ func (c *sessionServiceClient) ReauthorizeSession(ctx context.Context, in *Reaut
 	return out, nil
 }
 
+func (c *sessionServiceClient) HandOverSession(ctx context.Context, in *HandOverSessionRequest, opts ...grpc.CallOption) (*HandOverSessionResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(HandOverSessionResponse)
+	err := c.cc.Invoke(ctx, SessionService_HandOverSession_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *sessionServiceClient) ImportSession(ctx context.Context, in *ImportSessionRequest, opts ...grpc.CallOption) (*ImportSessionResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ImportSessionResponse)
@@ -280,6 +303,18 @@ type SessionServiceServer interface {
 	//   - NOT_FOUND, with the error reason SESSION_UNKNOWN
 	//   - UNAVAILABLE, with the error reason NODE_DOWN or NO_QUORUM
 	ReauthorizeSession(context.Context, *ReauthorizeSessionRequest) (*ReauthorizeSessionResponse, error)
+	// HandOverSession reserves a durable session, with its subscriptions and
+	// messages, for another user. A connected client is disconnected. When the new
+	// user connects, the broker checks the subscriptions against that user's
+	// permissions.
+	//
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT
+	//   - NOT_FOUND, with the error reason SESSION_UNKNOWN
+	//   - FAILED_PRECONDITION, with the error reason VERSION_MISMATCH
+	//   - UNAVAILABLE, with the error reason NO_QUORUM
+	HandOverSession(context.Context, *HandOverSessionRequest) (*HandOverSessionResponse, error)
 	// ImportSession creates a durable session for a client that is migrating from
 	// another broker. The session has the subscriptions that the request lists.
 	// The broker queues messages for the imported session even before its client
@@ -321,6 +356,9 @@ func (UnimplementedSessionServiceServer) UnsubscribeSession(context.Context, *Un
 }
 func (UnimplementedSessionServiceServer) ReauthorizeSession(context.Context, *ReauthorizeSessionRequest) (*ReauthorizeSessionResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReauthorizeSession not implemented")
+}
+func (UnimplementedSessionServiceServer) HandOverSession(context.Context, *HandOverSessionRequest) (*HandOverSessionResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method HandOverSession not implemented")
 }
 func (UnimplementedSessionServiceServer) ImportSession(context.Context, *ImportSessionRequest) (*ImportSessionResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ImportSession not implemented")
@@ -440,6 +478,24 @@ func _SessionService_ReauthorizeSession_Handler(srv interface{}, ctx context.Con
 	return interceptor(ctx, in, info, handler)
 }
 
+func _SessionService_HandOverSession_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(HandOverSessionRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SessionServiceServer).HandOverSession(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SessionService_HandOverSession_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SessionServiceServer).HandOverSession(ctx, req.(*HandOverSessionRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _SessionService_ImportSession_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ImportSessionRequest)
 	if err := dec(in); err != nil {
@@ -480,6 +536,10 @@ var SessionService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ReauthorizeSession",
 			Handler:    _SessionService_ReauthorizeSession_Handler,
+		},
+		{
+			MethodName: "HandOverSession",
+			Handler:    _SessionService_HandOverSession_Handler,
 		},
 		{
 			MethodName: "ImportSession",

@@ -1731,7 +1731,9 @@ type CheckAccessResponse struct {
 	// than this call reports.
 	UncheckedPlugins []string `protobuf:"bytes,6,rep,name=unchecked_plugins,json=uncheckedPlugins,proto3" json:"unchecked_plugins,omitempty"`
 	// The deny rules that exclude some topics from an allowed subscription.
-	Exceptions    []*AclRule `protobuf:"bytes,7,rep,name=exceptions,proto3" json:"exceptions,omitempty"`
+	Exceptions []*AclRule `protobuf:"bytes,7,rep,name=exceptions,proto3" json:"exceptions,omitempty"`
+	// Why no rule has a say in the result. The field is empty unless the topic belongs to the broker.
+	Explanation   string `protobuf:"bytes,8,opt,name=explanation,proto3" json:"explanation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1813,6 +1815,13 @@ func (x *CheckAccessResponse) GetExceptions() []*AclRule {
 		return x.Exceptions
 	}
 	return nil
+}
+
+func (x *CheckAccessResponse) GetExplanation() string {
+	if x != nil {
+		return x.Explanation
+	}
+	return ""
 }
 
 var File_mqadmin_v1_user_proto protoreflect.FileDescriptor
@@ -1940,7 +1949,7 @@ const file_mqadmin_v1_user_proto_rawDesc = "" +
 	"\tclient_id\x18\x04 \x01(\tR\bclientId\x12\x1e\n" +
 	"\n" +
 	"mountpoint\x18\x05 \x01(\tR\n" +
-	"mountpoint\"\xfa\x01\n" +
+	"mountpoint\"\x9c\x02\n" +
 	"\x13CheckAccessResponse\x12\x18\n" +
 	"\aallowed\x18\x01 \x01(\bR\aallowed\x12\x16\n" +
 	"\x06plugin\x18\x02 \x01(\tR\x06plugin\x12'\n" +
@@ -1950,7 +1959,8 @@ const file_mqadmin_v1_user_proto_rawDesc = "" +
 	"\x11unchecked_plugins\x18\x06 \x03(\tR\x10uncheckedPlugins\x123\n" +
 	"\n" +
 	"exceptions\x18\a \x03(\v2\x13.mqadmin.v1.AclRuleR\n" +
-	"exceptions2\xde\a\n" +
+	"exceptions\x12 \n" +
+	"\vexplanation\x18\b \x01(\tR\vexplanation2\xde\a\n" +
 	"\vUserService\x12W\n" +
 	"\aAddUser\x12\x1a.mqadmin.v1.AddUserRequest\x1a\x1b.mqadmin.v1.AddUserResponse\"\x13\xc8\xc1\x18\x03\xd2\xc1\x18\vPOST /users\x12l\n" +
 	"\vSetPassword\x12\x1e.mqadmin.v1.SetPasswordRequest\x1a\x1f.mqadmin.v1.SetPasswordResponse\"\x1c\xc8\xc1\x18\x03\xd2\xc1\x18\x14POST /users/password\x12[\n" +

@@ -46,8 +46,8 @@ func findRefusedPublishers(ctx context.Context, conn grpc.ClientConnInterface) [
 	resp, _ := pb.NewLossServiceClient(conn).ShowLosses(ctx, &pb.ShowLossesRequest{By: pb.LossKey_LOSS_KEY_CLIENT, Since: durationpb.New(recentPeriod)})
 	p := Problem{
 		kind: finding.PublishersRefused, Manual: remedy.Losses, severity: noted,
-		Help: "Their programs may not have noticed it. With publish_refused, a queue, a group or the node had no room, and the reason string " +
-			"of MQTT 5 names it. To list the clients:",
+		Help: "Their programs may not have noticed it. With publish_denied, the topic was forbidden. With publish_refused, a queue, " +
+			"a group or the node had no room, and the log names it. To list the clients:",
 		Steps: steps(remedy.ShowLosses.With("by", "client", "since", "10m")),
 	}
 	var clients []string

@@ -3,6 +3,7 @@ package doctor
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -30,6 +31,7 @@ type state struct {
 	// refusesMessages: the node has no current second copy, and message_store.without_copy is refuse.
 	refusesMessages bool
 	waits           []*pb.Wait
+	troubles        []*pb.ClientTrouble
 }
 
 // The metrics of the disk.
@@ -52,6 +54,11 @@ func (s *Survey) readState(ctx context.Context, conn grpc.ClientConnInterface, n
 		resp, err := pb.NewLossServiceClient(conn).ShowLosses(ctx, req)
 		st.losses = resp.GetLosses()
 		return err
+	})
+	asking.Go(func() error {
+		resp, _ := pb.NewNodeServiceClient(conn).GetNodeStatus(ctx, &pb.GetNodeStatusRequest{ClientTroubles: true})
+		st.troubles = resp.GetClientTroubles()
+		return nil // the other calls report a node that does not answer
 	})
 	asking.Go(func() (err error) {
 		st.certificates, err = s.ListCertificates(ctx, conn, node)
@@ -141,7 +148,7 @@ const manyRefusals = 4
 
 // problems are those of one node.
 func (s state) problems(node string) []Problem {
-	out := append(bridgeProblems(node, s.bridges), waitProblems(node, s.waits)...)
+	out := slices.Concat(bridgeProblems(node, s.bridges), waitProblems(node, s.waits), clientProblems(node, s.troubles))
 	for _, a := range alarms() {
 		if s.gauges[a.metric] > 0 {
 			p := Problem{kind: a.kind, Manual: a.manual, severity: faulty, Text: node + " " + a.text, Help: a.help}

@@ -23,6 +23,7 @@ const (
 	NotReady         = "docs/guides/troubleshooting.md#why-a-node-is-not-ready"
 	Cordoned         = "docs/guides/operate.md#stop-new-connections-to-a-node"
 	BacklogRoom      = "docs/guides/sizing.md#room-for-backlogs"
+	CleanSessions    = "docs/guides/sizing.md#clean-sessions"
 	FixedLimits      = "docs/guides/sizing.md#fixed-queue-limits"
 	DiskFull         = "docs/guides/troubleshooting.md#a-full-disk"
 	Memory           = "docs/guides/sizing.md#the-memory-budget"

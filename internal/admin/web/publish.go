@@ -45,7 +45,7 @@ var (
 	// ErrForbidden: the client may not publish to the topic.
 	ErrForbidden = errors.New("not allowed to publish to this topic")
 	// ErrReserved: the topic belongs to the broker.
-	ErrReserved = errors.New("topic: topics that start with $ are reserved for the broker")
+	ErrReserved = errors.New("topic: " + topic.ReservedText)
 	// ErrTooLarge: the message exceeds max_message_size or max_retained_message_size.
 	ErrTooLarge = errors.New("the message is too large")
 	// ErrRate: the client or its user publishes too fast.
@@ -218,7 +218,7 @@ func (p *Publication) parseFlags(qos, retain string) error {
 	default:
 		return fmt.Errorf("invalid retain %q: valid values are {true|false}", retain)
 	}
-	if strings.HasPrefix(p.Topic, "$") && !strings.HasPrefix(p.Topic, session.DelayPrefix) {
+	if topic.IsReserved(p.Topic) && !strings.HasPrefix(p.Topic, session.DelayPrefix) {
 		return ErrReserved
 	}
 	if err := topic.ValidateName(p.Topic, 0); err != nil {

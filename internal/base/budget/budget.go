@@ -81,6 +81,9 @@ func (b *Budget) RetainedBytes() int64 { return b.Bytes() / 8 }
 // SessionBytes returns the share of durable sessions. A node that catches up briefly has two versions of their metadata.
 func (b *Budget) SessionBytes() int64 { return b.Bytes() / 4 }
 
+// ParkedBytes returns the share of the messages of producers and of MQTT 3 clients that wait for a full destination.
+func (b *Budget) ParkedBytes() int64 { return b.Bytes() / 16 }
+
 // MaxPacket returns the size of the largest packet. A message is copied several times on its way to two disks.
 func (b *Budget) MaxPacket() int64 { return b.Bytes() / 16 }
 

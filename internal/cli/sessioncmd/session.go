@@ -12,5 +12,5 @@ func New(f *command.Factory) *cobra.Command {
 	return command.NewGroup("session", "List, inspect and disconnect MQTT sessions",
 		"These commands cover the online and offline sessions of all nodes.",
 		"  mqadmin session show",
-		newShow(f, nil), newInspect(f), newDisconnect(f, nil), newDelete(f), newUnsubscribe(f), newReauthorize(f))
+		newShow(f, nil), newInspect(f), newDisconnect(f, nil), newDelete(f), newUnsubscribe(f), newReauthorize(f), newHandOver(f))
 }

@@ -197,7 +197,8 @@ func check(ctx context.Context, f *command.Factory, req *pb.CheckAccessRequest) 
 	if resp.GetRule() != nil {
 		cause = "a deny rule forbids"
 	}
-	return &command.Failure{Code: command.ExitCheck, Reason: "CHECK_FAILED", Message: fmt.Sprintf("%s %s to %s to %s", cause, client, verb, req.GetTopic())}
+	text := cmp.Or(resp.GetExplanation(), fmt.Sprintf("%s %s to %s to %s", cause, client, verb, req.GetTopic()))
+	return &command.Failure{Code: command.ExitCheck, Reason: "CHECK_FAILED", Message: text}
 }
 
 func printDecision(f *command.Factory, resp *pb.CheckAccessResponse) error {
@@ -219,6 +220,8 @@ func printDecision(f *command.Factory, resp *pb.CheckAccessResponse) error {
 			describeSubject(rule.GetUser())))
 	case !resp.GetAllowed():
 		return f.Done("Denied")
+	case resp.GetExplanation() != "":
+		return f.Done("Allowed, because " + resp.GetExplanation())
 	case rule == nil:
 		return f.Done("Allowed, because the node runs without a configuration file and allows all topics")
 	}

@@ -123,7 +123,7 @@ func (l *loader) createSession(ctx context.Context, s backupfile.Session) (resto
 	since := cmp.Or(s.OfflineSince, l.began.UnixMilli())
 	epoch, err := cfg.Meta.RestoreSession(ctx, l.restore, &state.Session{
 		ID: s.ID, Durable: true, Expiry: s.Expiry, ConnectedAt: since, OfflineSince: since, Absence: state.AbsenceEnded,
-		User: s.User, LastLogin: s.LastLogin, SubscriptionsRemoved: s.SubscriptionsRemoved,
+		User: s.User, LastLogin: s.LastLogin, Proof: s.Proof, SubscriptionsRemoved: s.SubscriptionsRemoved,
 		ResetPending: true, // the client may have used its packet identifiers for other messages since the backup
 	}, s.Subscriptions)
 	if err != nil {

@@ -734,7 +734,9 @@ type BackupSession struct {
 	// Records of internal/mqtt/message, one after the other.
 	Subscriptions []byte `protobuf:"bytes,7,opt,name=subscriptions,proto3" json:"subscriptions,omitempty"`
 	// The user name of the last client, if `user` does not have it.
-	LastLogin     *string `protobuf:"bytes,12,opt,name=last_login,json=lastLogin,proto3,oneof" json:"last_login,omitempty"`
+	LastLogin *string `protobuf:"bytes,12,opt,name=last_login,json=lastLogin,proto3,oneof" json:"last_login,omitempty"`
+	// The message.Proof of that user.
+	Proof         uint32 `protobuf:"varint,13,opt,name=proof,proto3" json:"proof,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -823,6 +825,13 @@ func (x *BackupSession) GetLastLogin() string {
 		return *x.LastLogin
 	}
 	return ""
+}
+
+func (x *BackupSession) GetProof() uint32 {
+	if x != nil {
+		return x.Proof
+	}
+	return 0
 }
 
 type BackupMessage struct {
@@ -1215,7 +1224,7 @@ const file_backup_proto_rawDesc = "" +
 	"\x05nodes\x18\x04 \x03(\tR\x05nodes\x12#\n" +
 	"\rmissing_nodes\x18\x05 \x03(\tR\fmissingNodes\x12%\n" +
 	"\x0ewithout_quorum\x18\x06 \x01(\bR\rwithoutQuorum\x12!\n" +
-	"\fcopied_nodes\x18\a \x03(\tR\vcopiedNodesJ\x04\b\f\x10\x0fJ\x04\b\x14\x10\x15J\x04\b\x1e\x10\x1fJ\x04\b(\x10)\"\xca\x02\n" +
+	"\fcopied_nodes\x18\a \x03(\tR\vcopiedNodesJ\x04\b\f\x10\x0fJ\x04\b\x14\x10\x15J\x04\b\x1e\x10\x1fJ\x04\b(\x10)\"\xe0\x02\n" +
 	"\rBackupSession\x12-\n" +
 	"\x02id\x18\x01 \x01(\v2\x1d.mqadmin.cluster.v1.SessionIDR\x02id\x12\x16\n" +
 	"\x06expiry\x18\x02 \x01(\rR\x06expiry\x12#\n" +
@@ -1226,7 +1235,8 @@ const file_backup_proto_rawDesc = "" +
 	"\x15subscriptions_removed\x18\x06 \x01(\bR\x14subscriptionsRemoved\x12$\n" +
 	"\rsubscriptions\x18\a \x01(\fR\rsubscriptions\x12\"\n" +
 	"\n" +
-	"last_login\x18\f \x01(\tH\x01R\tlastLogin\x88\x01\x01B\a\n" +
+	"last_login\x18\f \x01(\tH\x01R\tlastLogin\x88\x01\x01\x12\x14\n" +
+	"\x05proof\x18\r \x01(\rR\x05proofB\a\n" +
 	"\x05_userB\r\n" +
 	"\v_last_login\"\xca\x02\n" +
 	"\rBackupMessage\x12\x1a\n" +

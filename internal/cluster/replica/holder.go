@@ -220,7 +220,8 @@ func (s service) Hold(ctx context.Context, req *clusterpb.HoldRequest) (*cluster
 func (r *storedReplica) awaitRecord(ctx context.Context, log uint64, isAlone bool) bool {
 	return r.cfg.Metadata.Changes().Await(ctx, func() bool {
 		record, _ := r.cfg.Metadata.Replica(r.node)
-		isHolder := record.Holder == r.cfg.Self && record.Log == log && (record.Behind || !isAlone)
+		isTrustedWrongly := isAlone && !record.Behind
+		isHolder := record.Holder == r.cfg.Self && record.Log == log && !isTrustedWrongly
 		isNextHolder := record.NextHolder == r.cfg.Self && record.NextHolderLog == log
 		return isHolder || isNextHolder
 	})

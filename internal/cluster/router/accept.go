@@ -141,6 +141,7 @@ type acceptance struct {
 	// These say which destinations get the message in the transaction: durable sessions, groups, and the clean sessions of other nodes.
 	isQueued, spoolsClean bool
 	mayBeRepeat           bool        // a node that cannot be asked may have accepted the message before
+	omitsUnreadable       bool        // see checkOutbox
 	jobs                  []*roster   // the first of scratch.groups
 	traced                *tap.Record // usually nil
 	// These are used only if the message goes to a history, or is traced. receivedAt is group.Arrival.ReceivedAt.
@@ -203,7 +204,7 @@ func (a *acceptance) checkSessions(tx *txn.Tx) error {
 		h := &a.durable[i]
 		if t := a.chooseForSession(tx, h); h.sub.session().Owner == a.r.cfg.Self && !t.IsResent {
 			needsDisk = needsDisk || h.sub.qos > 0
-		} else if err := a.r.outboxes.Check(tx, t); err != nil {
+		} else if err := a.checkOutbox(tx, t); err != nil {
 			return err
 		}
 	}
@@ -259,7 +260,7 @@ func (a *acceptance) arrivalAt(g *roster) *group.Arrival {
 // addToSession adds the message to the queue of a durable session, or to its outbox if the queue is not open here.
 func (a *acceptance) addToSession(tx *txn.Tx, h *hit) {
 	r, s, t := a.r, h.sub.session(), a.chooseForSession(tx, h)
-	if r.hasReceived(a.m, h.id, group.Key{}) {
+	if r.hasReceived(a.m, h.id, group.Key{}) || a.omitsUnreadable && a.isOmitted(tx, t) {
 		a.p.matched++
 		return
 	}

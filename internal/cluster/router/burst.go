@@ -32,6 +32,8 @@ func (r *Router) receiveAlone(from peer.Identity, f *peer.ReceivedEnvelope, w wa
 		r.receiveForClean(from, f, w)
 	case isFullAnnouncement(f.Header):
 		r.answerFrame(from.Name, f.Done, r.receiveFullFilters(from.Node, f.Header))
+	case isMissedNote(f.Header):
+		r.answerFrame(from.Name, f.Done, r.endReaders(f.Header))
 	default:
 		r.answerFrame(from.Name, f.Done, r.groups.ReceiveNotes(from.Node, f.Header, w))
 	}

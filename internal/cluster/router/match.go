@@ -108,7 +108,7 @@ func sortRecipients(list []peer.Recipient) []peer.Recipient {
 
 // collectRemote collects other nodes and shared groups.
 func (r *Router) collectRemote(s *scratch, t *table, m *message.Message) {
-	t.remote.Match(m.Topic, func(node message.NodeID, _ struct{}) { s.addNode(node).hasClean = true })
+	t.remote.Match(m.Topic, func(node message.NodeID, _ string) { s.addNode(node).hasClean = true })
 	if t.groups.Len() == 0 {
 		return
 	}

@@ -1,25 +1,20 @@
 package router
 
 import (
-	"context"
 	"errors"
-	"maps"
-	"slices"
+	"sync"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/base/cadence"
-	"github.com/mqadmin/mqadmin/internal/base/fields"
-	"github.com/mqadmin/mqadmin/internal/base/latch"
-	"github.com/mqadmin/mqadmin/internal/base/shellword"
-	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/engine/outbox"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
 )
 
-// This file finds the full groups and queues for which a publisher has to wait.
+// This file decides whether a publisher has to wait for a destination, and whether it may be refused. DESIGN.md has the table.
 
 func (a *acceptance) mayRefuse() bool { return a.m.QoS > 0 && !a.o.IsFinal }
 
@@ -54,119 +49,96 @@ func (a *acceptance) checkQueues() error {
 	if !a.mayRefuse() {
 		return nil
 	}
-	if a.r.cfg.Queues.MayHaveFull() {
-		for _, hits := range [...][]hit{a.hits, a.durable} {
-			if i := slices.IndexFunc(hits, func(h hit) bool { return h.sub.qos > 0 && a.r.cfg.Queues.IsFull(h.id) }); i >= 0 {
-				return describeFullQueue(hits[i].id)
-			}
-		}
-	}
-	for i := range a.nodes {
-		if full := a.r.findFullFilter(a.nodes[i].id, a.m); full.filter != "" {
-			return describeFullQueue(message.SessionID{Mountpoint: a.m.Mountpoint, ClientID: full.clientID})
-		}
+	id, room := a.findFullest()
+	waitsForReader := room == queue.Behind && a.o.Full != nil && a.r.patience.spend()
+	if room == queue.Full || waitsForReader {
+		return &session.FullError{Destination: "the queue of client " + id.String(), Session: id, IsBehind: room == queue.Behind}
 	}
 	return nil
 }
 
-func describeFullQueue(id message.SessionID) *session.FullError {
-	purge := "mqadmin queue purge " + shellword.Quote("client-id="+id.ClientID)
-	if id.Mountpoint != "" {
-		purge += " " + shellword.Quote("mountpoint="+id.Mountpoint)
+// findFullest returns a session with the least room for the message.
+func (a *acceptance) findFullest() (found message.SessionID, least queue.Room) {
+	queues := a.r.cfg.Queues
+	if queues.MayHaveFull() {
+		for _, hits := range [...][]hit{a.hits, a.durable} {
+			for i := range hits {
+				if hits[i].sub.qos == 0 {
+					continue
+				}
+				if room := queues.FindRoom(hits[i].id, a.m.Topic); room > least {
+					found, least = hits[i].id, room
+				}
+			}
+		}
 	}
-	return &session.FullError{Destination: "the queue of client " + id.String(), Purge: purge}
-}
-
-// A node does not know the clean sessions of others, so each node announces the filters of its full queues. This is a hint: if it is
-// lost or late, a queue exceeds its limit.
-const (
-	// noteFullQueues is the first byte of an announcement. No note of package group begins with it.
-	noteFullQueues   = 0xff
-	fullPoll         = 5 * time.Millisecond
-	restPerFullQueue = 100 * time.Microsecond
-	fullRepeat       = time.Second
-	// fullValidity ends the announcement of a node that has failed.
-	fullValidity = 5 * fullRepeat
-)
-
-// fullFilter is a subscription of a session whose queue is full.
-type fullFilter struct{ filter, clientID string }
-
-type fullFilters struct {
-	index *topic.Index[string, fullFilter] // by mountpoint
-	until time.Time
-}
-
-func (r *Router) findFullFilter(node message.NodeID, m *message.Message) (found fullFilter) {
-	value, _ := r.fullFilters.Load(node)
-	if f, ok := value.(*fullFilters); ok && time.Now().Before(f.until) {
-		f.index.Match(m.Topic, func(mountpoint string, full fullFilter) {
-			if mountpoint == m.Mountpoint && full.filter > found.filter {
-				found = full
+	for i := range a.nodes {
+		full := a.r.findAnnouncement(a.nodes[i].id)
+		if full == nil {
+			continue
+		}
+		full.index.Match(a.m.Topic, func(id message.SessionID, room queue.Room) {
+			waitsOnDisk := room == queue.Behind && a.r.outboxes.IsPacing()
+			isFuller := room > least && !waitsOnDisk
+			if isFuller && id.Mountpoint == a.m.Mountpoint && queues.MayReadByRules(id, a.m.Topic) {
+				found, least = id, room
 			}
 		})
 	}
-	return found
+	return found, least
 }
 
-func isFullAnnouncement(b []byte) bool { return len(b) > 0 && b[0] == noteFullQueues }
-
-func (r *Router) receiveFullFilters(from message.NodeID, b []byte) error {
-	in := fields.Reader{Rest: b[1:]}
-	if len(in.Rest) == 0 {
-		r.fullFilters.Delete(from)
+// checkOutbox returns the reason why the outbox of a durable session has no room. It leaves out a session that may not read the message.
+func (a *acceptance) checkOutbox(tx *txn.Tx, t outbox.Target) error {
+	err := a.r.outboxes.Check(tx, t)
+	switch {
+	case err == nil || !errors.Is(err, outbox.ErrFull):
+		return err
+	case !a.r.cfg.Queues.MayReadByRules(t.Session, a.m.Topic):
+		a.omitsUnreadable = true
 		return nil
+	case a.o.Full == nil:
+		a.r.outboxes.CountRefusal()
 	}
-	f := &fullFilters{topic.NewIndex[string, fullFilter](), time.Now().Add(fullValidity)}
-	for len(in.Rest) > 0 {
-		mountpoint, full := in.Text(), fullFilter{filter: in.Text(), clientID: in.Text()}
-		f.index.Set(full.filter, mountpoint, full)
-	}
-	r.fullFilters.Store(from, f)
-	return in.Err
+	return &session.FullError{Destination: "the spool for client " + t.Session.String(), Session: t.Session, Cause: err}
 }
 
-// AnnounceFullQueues tells the other nodes for which filters they have to refuse publishers, until ctx ends.
-func (r *Router) AnnounceFullQueues(ctx context.Context) {
-	filled := make(chan struct{}, 1)
-	r.cfg.Queues.WatchFull(func() { latch.Signal(filled) })
-	var announced map[routeKey]string
-	for sentAt := time.Now(); ctx.Err() == nil; {
-		full := r.cfg.Queues.ReviewFull()
-		if filters := r.collectFilters(full); !maps.Equal(filters, announced) || len(filters) > 0 && time.Since(sentAt) >= fullRepeat {
-			announced, sentAt = filters, time.Now()
-			r.sendFullFilters(filters)
-		}
-		if len(full) > 0 {
-			cadence.Pause(ctx, min(fullPoll+time.Duration(len(full))*restPerFullQueue, fullRepeat))
-			continue
-		}
-		select {
-		case <-filled:
-		case <-ctx.Done():
-		}
+// isOmitted reports whether checkOutbox has left out a session, and counts the loss.
+func (a *acceptance) isOmitted(tx *txn.Tx, t outbox.Target) bool {
+	if a.r.cfg.Queues.MayReadByRules(t.Session, a.m.Topic) || a.r.outboxes.Check(tx, t) == nil {
+		return false
 	}
+	a.r.recordLoss(loss.NotAuthorized, t.Session.ClientID, a.m)
+	return true
 }
 
-// collectFilters returns one client id for each filter of the sessions. The choice is stable, so that it causes no announcement.
-func (r *Router) collectFilters(sessions []message.SessionID) map[routeKey]string {
-	filters := map[routeKey]string{}
-	for _, id := range sessions {
-		for _, sub := range r.Subscriptions(id) {
-			if k := (routeKey{id.Mountpoint, sub.Filter}); sub.QoS > 0 && !topic.IsShared(sub.Filter) {
-				filters[k] = max(filters[k], id.ClientID)
-			}
-		}
-	}
-	return filters
+// All clean sessions together may make the publishers of a node wait for so many ticks in any minute. A waiting publisher tries again
+// several times in a tick.
+const (
+	patienceTick  = 100 * time.Millisecond
+	patienceTicks = 40
+)
+
+// patience measures that time.
+type patience struct {
+	mu     sync.Mutex
+	ends   [patienceTicks]time.Time // of the latest ticks in which somebody had to wait
+	latest int
 }
 
-func (r *Router) sendFullFilters(filters map[routeKey]string) {
-	b := []byte{noteFullQueues}
-	for k, clientID := range filters {
-		b = fields.AppendStrings(b, k.mountpoint, k.filter, clientID)
+// spend reports whether a publisher may wait now.
+func (p *patience) spend() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now, end, oldest := time.Now(), p.ends[p.latest], (p.latest+1)%patienceTicks
+	switch {
+	case now.Before(end):
+		return true
+	case now.Sub(p.ends[oldest]) < time.Minute:
+		return false
+	case now.Sub(end) >= patienceTick: // otherwise the wait has continued
+		end = now
 	}
-	for _, node := range r.cfg.Links.Linked() {
-		r.SendNotes(node, b, wake.Waker{}, func() {})
-	}
+	p.latest, p.ends[oldest] = oldest, end.Add(patienceTick)
+	return true
 }

@@ -17,7 +17,7 @@ type table struct {
 	// durable has the sessions of all nodes, clean those of this one. While a client id changes from one kind to
 	// the other, both may have it.
 	durable, clean *topic.Index[message.SessionID, subOptions]
-	remote         *topic.Index[message.NodeID, struct{}]
+	remote         *topic.Index[message.NodeID, string]
 	groups         *topic.Index[group.Key, *roster]
 	retained       *topic.Store[*message.Packed]
 }
@@ -63,7 +63,7 @@ func (t *tables) getOrCreate(mountpoint string) *table {
 		t.byMountpoint[mountpoint] = &table{
 			durable:  topic.NewIndex[message.SessionID, subOptions](),
 			clean:    topic.NewIndex[message.SessionID, subOptions](),
-			remote:   topic.NewIndex[message.NodeID, struct{}](),
+			remote:   topic.NewIndex[message.NodeID, string](),
 			groups:   topic.NewIndex[group.Key, *roster](),
 			retained: topic.NewStore[*message.Packed](),
 		}
@@ -125,6 +125,7 @@ func (r *Router) applyEvents(index uint64, events []state.Event) {
 		switch e := e.(type) {
 		case state.SessionChanged:
 			r.recordFormer(index, e)
+			r.countClean(e)
 			r.onSessionChanged(e)
 		case state.SubscriptionsChanged:
 			r.onSubscriptionsChanged(e)
@@ -179,7 +180,7 @@ func (t *tables) setRoute(mountpoint, filter string, node message.NodeID, presen
 	if !present {
 		remote.Delete(filter, node)
 	} else if node != t.self {
-		remote.Set(filter, node, struct{}{})
+		remote.Set(filter, node, filter)
 	}
 }
 
@@ -193,7 +194,11 @@ func (r *Router) Reset(index uint64, v *state.View) {
 		fresh.setRoute(rt.Mountpoint, rt.Filter, rt.Node, true)
 		return true
 	})
+	cleanCounts := map[message.NodeID]int{}
 	v.Sessions(message.SessionID{}, func(s *state.Session) bool {
+		if isClean(s) {
+			cleanCounts[s.Owner]++
+		}
 		fresh.addSubscriptions(s, v.Subscriptions(s.ID))
 		return true
 	})
@@ -218,6 +223,7 @@ func (r *Router) Reset(index uint64, v *state.View) {
 		r.tables.replace(fresh)
 	})
 	r.clean.mu.Unlock()
+	r.cleanCounts.replace(cleanCounts)
 	r.ready.Store(true)
 	r.AnnounceAgain()
 	r.outboxes.Wake()

@@ -29,7 +29,7 @@ const (
 )
 
 // emptyCluster has no group member, and no other node that runs.
-type emptyCluster struct{}
+type emptyCluster struct{ outbox.Readers }
 
 func (emptyCluster) Locate(t outbox.Target) (message.NodeID, bool) { return t.Node, false }
 func (emptyCluster) HasEnded(outbox.Target, msgstore.Address) bool { return true }

@@ -270,6 +270,7 @@ func (c *testCluster) delayLink(from, to *node) (resume func()) {
 
 // surroundings implements the interfaces of one node's Manager and outboxes.
 type surroundings struct {
+	outbox.Readers // unused
 	standalone
 	n *node
 	c *testCluster

@@ -5,7 +5,9 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
@@ -19,10 +21,16 @@ import (
 func (c *Chain) AuthOnRegister(ctx context.Context, r *Register, anonymous bool) Result {
 	res := c.interceptConnect(r, Interceptor.InterceptConnect)
 	switch {
-	case res.Verdict == OK, res.Verdict == Next && anonymous:
+	case res.Verdict == OK:
+		res = c.admitUnlessStored(ctx, r)
+	case res.Verdict == Next && anonymous:
+		r.Proof = message.Unchecked
 		res = c.admitUnlessStored(ctx, r)
 	case res.Verdict == Next:
-		res = c.authenticateClient(ctx, r)
+		res = c.Authenticate(ctx, r)
+	}
+	if r.HasCertifiedName || r.Method != "" {
+		r.Proof = message.Verified
 	}
 	if res.Allowed() {
 		if confirmed := c.interceptConnect(r, Interceptor.ConfirmConnect); confirmed.Verdict == Refuse {
@@ -35,6 +43,22 @@ func (c *Chain) AuthOnRegister(ctx context.Context, r *Register, anonymous bool)
 				return refusal
 			}
 		}
+	}
+	return res
+}
+
+// Authenticate asks the plugins about the login of a client, and sets r.Proof if they allow it.
+func (c *Chain) Authenticate(ctx context.Context, r *Register) Result {
+	name := r.Client.Username
+	res := c.authenticateClient(ctx, r)
+	if !res.Allowed() {
+		return res
+	}
+	r.Proof = message.Verified
+	isJWT := strings.HasPrefix(name, "eyJ") && strings.Count(name, ".") >= 2
+	isToken := len(r.Password) == 0 || isJWT
+	if hasOwnName := r.Modifiers == nil || r.Modifiers.Username == nil; hasOwnName && isToken {
+		r.Proof = message.ByToken
 	}
 	return res
 }

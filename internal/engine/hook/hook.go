@@ -207,7 +207,9 @@ type Register struct {
 	HasPassword bool
 	// HasCertifiedName says that the user name comes from the certificate or the pre-shared key of the connection.
 	HasCertifiedName bool
-	CleanStart       bool
+	// Proof is set by the chain.
+	Proof      message.Proof
+	CleanStart bool
 	// SessionExpiry is in seconds, as requested by an MQTT 5 client.
 	SessionExpiry    uint32
 	HasSessionExpiry bool

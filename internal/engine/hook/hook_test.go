@@ -258,7 +258,7 @@ func TestRegisterModifiers(t *testing.T) {
 	}
 	want := &Register{
 		Client:        Client{ID: message.SessionID{Mountpoint: "mp", ClientID: "new"}, Username: "bob", HasUsername: true},
-		SessionExpiry: 60, HasSessionExpiry: true, Modifiers: m,
+		SessionExpiry: 60, HasSessionExpiry: true, Modifiers: m, Proof: message.Verified,
 	}
 	if d := cmp.Diff(want, req); d != "" {
 		t.Error(d)

@@ -1,6 +1,10 @@
 package hook
 
-import "context"
+import (
+	"context"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
 
 // This file keeps open access away from the users that the cluster stores. An operator who adds such a user expects its password
 // and its rules to apply, also where allow_anonymous or the hook of a program admits everybody else.
@@ -30,6 +34,9 @@ func (c *Chain) admitUnlessStored(ctx context.Context, r *Register) Result {
 	_, res := guard(c, t.loginStore, PointAuthOnRegister, func(s UserStore) (*RegisterModifiers, Result) { return s.AuthOnRegister(ctx, r) })
 	if res.Verdict == Refuse {
 		return res
+	}
+	if res.Verdict == OK {
+		r.Proof = message.Verified
 	}
 	return Allow()
 }

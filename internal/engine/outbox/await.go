@@ -83,7 +83,7 @@ func (m *Manager) await(ctx context.Context, r flushRequest) (areAllAnswered boo
 			return true
 		case b.isHeadWaiting() && !b.isAboutToContinue(): // that can last for days, and must not hold up other topics
 			return true
-		case !b.locate() || b.isStuck():
+		case !b.locate() || b.isStuck() || b.waitsForReader():
 			areAllAnswered = false
 			return true
 		}

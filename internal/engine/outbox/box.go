@@ -34,6 +34,11 @@ type box struct {
 	hold                        hold
 	resent                      *resent // nil unless target.IsResent
 
+	// These are only for the kind ToCleanSessions, and usually zero.
+	pace                     *pace
+	missed                   *Missed
+	isGivingWay, isReporting bool
+
 	jobs           map[ticket.ID]listedJob // see CountJobs
 	hasUnknownJobs bool                    // a previous process may have stored further ones
 
@@ -83,9 +88,12 @@ func (b *box) restore() error {
 	}
 	bytes, store := b.list.Bytes(), b.m.cfg.Store
 	err := store.Notes(b.list.Name, func(key uint64, r *fields.Reader) {
-		if key == sizeNote {
+		switch {
+		case key == sizeNote:
 			bytes = int64(r.Number()) * int64(b.list.Len())
-		} else if b.resent != nil {
+		case key == missedNote:
+			b.missed = ReadMissed(r)
+		case b.resent != nil:
 			b.resent.add(key, queue.ReadAttempt(r), r.Text())
 			b.m.hasResent.Store(true)
 		}
@@ -96,6 +104,9 @@ func (b *box) restore() error {
 	}
 	b.addBytes(bytes)
 	b.hasUnknownJobs = true
+	if b.target.Kind == ToCleanSessions {
+		b.pace = &pace{}
+	}
 	b.updateIndexes()
 	return errors.Join(err, failure)
 }
@@ -168,10 +179,13 @@ func (b *box) advance(tx *txn.Tx) {
 	if !isReachable {
 		b.recallDispatched()
 	}
-	if !isReachable || b.isStuck() {
+	if !isReachable || b.isStuck() || b.pace != nil {
 		b.list.SecureAll(tx)
 	}
 	if !b.m.isRunning || b.resumption.IsSet() {
+		return
+	}
+	if b.target.Kind == ToCleanSessions && !b.advanceForClean(tx, isReachable) {
 		return
 	}
 	if b.needsPage() && (isReachable || b.isHeadObsolete()) {
@@ -211,7 +225,7 @@ func (b *box) advanceOne(tx *txn.Tx, it *disklist.Item, isReachable bool) bool {
 			return false
 		}
 		b.giveUp(tx, it)
-	case !isReachable || b.isWindowFull() || b.isWaiting(it.Seq):
+	case !isReachable || b.isWindowFull() || b.isWaiting(it.Seq), b.waitsForReader():
 		return false
 	case b.isMisdirected(it):
 		b.giveUp(tx, it)
@@ -275,6 +289,12 @@ func (b *box) remove(tx *txn.Tx, it *disklist.Item) {
 		b.m.deletions++
 	}
 	b.list.Delete(tx, it)
+	if b.list.Len() == 0 && b.target.Kind == ToCleanSessions {
+		b.updatePace(true)
+		if b.missed != nil { // its readers have ended
+			b.forgetMissed(tx)
+		}
+	}
 	if b.hasJob(it) {
 		delete(b.jobs, it.Entry.Ticket.ID)
 		b.m.groups.OnJobLeft(tx, &it.Stored, b.offeredTo, true)
@@ -293,6 +313,9 @@ func (b *box) offer(it *disklist.Item) {
 	}
 	if b.pause > 0 {
 		b.m.retried.Inc()
+	}
+	if b.pace != nil {
+		b.pace.recordOffer(it, b.bytes)
 	}
 	b.offeredTo, b.lastOffered = b.node, it.Entry.Ticket.ID
 	b.unanswered++

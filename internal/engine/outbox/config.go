@@ -36,6 +36,7 @@ type Config struct {
 
 // Network reaches the receivers. It is called inside a transaction. Implemented by router.Router.
 type Network interface {
+	Readers
 	// Locate returns the node that owns a target at present, which may be this one, or 0.
 	Locate(t Target) (node message.NodeID, isReachable bool)
 	// HasEnded reports whether it is certain that the receiver of an entry no longer exists.
@@ -43,6 +44,18 @@ type Network interface {
 	// SendOffer keeps the order of its calls. Unless it returns false, another goroutine answers p once. o is valid only until
 	// SendOffer returns.
 	SendOffer(node message.NodeID, o *Offer, w wake.Waker, p *Parcel) bool
+}
+
+// Readers knows the clean sessions of the nodes. Only outboxes of the kind ToCleanSessions use it.
+type Readers interface {
+	// HasReaders is false if the metadata shows no clean session on a node.
+	HasReaders(node message.NodeID) bool
+	// IsReaderBehind reports whether a node has announced a clean session without room.
+	IsReaderBehind(node message.NodeID) bool
+	// FindRoutes returns the routes to a node that match a message.
+	FindRoutes(node message.NodeID, m *message.Message) []Route
+	// ReportMissed has a node end some clean sessions. Unless it returns false, another goroutine calls done once.
+	ReportMissed(node message.NodeID, missed *Missed, w wake.Waker, done func(hasArrived bool)) bool
 }
 
 // LiveSettings are the settings that can change at any time.

@@ -40,7 +40,7 @@ func (b *box) dropExpired(tx *txn.Tx) (more bool) {
 // newExpirer returns the function that counts an expired entry of the outbox, or keeps it.
 func (b *box) newExpirer(tx *txn.Tx) func(*disklist.Item) bool {
 	return func(it *disklist.Item) bool {
-		if it.Entry.Job.Since != 0 {
+		if it.Entry.Job.Since != 0 || b.missed != nil && b.list.Len() == 1 { // see giveWay
 			return false
 		}
 		b.m.recordLoss(loss.Expired, b.target, it.Message)
@@ -77,7 +77,7 @@ func (m *Manager) checkFull(tx *txn.Tx, node message.NodeID) bool {
 		}
 	}
 	if u.searchAt <= now {
-		return expiry.Discount(u.bytes) >= m.cfg.MaxBytes
+		return expiry.Discount(u.bytes-u.forClean) >= m.cfg.MaxBytes
 	}
 	return isFull()
 }

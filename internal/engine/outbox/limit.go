@@ -29,7 +29,8 @@ const sizeNote = 0
 // usage is the size of the entries for one node.
 type usage struct {
 	bytes    int64
-	reported int // the share of the limit that was last logged, in percent
+	forClean int64 // the part of bytes that gives way to the rest
+	reported int   // the share of the limit that was last logged, in percent
 	// searchAt is the time, in Unix milliseconds, from which some of the entries may have expired.
 	searchAt int64
 }
@@ -41,7 +42,7 @@ type counters struct {
 
 func (m *Manager) registerMetrics(r *metrics.Registry) {
 	m.dropped = r.Counter("cluster_spool_dropped", "Messages for an unreachable node that were dropped because the disk buffer for "+
-		"that node was full. Such messages are dropped only if cluster_spool_full is set to drop.")
+		"that node was full. Those for durable sessions are dropped only if cluster_spool_full is set to drop.")
 	m.refused = r.Counter("cluster_spool_full", "Messages that the broker did not acknowledge to their publishers, because the disk "+
 		"buffer (spool) for an unreachable node was full.")
 	m.rejected = r.Counter("cluster_spool_refused", "Number of times that another node did not take a message from the disk buffer (spool). "+
@@ -83,29 +84,37 @@ func (m *Manager) Check(tx *txn.Tx, t Target) error {
 	if isReachable && !hasBacklog {
 		return nil
 	}
+	if t.Kind == ToCleanSessions {
+		return m.cfg.Txns.Admit()
+	}
 	isFull := m.checkFull(tx, node)
 	if isFull && !m.cfg.Settings.DropsWhenSpoolIsFull() {
-		m.refused.Inc()
 		return ErrFull
 	}
 	if !isFull && b != nil && m.cfg.Disk.IsReached(diskshare.Spooled, b.bytes) {
-		m.refused.Inc()
 		return errNoDiskRoom
 	}
 	return m.cfg.Txns.Admit()
 }
 
+// CountRefusal counts a publisher that is refused after ErrFull.
+func (m *Manager) CountRefusal() { m.refused.Inc() }
+
 // EachBacklog lists the outboxes.
 func (m *Manager) EachBacklog(yield func(diskshare.Backlog) bool) {
 	more := true
 	txn.Visit(m.cfg.Txns, maps.Values(m.boxes), func(b *box, _ *txn.Tx) {
-		more = more && yield(diskshare.Backlog{Class: diskshare.Spooled, Bytes: b.bytes})
+		class := diskshare.Spooled
+		if b.target.Kind == ToCleanSessions {
+			class = diskshare.Expendable
+		}
+		more = more && yield(diskshare.Backlog{Class: class, Bytes: b.bytes})
 	})
 }
 
 func (m *Manager) isFull(node message.NodeID) bool {
 	u := m.usage[node]
-	return u != nil && m.cfg.MaxBytes > 0 && u.bytes >= m.cfg.MaxBytes
+	return u != nil && m.cfg.MaxBytes > 0 && u.bytes-u.forClean >= m.cfg.MaxBytes
 }
 
 func (b *box) addBytes(n int64) {
@@ -115,6 +124,9 @@ func (b *box) addBytes(n int64) {
 		b.m.usage[b.node] = u
 	}
 	u.bytes += n
+	if b.target.Kind == ToCleanSessions {
+		u.forClean += n
+	}
 	b.bytes += n
 }
 

@@ -29,6 +29,8 @@ type Manager struct {
 	hasOldEntries bool // a previous process has left entries
 	// waitingForClean counts the outboxes of the kind ToCleanSessions that have unsent entries.
 	waitingForClean atomic.Int32
+	// pacing counts those of them whose schedule has begun.
+	pacing atomic.Int32
 	// hasResent is false if no outbox has an attempt without an answer.
 	hasResent atomic.Bool
 	// flushedDeletions is the number of deletions that are known to be durable.
@@ -97,7 +99,12 @@ func (m *Manager) HasUnsentForClean() bool { return m.waitingForClean.Load() > 0
 func (m *Manager) Add(tx *txn.Tx, t Target, it *disklist.Item, sharers int) {
 	b := m.openBox(t)
 	isFlowing := b.canSend() && !b.isStuck()
-	mayDrop := (!isFlowing || b.list.HasUnread()) && it.Entry.Job.Since == 0
+	if t.Kind == ToCleanSessions && !isFlowing && b.isUnwanted(tx, it) {
+		tx.Answer(it.Done)
+		return
+	}
+	isForSession := t.Kind == ToSession && it.Entry.Job.Since == 0
+	mayDrop := isForSession && (!isFlowing || b.list.HasUnread())
 	if mayDrop && m.checkFull(tx, b.node) && m.cfg.Settings.DropsWhenSpoolIsFull() {
 		m.dropped.Inc()
 		m.recordLoss(loss.SpoolFull, t, it.Message)

@@ -32,6 +32,7 @@ type rig struct {
 
 	owner                   message.NodeID
 	isDown, hasEnded, drops bool
+	isBehind                bool      // a reader
 	answers                 []*Parcel // of the open offers
 	last                    Offered
 	events                  []string

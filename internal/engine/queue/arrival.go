@@ -40,8 +40,8 @@ func (in *arrival) enqueue(tx *txn.Tx) (*entry, error) {
 		e.entryOrigin, e.owned = q.originFor(d), d.Owned && q.att != nil && !q.stored
 		q.noteExpiry(e)
 		in.placeEntry(e)
-		if qos > 0 && q.lacksMemory() {
-			q.m.full.add(q)
+		if qos > 0 {
+			q.recordLag()
 		}
 		return e, nil
 	}
@@ -108,7 +108,7 @@ func (in *arrival) acceptMessage() (bool, error) {
 		q.drops.sinceMove.Add(1)
 		return false, nil
 	case d.Group != "": // another member may accept it
-	case q.backlog.blocked.isForbidden(d.Message.Topic, "", ""):
+	case !q.mayRead(d.Message.Topic):
 		q.reportLoss(loss.NotAuthorized, d.Message)
 	default:
 		q.reportLoss(loss.QueueFull, d.Message)
@@ -133,6 +133,11 @@ func (in *arrival) admitMessage() (bool, error) {
 		return in.admitUnstored(), nil
 	}
 	mustNotDrop := mustKeep && q.isRefusing()
+	isAtRefusingLimit := mustNotDrop && in.isAtLimit(0)
+	isFull := isAtRefusingLimit || mustKeep && q.lacksDiskRoom()
+	if isFull && d.Group == "" && !q.mayRead(m.Topic) { // its publisher was not refused
+		return false, nil
+	}
 	if in.qos > 0 && mayExceed || mustNotDrop {
 		in.admitBeyondLimits()
 		return true, nil
@@ -204,7 +209,8 @@ func (in *arrival) admitBlocked() bool {
 		return hasCount && hasBytes
 	}
 	limit := q.offlineLimit()
-	return (limit < 0 || h.len() < limit) && in.admitToDisk(false)
+	isBelowLimit := limit < 0 || h.len() < limit
+	return isBelowLimit && !q.lacksDiskRoom() && in.admitToDisk(false)
 }
 
 // freeMemory drops the oldest messages of a clean lifo queue until it is below MaxOnlineBytes, and reports whether the message

@@ -1,7 +1,6 @@
 package queue
 
 import (
-	"sync/atomic"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -13,8 +12,6 @@ import (
 type Attachment struct {
 	q        *Queue
 	consumer Consumer
-	// isTooSlow: disconnectSlow has been called.
-	isTooSlow atomic.Bool
 
 	// Guarded by q.mu.
 	recalls          uint32 // counts the calls of RecallTopic
@@ -27,6 +24,7 @@ type Attachment struct {
 	isPublishing     bool
 	willRetryRead    bool
 	screen           *screen // usually nil
+	lag              *lag    // usually nil
 	parallel         int     // see AllowPrefetch
 }
 

@@ -26,12 +26,7 @@ func (q *Queue) lacksDiskRoom() bool {
 
 // refusesForDisk reports whether the queue must not grow, and no limit would drop a message.
 func (in *arrival) refusesForDisk() bool {
-	q := in.q
-	if !q.lacksDiskRoom() {
-		return false
-	}
-	dropsBlocked := q.opts.MaxOffline > 0 && q.messageLimit() >= 0 && q.backlog.blocked.len() >= q.opts.MaxOffline
-	return !dropsBlocked && !in.isAtLimit(0)
+	return in.q.lacksDiskRoom() && !in.isAtLimit(0)
 }
 
 // EachBacklog lists the stored queues.

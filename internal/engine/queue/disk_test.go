@@ -72,7 +72,7 @@ func TestQueueWithoutDiskRoom(t *testing.T) {
 			r.m.cfg.Disk = &diskshare.Limits{}
 			r.m.cfg.Disk.Set(diskshare.Active, 1)
 			r.m.cfg.Disk.Set(diskshare.Offline, c.limit)
-			refuses, drops := r.m.IsFull(sid), r.countKept(1, 1) == 0
+			refuses, drops := r.m.FindRoom(sid, "t") == Full, r.countKept(1, 1) == 0
 			if announced := r.m.ReviewFull(); refuses != c.refuses || drops != c.drops || (announced != nil) != refuses {
 				t.Errorf("refuses: %v, drops: %v, announced: %v", refuses, drops, announced)
 			}
@@ -98,5 +98,21 @@ func TestChangedLimitReachesOfflineSession(t *testing.T) {
 			t.Error("the new limit in bytes does not apply")
 		}
 		r.stop()
+	}
+}
+
+func TestQoS0DoesNotPutACleanSessionBehind(t *testing.T) {
+	r := newRig(t, false)
+	defer r.stop()
+	r.attach(Options{MaxOnline: -1, MaxInflight: 1, MaxOnlineBytes: 4 * largeSize, HasAutoOnlineBytes: true})
+	for range 10 {
+		_ = r.large(0) // some are dropped
+	}
+	for _, want := range []Room{HasRoom, HasRoom, Behind} {
+		if got := r.m.FindRoom(sid, "t"); got != want {
+			t.Errorf("the room is %d, want %d", got, want)
+		}
+		r.must(r.large(1))
+		r.must(r.large(1))
 	}
 }

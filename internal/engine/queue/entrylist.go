@@ -5,11 +5,15 @@ import "github.com/mqadmin/mqadmin/internal/base/fifo"
 // entryList is a fifo of messages, with their size.
 type entryList struct {
 	fifo.Queue[*entry]
-	bytes int
+	bytes   int
+	withQoS tally // of the entries with a QoS above 0
 }
 
 func (l *entryList) Push(e *entry) {
 	l.bytes += int(e.size)
+	if e.qos > 0 {
+		l.withQoS.add(e)
+	}
 	l.Queue.Push(e)
 }
 
@@ -19,6 +23,9 @@ func (l *entryList) PopBack() *entry { return l.subtractSize(l.Queue.PopBack()) 
 
 func (l *entryList) subtractSize(e *entry) *entry {
 	l.bytes -= int(e.size)
+	if e.qos > 0 {
+		l.withQoS.subtract(e)
+	}
 	return e
 }
 

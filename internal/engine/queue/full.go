@@ -1,17 +1,28 @@
 package queue
 
 import (
-	"slices"
 	"sync"
 	"sync/atomic"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// A full queue refuses publishers before their messages are accepted, and then keeps every message that still arrives. It does so when
-// the disk or the memory has no room, and with LiveSettings.RefusesWhenFull also at the limits that the user has set.
+// A full queue holds publishers up before their messages are accepted, and then keeps every readable message that still arrives. It does
+// so when the disk or the memory has no room, and with LiveSettings.RefusesWhenFull also at the limits that the user has set.
 
-// fullQueues are the queues that may have to refuse publishers.
+// Room says whether a queue has room for a message. The router decides what that means for the publisher.
+type Room byte
+
+// The values of Room.
+const (
+	HasRoom Room = iota
+	// Behind is for a clean session; see behind.go.
+	Behind
+	// Full is for a durable session.
+	Full
+)
+
+// fullQueues are the queues that may have no room.
 type fullQueues struct {
 	queues sync.Map
 	count  atomic.Int64
@@ -66,50 +77,95 @@ func (in *arrival) admitBeyondLimits() {
 	}
 }
 
-// checkFull reports whether the queue refuses publishers, and then has it searched for denied messages.
-func (q *Queue) checkFull() bool {
+// checkRoom also has a full queue searched for denied messages.
+func (q *Queue) checkRoom() Room {
 	q.lock()
 	defer q.mu.Unlock()
 	q.updateOfflineLimits()
 	switch {
 	case q.closed || q.isBeingDrained():
-		return false
-	case q.lacksMemory():
-		return true
-	case !q.isRefusing() && !q.lacksDiskRoom():
+		return HasRoom
+	case !q.stored && q.checkBehind():
+		return Behind
+	case q.stored && q.checkFull():
+		return Full
+	}
+	return HasRoom
+}
+
+// checkFull is checkRoom for a stored queue. The caller has locked q.mu.
+func (q *Queue) checkFull() bool {
+	if !q.isRefusing() && !q.lacksDiskRoom() {
 		return false
 	}
-	in := arrival{q: q, qos: 1}
+	in, memory := arrival{q: q, qos: 1}, &q.backlog.memory
 	mayExceed := in.dropExpired()
-	isFull := q.isRefusing() && !mayExceed && in.isAtLimit(0)
+	withoutQoS := memory.Len() - memory.withQoS.messages
+	isFull := q.isRefusing() && !mayExceed && in.isAtLimit(-withoutQoS)
 	if isFull {
 		q.requestEviction()
 	}
 	return isFull || in.refusesForDisk()
 }
 
-// MayHaveFull is false if IsFull is false for all sessions. It is cheap enough for each message.
+// mayRead is false if it is known that the client would not get a message of its own subscriptions. The caller has locked q.mu.
+func (q *Queue) mayRead(topic string) bool {
+	if q.hasOfflineRules() {
+		return q.m.MayReadByRules(q.sessionID(), topic)
+	}
+	return !q.backlog.blocked.isForbidden(topic, "", "") && !q.isWithheld(Subject{Topic: topic})
+}
+
+// MayReadByRules is false if the rules forbid a topic to the last user of a session, on whichever node that is.
+func (m *Manager) MayReadByRules(id message.SessionID, topic string) bool {
+	rules := m.cfg.OfflineRules
+	if rules == nil {
+		return true
+	}
+	if rules.IsDenied(id, topic) || rules.IsWithheld(id, topic) {
+		return false
+	}
+	limits := rules.FindLimits(id)
+	return limits == nil || !limits.Forbids(topic)
+}
+
+// MayHaveFull is false if all sessions have room. It is cheap enough for each message.
 func (m *Manager) MayHaveFull() bool {
 	return m.full.count.Load() > 0 || m.cfg.Disk.IsShort() || m.cfg.Settings.RefusesWhenFull()
 }
 
-// IsFull reports whether a publisher has to be refused because of a session.
-func (m *Manager) IsFull(id message.SessionID) bool {
-	return slices.ContainsFunc(m.queuesOf(id), (*Queue).checkFull)
+// FindRoom returns the room of a session for a topic. A queue has room for all that its client may not read.
+func (m *Manager) FindRoom(id message.SessionID, topic string) Room {
+	for _, q := range m.queuesOf(id) {
+		room := q.checkRoom()
+		if room == HasRoom {
+			continue
+		}
+		q.lock()
+		mayRead := q.mayRead(topic)
+		q.mu.Unlock()
+		if mayRead {
+			return room
+		}
+	}
+	return HasRoom
 }
 
 // WatchFull has notify called, under any lock, when ReviewFull may return a further session.
 func (m *Manager) WatchFull(notify func()) { m.full.added.Store(&notify) }
 
-// ReviewFull returns the sessions whose queues a message has filled, and that are still full. It disconnects the clients among them
+// ReviewFull returns the sessions whose queues a message has filled, and that still have no room. It ends the clean sessions among them
 // that will not make room.
 func (m *Manager) ReviewFull() (list []message.SessionID) {
 	for key := range m.full.queues.Range {
-		if q := key.(*Queue); q.checkFull() {
-			list = append(list, q.sessionID())
-			q.disconnectIfStalled()
-		} else {
+		q := key.(*Queue)
+		if q.isHopeless() {
+			q.endSlowSession()
+		}
+		if q.checkRoom() == HasRoom {
 			m.full.remove(q) // if it has filled again meanwhile, the next message adds it
+		} else {
+			list = append(list, q.sessionID())
 		}
 	}
 	return list

@@ -33,7 +33,7 @@ type inflight struct {
 	sentHere    tally // of the messages that count against the receive maximum of this connection
 	preassigned tally // of the messages that count as waiting
 
-	// activeAt is when the client was last sent a new message. It is 0 if it has acknowledged one since; see disconnectIfStalled.
+	// activeAt is when the client was last sent a new message. It is 0 if it has acknowledged one since; see isHopeless.
 	activeAt monotonic.Instant
 
 	turns turns
@@ -110,17 +110,20 @@ func firstIDOffset(e message.Epoch) uint16 {
 	return uint16((start + e.Index%idsPerHalf*1021) % idsPerHalf)
 }
 
-// setLimits applies the options of a connection. MaxOnlineBytes bounds the window of a stored
-// session only: the others' messages cannot wait on disk, and are dropped beyond it.
+// setLimits applies the options of a connection. The waiting messages of a clean session are in memory too, so its window gets only
+// half of MaxOnlineBytes.
 func (w *inflight) setLimits(o Options, stored bool) {
 	w.maxMessages, w.maxBytes = o.MaxInflight, o.MaxInflightBytes
 	w.maxPreassigned, w.receiveMaximum = o.MaxInflight, int(o.ReceiveMaximum)
 	if o.LIFO { // a newer message may take the turn of each waiting one
 		w.maxPreassigned = 0
 	}
-	isTighter := o.MaxOnlineBytes > 0 && (w.maxBytes == 0 || o.MaxOnlineBytes < w.maxBytes)
-	if stored && isTighter {
-		w.maxBytes = o.MaxOnlineBytes
+	share := o.MaxOnlineBytes
+	if !stored {
+		share /= 2
+	}
+	if share > 0 && (w.maxBytes == 0 || share < w.maxBytes) {
+		w.maxBytes = share
 	}
 }
 

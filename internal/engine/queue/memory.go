@@ -76,7 +76,7 @@ func (m *Manager) listBacklogs() (list []backlogSize, total int64) {
 }
 
 // ShedMemory implements budget.Queues. It first unloads messages that are also on disk. If that is not enough, the
-// largest queues get one common limit, beyond which they drop QoS 0 and refuse publishers. A client that keeps up is not affected.
+// largest queues get one common limit, beyond which they drop QoS 0 and are behind. A client that keeps up is not affected.
 func (m *Manager) ShedMemory(keep func(total int64) int64) (hasFreed bool) {
 	list, total := m.listBacklogs()
 	allowed := keep(total)
@@ -109,11 +109,8 @@ func (m *Manager) disconnectLargest(allowed int64) {
 		if total <= allowed {
 			return
 		}
-		b.q.mu.Lock()
-		a := b.q.att
-		b.q.mu.Unlock()
 		if !b.q.stored {
-			a.disconnectSlow()
+			b.q.endSlowSession()
 			total -= b.bytes
 		}
 	}
@@ -155,7 +152,7 @@ func (s shedding) cutBacklog() bool {
 	q.lock()
 	defer q.mu.Unlock()
 	hasDropped := s.cutList(&q.backlog.memory, s.limit)
-	if q.lacksMemory() {
+	if q.isBehind() {
 		q.m.full.add(q)
 	}
 	if h := q.backlog.blocked; h != nil && s.cutList(&h.memory, s.limit-int64(q.backlog.memory.bytes)) {

@@ -12,11 +12,11 @@ import (
 
 func TestShedMemory(t *testing.T) {
 	for _, c := range []struct {
-		name             string
-		disk, lifo       bool
-		qos              byte
-		want             []string
-		refusesPublisher bool
+		name           string
+		disk, lifo     bool
+		qos            byte
+		want           []string
+		slowsPublisher bool
 	}{
 		{"durable", true, false, 2, numberRange(1, 8), false},
 		{"durable, the newest first", true, true, 2, numberRange(1, 8), false},
@@ -33,13 +33,13 @@ func TestShedMemory(t *testing.T) {
 				r.must(r.large(c.qos))
 			}
 			hasFreed := r.m.ShedMemory(func(int64) int64 { return 3 * largeSize })
-			if left := r.m.MemoryBytes(); hasFreed == c.refusesPublisher || hasFreed && left > 4*largeSize {
+			if left := r.m.MemoryBytes(); hasFreed == c.slowsPublisher || hasFreed && left > 4*largeSize {
 				t.Errorf("%d bytes are left", left)
 			}
-			if c.qos > 0 && r.m.IsFull(sid) != c.refusesPublisher {
-				t.Errorf("publishers are refused: %v", !c.refusesPublisher)
+			if c.qos > 0 && (r.m.FindRoom(sid, "t") == Behind) != c.slowsPublisher {
+				t.Errorf("publishers wait: %v", !c.slowsPublisher)
 			}
-			// A message that was admitted before the refusal still enters.
+			// A message that was admitted before the wait still enters.
 			if err := r.large(c.qos); errors.Is(err, ErrFull) != (c.qos == 0 && !c.lifo) {
 				t.Errorf("a further message: %v", err)
 			}

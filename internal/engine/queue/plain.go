@@ -25,8 +25,8 @@ func (q *Queue) enqueuePlain(d *Delivery, qos byte) {
 	e := q.acceptEntry(d, qos)
 	e.entryOrigin, e.owned = q.originFor(d), d.Owned
 	q.backlog.memory.Push(e)
-	if qos > 0 && q.lacksMemory() {
-		q.m.full.add(q)
+	if qos > 0 {
+		q.recordLag()
 	}
 }
 

@@ -125,7 +125,7 @@ type Options struct {
 	MaxOnline, MaxOffline int
 	// HasAutoOnline and HasAutoOffline say that the user has not set these two limits, so they apply only to QoS 0.
 	HasAutoOnline, HasAutoOffline bool
-	// HasAutoOnlineBytes says the same of MaxOnlineBytes, which then refuses publishers instead of dropping their messages.
+	// HasAutoOnlineBytes says the same of MaxOnlineBytes, which then slows publishers down instead of dropping their messages.
 	HasAutoOnlineBytes bool
 	// HasLiveOfflineCount and HasLiveOfflineBytes say that MaxOffline and MaxOfflineBytes change with LiveSettings.QueueOptions.
 	HasLiveOfflineCount, HasLiveOfflineBytes bool

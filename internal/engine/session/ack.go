@@ -120,6 +120,9 @@ func (c *conn) queueAck(s *ackSlot) {
 		c.chargeAck(s)
 	}
 	o.mu.Unlock()
+	if done && c.listener.Internal.isProducer() {
+		c.round.WakeWriter(&c.Writer)
+	}
 }
 
 // reset prepares the slot for another packet.
@@ -168,7 +171,7 @@ func (s *ackSlot) setResult(r packet.Reason, text string, silent bool, by wake.W
 	s.state.Store(ackDone)
 	first := len(c.out.acks) > 0 && c.out.acks[0] == s
 	c.out.mu.Unlock()
-	if first {
+	if first || c.listener.Internal.isProducer() {
 		by.Wake(c)
 	}
 }
@@ -193,6 +196,9 @@ func (s *ackSlot) onRouted(res PublishResult) {
 	}
 	s.finishReceipt()
 	s.setResult(reason, explainRefusal(res.Err), silent, res.Waker)
+	if silent && errors.Is(res.Err, ErrRetainTooLarge) {
+		c.m.journal.troubles.add(Trouble{Kind: Loops, Session: c.client.ID, Cause: res.Err.Error()})
+	}
 	c.closeIfUnanswered(silent && !isFull) // publishDelayed first lets the client acknowledge its own messages
 }
 

@@ -81,6 +81,7 @@ type protocol struct {
 type sessionData struct {
 	mode               queue.DeliverMode // unless Exclusive, several connections may share the session
 	durable            bool
+	proof              message.Proof                 // of the user name
 	previousIncomplete bool                          // see Registration.PreviousIncomplete
 	expiry             uint32                        // session expiry interval in seconds
 	onResetSeen        func()                        // see Registration.OnResetSeen; nil once it was called

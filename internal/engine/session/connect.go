@@ -12,6 +12,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 	"github.com/mqadmin/mqadmin/internal/netio"
 )
 
@@ -58,7 +59,7 @@ func (c *conn) acceptClient(p *packet.Connect, assigned string) bool {
 	if res := c.listener.Chain.AuthOnRegister(c.ctx, r, anonymous); !res.Allowed() {
 		return c.refuse(res)
 	}
-	c.client = r.Client
+	c.client, c.proof = r.Client, r.Proof
 	if res := checkReservedID(c.client.ID); !res.Allowed() && c.listener.Internal == nil { // after the plugins, which may change the id
 		return c.refuse(res)
 	}
@@ -215,21 +216,21 @@ func (c *conn) authorizeWill(w *packet.Will) hook.Result {
 	if w == nil {
 		return hook.Allow()
 	}
-	topic, _, err := c.m.readDelay(w.Topic)
+	name, _, err := c.m.readDelay(w.Topic)
 	if err != nil {
 		return hook.Deny(packet.TopicNameInvalid, err.Error()).Because("will: " + err.Error())
 	}
-	delayPrefix := strings.TrimSuffix(w.Topic, topic)
+	delayPrefix := strings.TrimSuffix(w.Topic, name)
 	p := &hook.Publish{
-		Client: c.client, Mountpoint: c.client.ID.Mountpoint, Topic: topic, Payload: w.Payload, QoS: w.QoS, Retain: w.Retain,
+		Client: c.client, Mountpoint: c.client.ID.Mountpoint, Topic: name, Payload: w.Payload, QoS: w.QoS, Retain: w.Retain,
 		Will: true, Expiry: w.Expiry, HasExpiry: w.HasExpiry, WillDelay: w.Delay, Properties: w.Properties,
 	}
 	if res := c.listener.Chain.AuthOnPublish(c.ctx, p); !res.Allowed() {
 		c.m.count.publishAuthError[c.versionIndex()].Inc()
 		return res
 	}
-	if isReserved(topic) { // as with PUBLISH, the topic is not routed and the client stays connected
-		c.reportDeniedPublish(w.Topic, "will: "+explainReserved(topic))
+	if topic.IsReserved(name) { // as with PUBLISH, the topic is not routed and the client stays connected
+		c.reportDeniedPublish(w.Topic, "will: "+explainReserved(name))
 		return hook.Allow()
 	}
 	delay := time.Duration(p.WillDelay) * time.Second

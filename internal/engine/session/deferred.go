@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/netio"
 )
@@ -29,10 +30,7 @@ type deferredPackets struct {
 	// delayed is a PUBLISH that precedes data and waits for room, or nil.
 	delayed    atomic.Pointer[delayedPublish]
 	hasDelayed bool // delayed has ever been set; guarded by packetsLock
-	// isAwaited: the reader waits for all packets, so it would not notice an acknowledgement or the end of the connection.
-	isAwaited atomic.Bool
-	// fullSince is the time since which no delayed PUBLISH has found room. Only the goroutine uses it.
-	fullSince time.Time
+	roomWait
 	// lacksIdentifiers: the first packet waits for awaitIdentifiers. Only the goroutine uses it.
 	lacksIdentifiers bool
 	// lacksTrust: all packets wait for verifyOwner. Only the goroutine uses it.
@@ -42,8 +40,23 @@ type deferredPackets struct {
 	closed      bool           // done is closed or will be at once
 	data        []byte         // the encoded packets
 	charged     int            // bytes of data in Budget.Incoming; see chargeDeferred
+	parked      int            // see tryPark
 	pubrels     map[uint16]int // number of QoS 2 PUBLISHes in data by packet identifier; a PUBREL must stay behind them
 }
+
+// maxPingPause limits the time until a paused reader learns, from a failed write, that its client has gone.
+const maxPingPause = 5 * time.Second
+
+// readerState says what the reader of a connection does while packets are deferred.
+type readerState uint32
+
+const (
+	readerRuns readerState = iota
+	// readerPaused: it waits for all deferred packets, so it would not notice an acknowledgement or the end of the connection.
+	readerPaused
+	// readerEnded: it has seen DISCONNECT or the end of the connection.
+	readerEnded
+)
 
 // lock takes packetsLock. It is a channel because its holder may wait for the disk, and the virtual time of tests
 // stands still while a goroutine waits for a mutex.
@@ -94,11 +107,23 @@ func (c *conn) hasToWait(p packet.Packet) bool {
 func (c *conn) deferPacket(p packet.Packet, raw []byte) bool {
 	if d := c.deferred; d != nil {
 		_, isLast := p.(*packet.Disconnect)
+		waitsLong := !isLast && d.hasDelayed && c.version != packet.V5
+		if waitsLong && len(d.data) < maxDeferredForConsumer && c.tryPark(d, len(raw)) { // to see its PINGREQ and its DISCONNECT
+			d.add(p, raw)
+			return true
+		}
+		if waitsLong && c.setAside(d, len(raw)) {
+			c.releasePartial()
+		}
 		isFull := len(d.data) > 0 && len(d.data)+len(raw) > maxDeferred
 		if isLast || isFull && !c.mustReadOn(d) {
+			state := readerPaused
+			if isLast {
+				state = readerEnded
+			}
 			c.round.Yield()
 			d.unlock()
-			c.awaitDeferred()
+			c.awaitDeferred(state)
 			if c.closed.Load() || !c.hasToWait(p) {
 				return c.closed.Load()
 			}
@@ -139,12 +164,25 @@ func (d *deferredPackets) add(p packet.Packet, raw []byte) {
 
 // awaitDeferred returns when all deferred packets are handled, or the connection has ended. The
 // reader calls it between its rounds.
-func (c *conn) awaitDeferred() {
-	if d := c.deferred; d != nil {
-		c.busy.Store(true) // the keep-alive must not run while the client is not read
-		d.isAwaited.Store(true)
-		<-d.done.Done()
-		c.deferred = nil
+func (c *conn) awaitDeferred(state readerState) {
+	d := c.deferred
+	if d == nil {
+		return
+	}
+	c.busy.Store(true) // the keep-alive must not run while the client is not read
+	d.reader.Store(uint32(state))
+	var pings <-chan time.Time
+	if state == readerPaused && c.keepAlive > 0 && d.delayed.Load() != nil {
+		pings = time.Tick(min(c.keepAlive/2, maxPingPause))
+	}
+	for {
+		select {
+		case <-d.done.Done():
+			c.deferred = nil
+			return
+		case <-pings: // the client's PINGREQ is behind the packets that are not read, and so is the end of its connection
+			c.send(wake.Waker{}, &packet.Pingresp{})
+		}
 	}
 }
 
@@ -152,7 +190,10 @@ func (c *conn) awaitDeferred() {
 func (c *conn) handleDeferred(d *deferredPackets, dec *packet.Decoder) {
 	defer d.done.Close()
 	for {
-		c.publishDelayed(d)
+		if delayed := d.delayed.Load(); delayed != nil {
+			c.publishDelayed(&d.roomWait, delayed)
+			d.delayed.Store(nil)
+		}
 		changes, finished := c.handleReady(d, dec)
 		switch {
 		case finished:
@@ -186,6 +227,7 @@ func (c *conn) handleReady(d *deferredPackets, dec *packet.Decoder) (changes []p
 			d.data = nil // d stays until the next packet
 		}
 		c.releaseDeferred(d)
+		c.unpark(d)
 		if finished && d.hasDelayed && c.intake.Load() == intakeOpen { // a connection that is about to be closed would lose its jobs
 			c.attachment.SetPublishing(false)
 		}

@@ -3,6 +3,7 @@ package session
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
 
 // This file reads the topic $delayed/N/TOPIC, with which a client asks for a message to be published later. Plugins and permissions see
@@ -24,15 +26,33 @@ const firstUnixTime = 42949670
 // Errors for a topic with DelayPrefix.
 var (
 	ErrDelayInvalid = errors.New("cannot delay the message")
-	ErrDelayOff     = errors.New(reservedTopic + "; to use " + DelayPrefix + ", set delayed_publish = on")
+	ErrDelayOff     = errors.New("the topic is reserved for the broker; to use " + DelayPrefix + ", set delayed_publish = on")
 )
 
-// explainReserved returns the cause of refusing a topic for which isReserved is true.
-func explainReserved(topic string) string {
-	if strings.HasPrefix(topic, DelayPrefix) {
+// explainReserved returns the cause of refusing a topic for which topic.IsReserved is true.
+func explainReserved(name string) string {
+	if strings.HasPrefix(name, DelayPrefix) {
 		return ErrDelayOff.Error()
 	}
-	return reservedTopic
+	return topic.ReservedText
+}
+
+// ErrNeedsNoRule is the result of ResolveTopic for a topic that every client may use.
+var ErrNeedsNoRule = errors.New("a worker's request about its own job needs no rule")
+
+// ResolveTopic returns the topic to which the rules apply if a client publishes to name. The error says why no rule applies.
+func (m *Manager) ResolveTopic(name string) (string, error) {
+	if isJobRequest(name) {
+		if action, _, _ := strings.Cut(name[len(jobPrefix):], "/"); !slices.Contains([]string{"retry", "dead", "extend"}, action) {
+			return name, errJobTopic
+		}
+		return name, ErrNeedsNoRule
+	}
+	name, _, err := m.readDelay(name)
+	if err == nil && topic.IsReserved(name) {
+		err = errors.New(explainReserved(name))
+	}
+	return name, err
 }
 
 // delay is the content of a topic with DelayPrefix.

@@ -18,7 +18,7 @@ const closeTimeout = time.Second
 
 const (
 	ackTimeoutText = "a job was not acknowledged within the ack timeout of its group"
-	tooSlowText    = "the client does not read its messages, and its queue is full; a durable session would keep them on disk"
+	tooSlowText    = "the client has fallen too far behind its messages; a durable session would keep them on disk"
 )
 
 // Close ends the connection for its queue. It implements queue.Consumer.

@@ -28,7 +28,7 @@ func (c *conn) OnIdle() {
 func (c *conn) OnEnd(err error) {
 	c.m.runGuarded(c, func() {
 		if err != nil {
-			c.awaitDeferred()                                         // packets received before the error still take effect
+			c.awaitDeferred(readerEnded)                              // packets received before the error still take effect
 			if c.will != nil && !c.closed.Load() && !c.renewTrust() { // the end of a connection can arrive late too
 				c.verifyOwner()
 			}

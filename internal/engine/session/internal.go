@@ -40,10 +40,14 @@ type Internal struct {
 	Worker Worker
 	// FindJobID is nil unless the connection belongs to a producer. It returns the ID for the PUBLISH with a packet identifier.
 	FindJobID func(packetID uint16) message.JobID
+
+	parking parking // only for a producer
 }
 
 // isMovable reports whether the other end of a connection can choose another node.
-func (i *Internal) isMovable() bool { return i == nil || i.Worker != nil || i.FindJobID != nil }
+func (i *Internal) isMovable() bool { return i == nil || i.Worker != nil || i.isProducer() }
+
+func (i *Internal) isProducer() bool { return i != nil && i.FindJobID != nil }
 
 // findWorker returns nil for a client, whose Internal is nil.
 func (i *Internal) findWorker() Worker {

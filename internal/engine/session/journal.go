@@ -87,7 +87,8 @@ type journal struct {
 	settings func() *Settings
 	omitted  *metrics.Counter
 
-	seed maphash.Seed
+	seed     maphash.Seed
+	troubles troubles
 
 	mu    sync.Mutex              // guards the fields below
 	lines map[uint64]*loggedLines // by the hash of the incident's key: there may be one for each client

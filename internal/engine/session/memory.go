@@ -3,6 +3,8 @@ package session
 import (
 	"cmp"
 	"errors"
+	"fmt"
+	"slices"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/budget"
@@ -59,7 +61,8 @@ func (c *conn) chargeAck(s *ackSlot) {
 		return
 	}
 	c.m.count.pausedForMemory.Inc()
-	for o := &c.out; pool.IsFull() && len(o.acks) > 0 && o.closeReason == nil; {
+	isCharged := func(s *ackSlot) bool { return s.size > 0 } // a parked job is not
+	for o := &c.out; pool.IsFull() && slices.ContainsFunc(o.acks, isCharged) && o.closeReason == nil; {
 		c.round.Yield()
 		o.space.Wait()
 	}
@@ -78,7 +81,7 @@ func (c *conn) chargeDeferred(size int) {
 	c.m.count.pausedForMemory.Inc()
 	c.round.Yield()
 	d.unlock()
-	c.awaitDeferred()
+	c.awaitDeferred(readerPaused)
 }
 
 // releaseDeferred stops counting the packets that have left d.data. The caller has taken packetsLock.
@@ -101,6 +104,17 @@ func (c *conn) limitPackets(configured uint32) {
 	if limit := b.MaxPacket(); limit < int64(cmp.Or(configured, packet.MaxRemaining)) {
 		c.dec.MaxSize, c.dec.MaxSizeOrigin = uint32(limit), "memory_budget"
 	}
+}
+
+// CheckPayloadSize applies the same limits to a message whose payload has not been read yet.
+func (m *Manager) CheckPayloadSize(size int64) error {
+	if limit := m.cfg.Settings().MaxMessageSize; limit > 0 && size > int64(limit) {
+		return ErrMessageTooLarge
+	}
+	if limit := m.cfg.Budget.MaxPacket(); size > limit {
+		return fmt.Errorf("the payload has %d bytes, and the memory_budget of the node allows %d", size, limit)
+	}
+	return nil
 }
 
 // partialPacket is a large packet that is being received.

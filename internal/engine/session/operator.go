@@ -8,6 +8,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
 
 // PublishAs publishes a message for an administrator, without a login and without authorization. It returns
@@ -20,8 +21,8 @@ func (m *Manager) PublishAs(ctx context.Context, id message.SessionID, p *packet
 		return err
 	case strings.HasPrefix(name, DelayPrefix):
 		return ErrDelayOff
-	case due != 0 && strings.HasPrefix(name, "$"):
-		return fmt.Errorf("%w: %s", ErrDelayInvalid, reservedTopic)
+	case due != 0 && topic.IsReserved(name):
+		return fmt.Errorf("%w: %s", ErrDelayInvalid, topic.ReservedText)
 	}
 	if err := checkRequestMessage(p, settings); err != nil || dryRun {
 		return err

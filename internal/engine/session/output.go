@@ -224,6 +224,9 @@ func (c *conn) gatherAnswers(s *scratch) (*queue.Attachment, *closeReason) {
 		o.answers = nil
 	}
 	o.encodedAcks = ackCount{}
+	if len(o.acks) > 0 && c.listener.Internal.isProducer() {
+		o.putDoneAcksFirst()
+	}
 	n := 0
 	for n < len(o.acks) && o.acks[n].state.Load() == ackDone {
 		a := o.acks[n]
@@ -242,6 +245,17 @@ func (c *conn) gatherAnswers(s *scratch) (*queue.Attachment, *closeReason) {
 	}
 	o.space.Broadcast()
 	return o.attachment, o.closeReason
+}
+
+// putDoneAcksFirst lets the answers to a producer pass those of its parked jobs. The caller has locked o.mu.
+func (o *output) putDoneAcksFirst() {
+	done := 0
+	for i, a := range o.acks {
+		if a.state.Load() == ackDone {
+			o.acks[done], o.acks[i] = a, o.acks[done]
+			done++
+		}
+	}
 }
 
 func (c *conn) encodeAck(b []byte, a *ackSlot) []byte {

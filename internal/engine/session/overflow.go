@@ -2,15 +2,13 @@ package session
 
 import (
 	"context"
-	"errors"
-	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/budget"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/wake"
-	"github.com/mqadmin/mqadmin/internal/engine/outbox"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/observe/tap"
@@ -19,42 +17,13 @@ import (
 // This file slows a publisher down while a destination is full. Its PUBLISH is delayed before it is accepted, and its later ones are
 // deferred. Acknowledgements and PINGREQ are still handled, because the client may be the one that has to make room.
 
-// ErrFull is the reason for refusing a message because of the limit of a shared group or a queue.
-var ErrFull = errors.New("a shared group or a queue is full")
-
-// FullError is ErrFull with the name of the destination.
-type FullError struct {
-	Destination string
-	// Subscription is the filter of the members if the destination is a group.
-	Subscription string
-	// Purge is the command that empties the destination, if it is a queue.
-	Purge string
-}
-
-// Error implements error.
-func (e *FullError) Error() string {
-	if e.Purge == "" {
-		return e.Destination + " is full; try again later"
-	}
-	return e.Destination + " is full; try again later, or have an operator delete its messages with: " + e.Purge
-}
-
-// IsLackOfRoom reports whether an error refuses a message because of a limit. The loss has then been counted as loss.PublishRefused.
-func IsLackOfRoom(err error) bool {
-	limits := [...]error{ErrFull, ErrNoMemory, ErrRetainTooLarge, ErrRetainFull, outbox.ErrFull}
-	return slices.ContainsFunc(limits[:], func(limit error) bool { return errors.Is(err, limit) })
-}
-
-// Unwrap returns ErrFull.
-func (*FullError) Unwrap() error { return ErrFull }
-
 const (
 	// The pauses between two attempts of the first publisher in a line.
 	firstRoomPoll = time.Millisecond
 	maxRoomPoll   = 32 * time.Millisecond
-	// workerPoll is the time after which isWorking is asked again.
-	workerPoll = time.Second
-	// maxDeferredForConsumer replaces maxDeferred; see mustReadOn.
+	// waitPoll is the time after which keepsWaiting is asked again.
+	waitPoll = time.Second
+	// maxDeferredForConsumer replaces maxDeferred; see mustReadOn and tryPark.
 	maxDeferredForConsumer = 8 << 20
 )
 
@@ -67,19 +36,68 @@ type delayedPublish struct {
 
 // publishOrDelay routes a QoS 1 or 2 message, at once if there is room.
 func (c *conn) publishOrDelay(m *message.Message, o *PublishOptions, slot *ackSlot) {
+	if c.listener.Internal.isProducer() && c.parkBehindOthers(m, o, slot) {
+		return
+	}
 	slot.full, o.Full = nil, &slot.full
 	o.MayOverdraw = c.mayOverdraw
 	c.m.cfg.Router.Publish(m, *o, slot.routedFn)
 	if slot.full == nil {
 		return
 	}
-	c.m.count.overflowDelayed.Inc()
-	c.traceMessage(m, tap.Waiting, slot.full.Destination+" is full")
-	o.Waker = wake.Waker{}
+	delayed := c.delay(m, o, slot, slot.full)
+	if c.listener.Internal.isProducer() {
+		c.park(delayed)
+		return
+	}
 	d := c.startDeferring()
 	d.hasOthers, d.hasDelayed = true, true
-	d.delayed.Store(&delayedPublish{m, *o, slot, slot.full})
+	if c.version != packet.V5 && c.setAside(d, slot.size) {
+		slot.size = 0
+	}
+	d.delayed.Store(delayed)
 	c.attachment.SetPublishing(!c.isMemberOf(slot.full))
+}
+
+func (c *conn) delay(m *message.Message, o *PublishOptions, slot *ackSlot, full *FullError) *delayedPublish {
+	c.m.count.overflowDelayed.Inc()
+	c.traceMessage(m, tap.Waiting, full.Destination+" is full")
+	o.Waker = wake.Waker{}
+	return &delayedPublish{m, *o, slot, full}
+}
+
+// The message of an MQTT 3 client may wait for days. So neither it nor the packets behind it may stay in Budget.Incoming, which would slow
+// all other publishers down. They count against Budget.ParkedBytes instead.
+
+// tryPark reports whether that share has room for some bytes. The caller has taken packetsLock.
+func (c *conn) tryPark(d *deferredPackets, size int) bool {
+	if c.m.parkedBytes.Add(int64(size)) > c.m.cfg.Budget.ParkedBytes() {
+		c.m.parkedBytes.Add(-int64(size))
+		return false
+	}
+	d.parked += size
+	return true
+}
+
+// setAside is tryPark for a packet that has been read already. A small one needs no room, and a large one without room ends the wait.
+func (c *conn) setAside(d *deferredPackets, size int) bool {
+	if size <= maxDeferred || c.tryPark(d, size) {
+		return true
+	}
+	d.lacksMemory.Store(true)
+	return false
+}
+
+// unpark stops counting the packets that have been handled. The caller has taken packetsLock.
+func (c *conn) unpark(d *deferredPackets) {
+	held := len(d.data)
+	if delayed := d.delayed.Load(); delayed != nil {
+		held += delayed.msg.Size()
+	}
+	if handled := d.parked - held; handled > 0 {
+		d.parked -= handled
+		c.m.parkedBytes.Add(-int64(handled))
+	}
 }
 
 // isMemberOf reports whether the client works for the group that is full. It must then go on getting jobs, or no room would appear.
@@ -94,37 +112,36 @@ func (c *conn) mustReadOn(d *deferredPackets) bool {
 		c.m.cfg.Router.CountSubscriptions(c.client.ID) > 0
 }
 
-// publishDelayed routes or refuses the delayed PUBLISH, if there is one. The packets that have waited with a refused one do not wait again.
-func (c *conn) publishDelayed(d *deferredPackets) {
-	delayed := d.delayed.Load()
-	if delayed == nil {
-		return
-	}
-	defer d.delayed.Store(nil)
+// roomWait is the state that the messages share which wait one behind the other.
+type roomWait struct {
+	reader      atomic.Uint32 // a readerState
+	lacksMemory atomic.Bool   // see setAside
+	// fullSince is the time since which none of them has found room. Only the goroutine that publishes them uses it.
+	fullSince time.Time
+}
+
+// publishDelayed routes or refuses a delayed PUBLISH. The packets that have waited with a refused one do not wait again.
+func (c *conn) publishDelayed(d *roomWait, delayed *delayedPublish) {
 	if d.fullSince.IsZero() {
 		d.fullSince = time.Now()
 	}
-	isRouted := c.awaitRoom(delayed, d.fullSince.Add(c.m.cfg.Settings().OverflowWait))
-	for !isRouted && !d.isAwaited.Load() && c.isWorking(delayed) {
-		isRouted = c.awaitRoom(delayed, time.Now().Add(workerPoll))
+	isRouted := c.awaitRoom(delayed, d.fullSince.Add(c.m.cfg.Settings().OverflowWait)) || c.overdraw(delayed)
+	for !isRouted && c.keepsWaiting(d, delayed) {
+		c.reportFull(delayed.full)
+		isRouted = c.awaitRoom(delayed, time.Now().Add(waitPoll)) || c.overdraw(delayed)
 	}
 	if isRouted {
 		d.fullSince = time.Time{}
 		return
 	}
-	if c.closed.Load() || c.m.shuttingDown.Load() {
+	if c.isEnding() {
 		c.intake.Store(intakeIgnoring)
-		c.traceMessage(delayed.msg, tap.Refused, delayed.full.Error())
+		c.traceMessage(delayed.msg, tap.Refused, delayed.full.Explain())
 		delayed.slot.routedFn(PublishResult{Err: delayed.full})
 		return
 	}
-	// A worker may acknowledge its job only after it has published the next one. With MQTT 3 it cannot be told to give up.
+	c.reportFull(delayed.full)
 	if c.version != packet.V5 {
-		c.mayOverdraw, delayed.options.MayOverdraw = true, true
-		if c.retryPublish(delayed) {
-			d.fullSince = time.Time{}
-			return
-		}
 		c.intake.Store(intakeIgnoring) // no later message may overtake this one
 		time.AfterFunc(refusalGrace, func() { c.fail(packet.ServerBusy, delayed.full.Error()) })
 	}
@@ -132,9 +149,33 @@ func (c *conn) publishDelayed(d *deferredPackets) {
 	c.m.cfg.Router.Publish(delayed.msg, delayed.options, delayed.slot.routedFn)
 }
 
-// isWorking reports whether a delayed PUBLISH may be the result of a job that the client still holds. A refusal would fail that job.
-func (c *conn) isWorking(delayed *delayedPublish) bool {
-	return c.ctx.Err() == nil && !c.m.shuttingDown.Load() && c.attachment.HasUnfinishedJobs() && !c.isMemberOf(delayed.full)
+func (c *conn) isEnding() bool { return c.closed.Load() || c.m.shuttingDown.Load() }
+
+// overdraw reports whether the router has taken the message of an MQTT 3 worker beyond a limit. A worker may acknowledge its job only
+// after it has published the next one, and with MQTT 3 it cannot be told to give up.
+func (c *conn) overdraw(delayed *delayedPublish) bool {
+	if c.version == packet.V5 || c.isEnding() {
+		return false
+	}
+	c.mayOverdraw, delayed.options.MayOverdraw = true, true
+	return c.retryPublish(delayed)
+}
+
+// keepsWaiting reports whether a PUBLISH waits beyond overflow_wait.
+func (c *conn) keepsWaiting(d *roomWait, delayed *delayedPublish) bool {
+	reader := readerState(d.reader.Load())
+	switch {
+	case c.isEnding():
+		return false
+	case delayed.full.IsBehind:
+		return true
+	case c.version == packet.V5: // the message may be the result of a job, which a refusal would fail
+		return reader == readerRuns && c.attachment.HasUnfinishedJobs() && !c.isMemberOf(delayed.full)
+	}
+	// MQTT 3 can refuse only by closing the connection. That would publish the will, and the client would return with the same message.
+	mayHideAcks := reader == readerPaused && c.attachment.CountExchanges().Outbound > 0
+	isHarmful := mayHideAcks || d.lacksMemory.Load()
+	return reader != readerEnded && !isHarmful && c.intake.Load() == intakeOpen
 }
 
 // awaitRoom reports whether the router has taken the message before the deadline.
@@ -167,6 +208,23 @@ func (c *conn) retryPublish(delayed *delayedPublish) bool {
 	delayed.full, delayed.options.Full = nil, &delayed.full
 	c.m.cfg.Router.Publish(delayed.msg, delayed.options, delayed.slot.routedFn)
 	return delayed.full == nil
+}
+
+// routeAtReadersPace is Router.Publish for a publisher without a connection. It waits only for clean sessions that are behind.
+func (m *Manager) routeAtReadersPace(ctx context.Context, id message.SessionID, msg *message.Message, o PublishOptions, done func(error)) {
+	var full *FullError
+	o.Full = &full
+	for pause := firstRoomPoll; ; pause = min(2*pause, maxRoomPoll) {
+		full = nil
+		m.publishFor(id, msg, o, done)
+		if full == nil {
+			return
+		}
+		if !full.IsBehind || !cadence.Pause(ctx, pause) {
+			m.journal.troubles.addFull(full)
+			o.Full = nil
+		}
+	}
 }
 
 // lines lets the publishers that wait for one destination take turns, so that only one of them polls it.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
@@ -13,20 +12,9 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 	"github.com/mqadmin/mqadmin/internal/observe/tap"
 )
-
-// bridgeStatePrefix is the prefix of topics on which bridges publish whether they are connected.
-// Mosquitto's bridges do so by default.
-const bridgeStatePrefix = "$SYS/broker/connection/"
-
-// reservedTopic is the cause of refusing a topic for which isReserved is true.
-const reservedTopic = "topics that begin with $ are reserved for the broker"
-
-// isReserved reports whether clients cannot publish to a topic, because it belongs to the broker.
-func isReserved(topic string) bool {
-	return strings.HasPrefix(topic, "$") && !strings.HasPrefix(topic, bridgeStatePrefix)
-}
 
 // onPublish handles a PUBLISH from the client (MQTT 5.0 §3.3.4, §4.3).
 func (c *conn) onPublish(p *packet.Publish) bool {
@@ -84,13 +72,13 @@ func (c *conn) authorizeMessage(p *packet.Publish, slot *ackSlot) (throttle time
 		c.routeMessage(b.hookOf(p), slot, 0)
 		return 0, true
 	}
-	topic, due, err := c.m.readDelay(p.Topic)
+	name, due, err := c.m.readDelay(p.Topic)
 	if err != nil {
 		c.m.tracePublish(&c.client, p, tap.Denied, err.Error())
 		return 0, c.refuseDelay(p.Topic, slot, err)
 	}
-	if isReserved(topic) {
-		cause := explainReserved(topic)
+	if topic.IsReserved(name) {
+		cause := explainReserved(name)
 		c.reportDeniedPublish(p.Topic, cause)
 		c.m.tracePublish(&c.client, p, tap.Denied, cause)
 		return 0, c.refuseReserved(slot, cause)
@@ -99,7 +87,7 @@ func (c *conn) authorizeMessage(p *packet.Publish, slot *ackSlot) (throttle time
 		return 0, true
 	}
 	h := b.hookOf(p)
-	h.Topic = topic
+	h.Topic = name
 	var refusal hook.Result
 	if !c.listener.Chain.AuthOnPublishBatched(c.ctx, h, c.round.Yield, &refusal) {
 		if refusal.Verdict == hook.Consume {
@@ -111,8 +99,8 @@ func (c *conn) authorizeMessage(p *packet.Publish, slot *ackSlot) (throttle time
 		c.m.tracePublish(&c.client, p, tap.Denied, refusal.Cause)
 		return h.Throttle, c.refusePublish(slot, refusal)
 	}
-	if h.IsTopicAllowed && topic == p.Topic && !c.isIntercepted() { // a delayed message has another topic
-		b.allowedTopic, b.allowedIn = topic, c.round.Number()
+	if h.IsTopicAllowed && name == p.Topic && !c.isIntercepted() { // a delayed message has another topic
+		b.allowedTopic, b.allowedIn = name, c.round.Number()
 	}
 	c.routeMessage(h, slot, due)
 	return h.Throttle, true
@@ -214,7 +202,7 @@ func (c *conn) routeMessage(h *hook.Publish, slot *ackSlot, due ticket.Time) {
 		slot.size, slot.receipt = m.Size(), receipt
 	}
 	if slot != nil && slot.kind == packet.TypePubrec {
-		if i := c.listener.Internal; i != nil && i.FindJobID != nil {
+		if i := c.listener.Internal; i.isProducer() {
 			id := i.FindJobID(slot.pid)
 			m.Origin = &message.Origin{Sender: o.Sender, Due: id.UnixMicro, Digest: id.Digest}
 		}

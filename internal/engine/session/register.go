@@ -13,7 +13,7 @@ import (
 // openSession makes this node the owner of the session and attaches c to the queue. present is the
 // value for CONNACK. If the client is refused, ok is false; finish then ends what was begun.
 func (c *conn) openSession(r *hook.Register, p *packet.Connect) (present, ok bool) {
-	if res := c.checkReservation(); !res.Allowed() {
+	if res := c.claimSession(r); !res.Allowed() {
 		return false, c.refuse(res)
 	}
 	unlock, err := c.m.lockSession(c.ctx, c.client.ID, c)
@@ -136,7 +136,7 @@ func (c *conn) openQueue(r *hook.Register, p *packet.Connect, other *conn, onOwn
 	defer func() { c.m.admission.adaptLimit(time.Since(began), c.isGone) }()
 	registration, err := c.m.cfg.Registrar.Register(c.ctx, RegisterRequest{
 		ID: c.client.ID, CleanStart: r.CleanStart, Expiry: c.expiry, Durable: c.durable, Will: c.will, AllowNetsplit: c.settings.AllowRegister,
-		User: c.user(), IfSameUser: c.isBoundByReservations(), IsAnnounced: c.isAnnounced(), Options: o, IsGone: c.isGone,
+		User: c.user(), Proof: c.proof, IfSameUser: c.isBoundByReservations(), IsAnnounced: c.isAnnounced(), Options: o, IsGone: c.isGone,
 		OnOwned: func() {
 			release() // fetching the queue from a slow node must not delay other clients
 			onOwned()

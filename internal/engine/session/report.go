@@ -57,10 +57,42 @@ func (c *conn) reportClose(e *closeReason) {
 	default:
 		i.routine = true
 	}
-	if e.code == packet.KeepAliveTimeout && c.settings.KeepAliveAsWarning {
+	isTooSlow := e.text == tooSlowText
+	if isTooSlow || e.code == packet.KeepAliveTimeout && c.settings.KeepAliveAsWarning {
 		i.level = slog.LevelWarn
 	}
+	switch {
+	case isTooSlow:
+		c.m.journal.troubles.add(Trouble{Kind: FellBehind, Session: i.id})
+	case i.event == clientClosed && e.isAboutPacket():
+		c.m.journal.troubles.add(Trouble{Kind: Loops, Session: i.id, Cause: i.reason})
+	}
 	c.m.journal.write(i)
+}
+
+// isAboutPacket reports whether the broker has refused a packet that it would refuse again.
+func (e *closeReason) isAboutPacket() bool {
+	switch e.code {
+	case packet.NotAuthorized:
+		return !e.isRevoked
+	case packet.MalformedPacket, packet.ProtocolError, packet.PacketTooLarge, packet.TopicNameInvalid, packet.TopicFilterInvalid, packet.PayloadFormatInvalid:
+		return true
+	default:
+		return false
+	}
+}
+
+// reportFull reports a destination that has had no room for overflow_wait.
+func (c *conn) reportFull(full *FullError) {
+	if full.IsBehind {
+		return
+	}
+	c.m.journal.troubles.addFull(full)
+	i := c.newIncident(clientSlowed, full.Explain())
+	i.level = slog.LevelWarn
+	if !c.m.journal.countRepeat(&i) {
+		c.m.journal.write(i)
+	}
 }
 
 // reportSilentClose reports a client that has left before its CONNECT. That is usually a port check, so it is not logged.

@@ -63,7 +63,7 @@ func (m *Manager) PublishRequest(ctx context.Context, r Request) error {
 	}
 	h := &hook.Publish{Client: *client, Mountpoint: client.ID.Mountpoint, Topic: name, Payload: p.Payload, QoS: p.QoS, Retain: p.Retain, Properties: p.Properties}
 	res := deny(packet.NotAuthorized, "%s", explainReserved(name))
-	if !isReserved(name) {
+	if !topic.IsReserved(name) {
 		res = m.cfg.Chain.AuthOnPublish(ctx, h)
 	}
 	if h.Throttle > 0 {
@@ -138,7 +138,7 @@ func (m *Manager) routeRequest(ctx context.Context, h *hook.Publish, due ticket.
 	}
 	done := make(chan error, 1)
 	o := PublishOptions{AllowNetsplit: m.mayPublishAlone(s), SharePolicy: s.SharePolicy, MustRetain: h.QoS > 0, Due: due, Sender: describeSender(&h.Client)}
-	m.publishFor(h.Client.ID, msg, o, func(err error) { done <- err })
+	m.routeAtReadersPace(ctx, h.Client.ID, msg, o, func(err error) { done <- err })
 	m.cfg.Chain.OnPublish(h)
 	select {
 	case err := <-done:

@@ -19,15 +19,31 @@ func (c *conn) isBoundByReservations() bool {
 	return c.settings.ReserveSessions && c.listener.Internal == nil
 }
 
+func (c *conn) login() message.Login { return message.Login{User: c.user(), Proof: c.proof} }
+
+// claimSession is checkReservation with a second attempt for a client whose password nobody has checked because of allow_anonymous.
+func (c *conn) claimSession(r *hook.Register) hook.Result {
+	res := c.checkReservation()
+	if res.Allowed() || c.proof != message.Unchecked || !c.client.HasUsername {
+		return res
+	}
+	attempt := *r // the client was admitted without the plugins, so their modifiers do not apply
+	if !c.listener.Chain.Authenticate(c.ctx, &attempt).Allowed() || attempt.Client.Username != c.client.Username {
+		return res
+	}
+	c.proof = attempt.Proof
+	return c.checkReservation()
+}
+
 // checkReservation asks the cluster, unless the session is connected to this node.
 func (c *conn) checkReservation() hook.Result {
 	if !c.isBoundByReservations() {
 		return hook.Allow()
 	}
-	if owner := c.m.newestConn(c.client.ID); owner != nil && (!owner.closed.Load() || owner.user() == c.user()) {
+	if owner := c.m.newestConn(c.client.ID); owner != nil && (!owner.closed.Load() || owner.login() == c.login()) {
 		return c.checkLocalReservation()
 	}
-	switch err := c.m.cfg.CheckReservation(c.ctx, c.client.ID, c.user()); {
+	switch err := c.m.cfg.CheckReservation(c.ctx, c.client.ID, c.login()); {
 	case errors.Is(err, ErrReserved):
 		return refuseOtherUser(c.client.ID)
 	case err != nil:
@@ -40,7 +56,7 @@ func (c *conn) checkReservation() hook.Result {
 func (c *conn) checkLocalReservation() hook.Result {
 	if c.isBoundByReservations() {
 		for _, owner := range c.m.connsOf(c.client.ID) {
-			if !owner.closed.Load() && owner.client.HasUsername && owner.user() != c.user() {
+			if !owner.closed.Load() && owner.login().ReservesAgainst(c.login()) {
 				return refuseOtherUser(c.client.ID)
 			}
 		}
@@ -50,10 +66,10 @@ func (c *conn) checkLocalReservation() hook.Result {
 
 // refuseOtherUser also tells the client, because the person who looks after a device rarely reads the broker's log.
 func refuseOtherUser(id message.SessionID) hook.Result {
-	command := "mqadmin session disconnect client-id=" + shellword.Quote(id.ClientID)
+	command := "mqadmin session hand-over client-id=" + shellword.Quote(id.ClientID)
 	if id.Mountpoint != "" {
 		command += " --mountpoint=" + shellword.Quote(id.Mountpoint)
 	}
-	text := ErrReserved.Error() + "; use another client id, or delete that session and its messages with: " + command + " --cleanup"
+	text := ErrReserved.Error() + "; use another client id, or have an operator run: " + command + " user=NAME"
 	return hook.Deny(packet.ClientIdentifierNotValid, text).Because(text)
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/admin/finding"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
 )
 
@@ -47,6 +48,49 @@ func listClientRows() []row {
 			a.look("hasty")
 			a.do("had no room", func() { s.expectReadings(device, 0, 2) })
 			s.expectGoneWithin(12 * time.Minute)
+		}},
+		{kind: finding.ClientBlocks, nodes: 1, settings: map[string]string{"max_offline_messages": "2", "queue_overflow": "refuse"}, run: func(s *site) {
+			s.leaveSubscriber()
+			s.publishReadings(0, 2)
+			waiting := s.connect(s.cluster.Client("meter", packet.V311, true), s.n1).Publish("readings", "waits", 1, false)
+			a := s.find()
+			a.expectWords("client device")
+			a.runCommand()
+			s.awaitAccepted(waiting)
+			s.expectGoneWithin(2 * time.Minute)
+		}},
+		{kind: finding.ClientFellBehind, nodes: 1, run: func(s *site) {
+			sensor, viewer := s.connect(s.newClient("sensor"), s.n1), s.cluster.Client("viewer", packet.V5, false)
+			viewer.Window, viewer.Work = 1, time.Second
+			sendBurst := func() {
+				s.check(s.connect(viewer, s.n1).Subscribe("frames", 1))
+				for i := range 80 {
+					s.awaitAccepted(sensor.Publish("frames", fmt.Sprint(simulation.FramePrefix, i), 1, false))
+					time.Sleep(max(time.Duration(i-70), 0) * 100 * time.Millisecond)
+				}
+			}
+			sendBurst()
+			a := s.find()
+			a.expectWords("client viewer")
+			a.look("too far behind")
+			a.do("give it a durable session", func() { viewer.Durable = true })
+			sendBurst()
+			s.expectGoneWithin(16 * time.Minute)
+		}},
+		{kind: finding.ClientLoops, nodes: 1, settings: map[string]string{"delayed_publish": "off"}, run: func(s *site) {
+			device := s.cluster.Client("device", packet.V311, true)
+			refused := s.connect(device, s.n1).Publish("$delayed/1/readings", "late", 1, false)
+			for range 3 {
+				<-device.Gone()
+				s.connect(device, s.n1)
+			}
+			a := s.find()
+			a.expectWords("set delayed_publish = on")
+			a.look("reserved for the broker")
+			a.do("Allow what it sends", func() { s.run("mqadmin set delayed_publish=on") })
+			s.connect(device, s.n1)
+			s.awaitAccepted(refused)
+			s.expectGoneWithin(4 * time.Minute)
 		}},
 		{kind: finding.ConnectionsRefused, nodes: 1, run: func(s *site) {
 			s.run("mqadmin ban add client-id=device")

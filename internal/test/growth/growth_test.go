@@ -17,8 +17,8 @@ import (
 // unmeasuredCommands has the reasons why commands have no row.
 var unmeasuredCommands = map[string]string{
 	"changes one item": `acl delete, api-key add, api-key create, api-key delete, ban delete, clients kick, group pause, group release, group resume,
-		pub, session reauthorize, session unsubscribe, subscriptions add, subscriptions del, sink add, sink delete, sink pause, sink resume, sink set,
-		user add, user passwd, user set`,
+		pub, session hand-over, session reauthorize, session unsubscribe, subscriptions add, subscriptions del, sink add, sink delete, sink pause,
+		sink resume, sink set, user add, user passwd, user set`,
 	"works on the configuration, and not on stored data": `bridge show, bridge start, bridge stop, config diff, describe, log show, set, show,
 		config reload, config reset, config show, console, cookie rotate, listener delete, listener restart, listener show, listener start,
 		listener stop, log level, log show config, metrics reset, node cordon, node ping, node start, node uncordon, plugin disable,

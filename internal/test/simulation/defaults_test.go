@@ -3,7 +3,6 @@ package simulation_test
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -14,7 +13,7 @@ import (
 // These tests check that a pair with default limits drops no acknowledged message.
 
 // largeJobs returns payloads of one megabyte, of which a clean session has room for 64.
-func largeJobs(count int) []string { return numbered(strings.Repeat("x", 1<<20), count) }
+func largeJobs(count int) []string { return numbered(simulation.FramePrefix, count) }
 
 func (q *workQueue) subscribeClean(n *simulation.Node, work time.Duration) *simulation.Client {
 	reader := q.newWorker("reader", false, work)
@@ -34,42 +33,73 @@ func onEachNode(t *testing.T, test func(q *workQueue, ofPublisher, ofReader *sim
 	}
 }
 
-func TestSlowCleanSubscriberSlowsItsPublisherDown(t *testing.T) {
+// sendInTurn returns the time that the acknowledgements have taken.
+func (q *workQueue) sendInTurn(pub *simulation.Client, jobs []string) time.Duration {
+	began := time.Now()
+	for _, job := range jobs {
+		if q.awaitAnswers(q.send(pub, 1, job)) > 0 {
+			q.T.Fatalf("%s was refused", job)
+		}
+	}
+	return time.Since(began)
+}
+
+func TestHealthyCleanSubscriberGetsAWholeBurst(t *testing.T) {
 	onEachNode(t, func(q *workQueue, a, b *simulation.Node) {
-		reader, pub, jobs := q.subscribeClean(b, time.Second), connect(q.Cluster, "pub", 5, false, a), largeJobs(80)
-		for n, job := range jobs {
-			if q.awaitAnswers(q.send(pub, 1, job)) > 0 || n-len(reader.Got()) > 70 {
-				q.T.Fatalf("message %d was refused, or the publisher is too far ahead of %d", n, len(reader.Got()))
-			}
-		}
-		time.Sleep(80 * time.Second)
-		if got := len(reader.Got()); got != len(jobs) || reader.Connected() == nil {
-			q.T.Errorf("the subscriber has %d of %d messages, or was disconnected", got, len(jobs))
-		}
+		reader, jobs := q.subscribeClean(b, 20*time.Millisecond), largeJobs(200)
+		q.sendInTurn(connect(q.Cluster, "pub", 5, false, a), jobs)
+		q.expectInOrder(reader, jobs...)
 	})
 }
 
-func TestStalledCleanSubscriberStopsOnlyItsTopicsAndIsDisconnected(t *testing.T) {
-	onEachNode(t, func(q *workQueue, a, b *simulation.Node) {
-		reader, pub := q.subscribeClean(b, -1), connect(q.Cluster, "pub", 5, false, a)
-		accepted := slices.IndexFunc(largeJobs(80), func(job string) bool { return q.awaitAnswers(q.send(pub, 1, job)) > 0 })
-		if accepted < 60 || reader.Connected() == nil {
-			q.T.Fatalf("the first refusal was that of message %d, or the subscriber is disconnected", accepted)
+func TestCleanSubscriberGetsWhatHasWaitedAtItsOwnPace(t *testing.T) {
+	runWorkQueue(t, func(q *workQueue, a, b *simulation.Node) {
+		reader, pub, jobs := q.subscribeClean(b, 500*time.Millisecond), connect(q.Cluster, "pub", 5, false, a), largeJobs(170)
+		q.Split(q.Nodes[:1], q.Nodes[1:])
+		time.Sleep(10 * time.Second)
+		q.sendInTurn(pub, jobs[:160])
+		q.Heal()
+		time.Sleep(15 * time.Second)
+		if took := q.sendInTurn(pub, jobs[160:]); took > time.Second {
+			q.T.Errorf("the publisher waited for %v", took)
 		}
+		time.Sleep(time.Minute)
+		q.expectInOrder(reader, jobs...)
+	})
+}
+
+func TestCleanSubscriberOfASilentNodeEndsWhenRoomIsShort(t *testing.T) {
+	runWorkQueue(t, func(q *workQueue, a, b *simulation.Node) {
+		reader, pub := q.subscribeClean(b, 0), connect(q.Cluster, "pub", 5, false, a)
 		other := connect(q.Cluster, "other", 5, false, b)
 		subscribe(q.Cluster, other, "news", 1)
-		q.awaitAnswers([]*simulation.Sending{pub.Publish("news", "unaffected", 1, false)})
-		expect(q.Cluster, other, "unaffected")
+		q.Split(q.Nodes[:1], q.Nodes[1:])
+		time.Sleep(10 * time.Second)
+		q.sendInTurn(pub, largeJobs(10))
+		q.awaitAnswers([]*simulation.Sending{pub.Publish("news", "kept", 1, false)})
+		q.Heal()
+		if expect(q.Cluster, other, "kept"); reader.Connected() != nil || len(reader.Got()) > 0 {
+			q.T.Errorf("the subscriber is still connected, or got %d messages behind a gap", len(reader.Got()))
+		}
+	}, "cluster_spool_max_bytes", "4MB")
+}
 
-		time.Sleep(30 * time.Second)
-		if reader.Connected() != nil || q.awaitAnswers(q.send(pub, 1, "later")) > 0 {
-			q.T.Error("the stalled subscriber is still connected, or still stops its topic")
-		}
-		lost := q.Losses()
-		if lost[simulation.Lost{Reason: "queue_full"}] > 0 || lost[simulation.Lost{Client: "pub", Reason: "publish_refused"}] != 1 {
-			q.T.Errorf("the losses are %v", lost)
-		}
-	})
+func TestCleanSubscriberThatFallsBehindIsDisconnected(t *testing.T) {
+	t.Parallel()
+	for _, work := range []time.Duration{time.Second, -1} {
+		t.Run(fmt.Sprint(work), func(t *testing.T) {
+			onEachNode(t, func(q *workQueue, a, b *simulation.Node) {
+				reader := q.subscribeClean(b, work)
+				if took := q.sendInTurn(connect(q.Cluster, "pub", 5, false, a), largeJobs(150)); took > 5*time.Second {
+					q.T.Errorf("the publisher waited for %v", took)
+				}
+				time.Sleep(time.Second)
+				if lost := q.Losses(); reader.Connected() != nil || lost[simulation.Lost{Client: "reader", Reason: "session_ended"}] < 60 {
+					q.T.Errorf("the subscriber is still connected, or the losses are %v", lost)
+				}
+			})
+		})
+	}
 }
 
 func TestJobsOfAnEndedGroupBecomeDeadLetters(t *testing.T) {

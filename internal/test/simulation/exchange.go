@@ -3,6 +3,7 @@ package simulation
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
@@ -78,7 +79,7 @@ func (cl *Client) Publish(topic, payload string, qos byte, retain bool) *Sending
 func (cl *Client) sendPublish(s *Sending, dup bool) {
 	s.attempts = append(s.attempts, record.Attempt{At: cl.c.History.Now(), Node: cl.node.Name, Connection: cl.number - 1})
 	p := s.packet(dup)
-	if cl.c.o.PadsPayloads && !s.Retain { // workloads read retained messages from the metadata
+	if cl.c.o.PadsPayloads && !s.Retain || strings.HasPrefix(s.Payload, FramePrefix) { // workloads read retained messages from the metadata
 		p.Payload = pad(p.Payload)
 	}
 	cl.send(cl.conn, p)

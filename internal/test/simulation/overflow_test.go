@@ -55,27 +55,18 @@ func TestOverflowRefusesTheWholeMessage(t *testing.T) {
 	}, "overflow_wait", "0")
 }
 
-func TestOverflowDisconnectsMQTT3Slowly(t *testing.T) {
+func TestMQTT3PublisherWaitsWithoutLosingItsConnection(t *testing.T) {
 	runWorkQueue(t, func(q *workQueue, a, b *simulation.Node) {
 		q.declare(groupRules{MaxMessages: 2})
-		pub, jobs, began := connect(q.Cluster, "pub", 4, true, a), numbered("j", 10), time.Now()
+		pub, jobs := connect(q.Cluster, "pub", 4, true, a), numbered("j", 10)
 		sent := q.send(pub, 2, jobs...)
-		for range 3 {
-			<-pub.Gone()
-			_, err := pub.Connect(a)
-			q.must(err)
-		}
-		if took := time.Since(began); took < 15*time.Second {
-			q.T.Errorf("three connections lasted %v", took)
+		if time.Sleep(10 * time.Minute); pub.Connected() == nil {
+			q.T.Fatal("the publisher was disconnected")
 		}
 		w := q.join(q.newWorker("w", true, 0), b)
 		q.awaitAnswers(sent)
-		q.expectFigures(groupFigures{completed: 10, refused: 3})
-		for i, r := range w.Got() {
-			if r.Payload != jobs[i] {
-				q.T.Errorf("job %d is %s", i, r.Payload)
-			}
-		}
+		q.expectFigures(groupFigures{completed: 10})
+		q.expectInOrder(w, jobs...)
 	})
 }
 
@@ -107,7 +98,8 @@ func TestOverflowLetsAnMQTT3WorkerReplaceItsJob(t *testing.T) {
 		w.AckOnly = -1
 		q.awaitAnswers(q.send(q.join(w, a), 2, "held", "waits", "successor"))
 		q.send(w, 2, "too many")
-		q.expectFigures(groupFigures{waiting: 2, inFlight: 1, refused: 1})
+		time.Sleep(time.Minute)
+		q.expectFigures(groupFigures{waiting: 2, inFlight: 1})
 	})
 }
 
@@ -117,7 +109,7 @@ func TestOverflowSettings(t *testing.T) {
 		for i := range 4 {
 			t.Run(fmt.Sprintf("%s,node=%d,durable=%v", setting, i%2, i > 1), func(t *testing.T) {
 				runWorkQueue(t, func(q *workQueue, a, _ *simulation.Node) {
-					w := q.newWorker("w", i > 1, 200*time.Millisecond)
+					w := q.newWorker("w", i > 1, 100*time.Millisecond) // a clean one may slow the publisher only for some seconds
 					w.Window = 2
 					_, err := w.Connect(q.Nodes[i%2])
 					q.must(err)

@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
@@ -9,12 +10,19 @@ import (
 // A broker shares a large payload between queues, and leaves it out of frames and pages. With Options.PadsPayloads, the payloads of a
 // workload take those ways, and histories still show their short names.
 
+// FramePrefix begins the names of payloads that are always padded, to a megabyte.
+const FramePrefix = "frame "
+
 // pad repeats a name behind a NUL until the payload is large.
 func pad(name []byte) []byte {
 	if len(name) == 0 {
 		return name
 	}
-	return append(append(bytes.Clone(name), 0), bytes.Repeat(name, 1+2*message.LargeSize/len(name))...)
+	size := 2 * message.LargeSize
+	if bytes.HasPrefix(name, []byte(FramePrefix)) {
+		size = 1 << 20
+	}
+	return slices.Concat(name, []byte{0}, bytes.Repeat(name, 1+size/len(name)))
 }
 
 // Unpad reverses pad. It returns any other payload unchanged, so that the checker reports one that was damaged.

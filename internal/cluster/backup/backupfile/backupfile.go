@@ -48,8 +48,9 @@ type Session struct {
 	Expiry uint32
 	// OfflineSince is in Unix milliseconds, and 0 if the client was connected.
 	OfflineSince int64
-	// User, LastLogin and SubscriptionsRemoved are as in state.Session.
+	// User, LastLogin, Proof and SubscriptionsRemoved are as in state.Session.
 	User, LastLogin      *message.User
+	Proof                message.Proof
 	SubscriptionsRemoved bool
 	Subscriptions        []message.Subscription
 }

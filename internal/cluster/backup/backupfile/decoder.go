@@ -124,6 +124,7 @@ func (d *decoder) decodeSession(r *clusterpb.BackupSession) error {
 		return damaged("the session %q is invalid or out of order", s.ID)
 	}
 	d.sessions = append(d.sessions, s.ID.Key())
+	s.Proof = message.Proof(r.GetProof())
 	if r.User != nil {
 		s.User = &message.User{Name: r.GetUser(), Named: r.GetUserNamed()}
 	}

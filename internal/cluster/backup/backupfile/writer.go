@@ -80,6 +80,7 @@ func (w *Writer) AddRetained(m *message.Message) error {
 // AddSession adds a session. Sessions must be added in the order of SessionID.Key.
 func (w *Writer) AddSession(s Session) error {
 	r := &clusterpb.BackupSession{Id: encodeID(s.ID), Expiry: s.Expiry, OfflineSince: s.OfflineSince, SubscriptionsRemoved: s.SubscriptionsRemoved}
+	r.Proof = uint32(s.Proof)
 	if s.User != nil {
 		r.User, r.UserNamed = &s.User.Name, s.User.Named
 	}

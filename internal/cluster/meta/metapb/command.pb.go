@@ -1615,7 +1615,9 @@ type Register struct {
 	// the command without a quorum.
 	SeenIndex uint64 `protobuf:"varint,15,opt,name=seen_index,json=seenIndex,proto3" json:"seen_index,omitempty"`
 	// Since level 16: the command has no effect if the session belongs to another user.
-	IfSameUser    bool `protobuf:"varint,20,opt,name=if_same_user,json=ifSameUser,proto3" json:"if_same_user,omitempty"`
+	IfSameUser bool `protobuf:"varint,20,opt,name=if_same_user,json=ifSameUser,proto3" json:"if_same_user,omitempty"`
+	// Since release 0.10: the message.Proof of the user.
+	Proof         uint32 `protobuf:"varint,21,opt,name=proof,proto3" json:"proof,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1718,6 +1720,13 @@ func (x *Register) GetIfSameUser() bool {
 		return x.IfSameUser
 	}
 	return false
+}
+
+func (x *Register) GetProof() uint32 {
+	if x != nil {
+		return x.Proof
+	}
+	return 0
 }
 
 type Release struct {
@@ -2652,7 +2661,9 @@ type NoteUser struct {
 	// Absent: as before.
 	User *User `protobuf:"bytes,4,opt,name=user,proto3" json:"user,omitempty"`
 	// Subscriptions have been taken from the session.
-	Narrowed      bool `protobuf:"varint,5,opt,name=narrowed,proto3" json:"narrowed,omitempty"`
+	Narrowed bool `protobuf:"varint,5,opt,name=narrowed,proto3" json:"narrowed,omitempty"`
+	// Since release 0.10: the user to whom an operator hands the session.
+	Login         *User `protobuf:"bytes,6,opt,name=login,proto3" json:"login,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2720,6 +2731,13 @@ func (x *NoteUser) GetNarrowed() bool {
 		return x.Narrowed
 	}
 	return false
+}
+
+func (x *NoteUser) GetLogin() *User {
+	if x != nil {
+		return x.Login
+	}
+	return nil
 }
 
 // ImportSession brings a session of a cluster that was left into this one.
@@ -4694,7 +4712,9 @@ type Session struct {
 	// Since level 15.
 	Copied []*CopiedQueue `protobuf:"bytes,32,rep,name=copied,proto3" json:"copied,omitempty"`
 	// Since level 16: the user of the last client. Absent if `user` has it.
-	LastLogin     *User `protobuf:"bytes,40,opt,name=last_login,json=lastLogin,proto3" json:"last_login,omitempty"`
+	LastLogin *User `protobuf:"bytes,40,opt,name=last_login,json=lastLogin,proto3" json:"last_login,omitempty"`
+	// Since release 0.10: the message.Proof of that user.
+	Proof         uint32 `protobuf:"varint,41,opt,name=proof,proto3" json:"proof,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4909,6 +4929,13 @@ func (x *Session) GetLastLogin() *User {
 		return x.LastLogin
 	}
 	return nil
+}
+
+func (x *Session) GetProof() uint32 {
+	if x != nil {
+		return x.Proof
+	}
+	return 0
 }
 
 // Replica says where the second copy of the message store of a node is. See state.Replica for the fields.
@@ -5548,7 +5575,7 @@ const file_command_proto_rawDesc = "" +
 	"\vincarnation\x18\x02 \x01(\rR\vincarnation\"@\n" +
 	"\bNodeDown\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x06R\x04node\x12 \n" +
-	"\vincarnation\x18\x02 \x01(\rR\vincarnation\"\xd6\x02\n" +
+	"\vincarnation\x18\x02 \x01(\rR\vincarnation\"\xec\x02\n" +
 	"\bRegister\x12\x1e\n" +
 	"\n" +
 	"mountpoint\x18\x01 \x01(\tR\n" +
@@ -5564,7 +5591,8 @@ const file_command_proto_rawDesc = "" +
 	"\n" +
 	"seen_index\x18\x0f \x01(\x04R\tseenIndex\x12 \n" +
 	"\fif_same_user\x18\x14 \x01(\bR\n" +
-	"ifSameUser\"\xae\x01\n" +
+	"ifSameUser\x12\x14\n" +
+	"\x05proof\x18\x15 \x01(\rR\x05proof\"\xae\x01\n" +
 	"\aRelease\x12\x1e\n" +
 	"\n" +
 	"mountpoint\x18\x01 \x01(\tR\n" +
@@ -5658,7 +5686,7 @@ const file_command_proto_rawDesc = "" +
 	"\x05epoch\x18\x03 \x01(\v2\x13.mqadmin.meta.EpochR\x05epoch\x12\x14\n" +
 	"\x05upper\x18\x04 \x01(\bR\x05upper\x12\x1c\n" +
 	"\tforgotten\x18\x05 \x01(\bR\tforgotten\x12\x1c\n" +
-	"\tconfirmed\x18\x06 \x01(\bR\tconfirmed\"\xb1\x01\n" +
+	"\tconfirmed\x18\x06 \x01(\bR\tconfirmed\"\xdb\x01\n" +
 	"\bNoteUser\x12\x1e\n" +
 	"\n" +
 	"mountpoint\x18\x01 \x01(\tR\n" +
@@ -5666,7 +5694,8 @@ const file_command_proto_rawDesc = "" +
 	"\x06client\x18\x02 \x01(\tR\x06client\x12)\n" +
 	"\x05epoch\x18\x03 \x01(\v2\x13.mqadmin.meta.EpochR\x05epoch\x12&\n" +
 	"\x04user\x18\x04 \x01(\v2\x12.mqadmin.meta.UserR\x04user\x12\x1a\n" +
-	"\bnarrowed\x18\x05 \x01(\bR\bnarrowed\"\xc4\x01\n" +
+	"\bnarrowed\x18\x05 \x01(\bR\bnarrowed\x12(\n" +
+	"\x05login\x18\x06 \x01(\v2\x12.mqadmin.meta.UserR\x05login\"\xc4\x01\n" +
 	"\rImportSession\x12/\n" +
 	"\asession\x18\x01 \x01(\v2\x15.mqadmin.meta.SessionR\asession\x12@\n" +
 	"\rsubscriptions\x18\x02 \x03(\v2\x1a.mqadmin.meta.SubscriptionR\rsubscriptions\x12&\n" +
@@ -5843,7 +5872,7 @@ const file_command_proto_rawDesc = "" +
 	"created_by\x18\x06 \x01(\tR\tcreatedBy\x12\x12\n" +
 	"\x04name\x18\a \x01(\tR\x04name\x12\x16\n" +
 	"\x06groups\x18\b \x03(\tR\x06groups\x12\x16\n" +
-	"\x06topics\x18\t \x03(\tR\x06topics\"\xee\x06\n" +
+	"\x06topics\x18\t \x03(\tR\x06topics\"\x84\a\n" +
 	"\aSession\x12\x1e\n" +
 	"\n" +
 	"mountpoint\x18\x01 \x01(\tR\n" +
@@ -5876,7 +5905,8 @@ const file_command_proto_rawDesc = "" +
 	"\rreset_pending\x18\x1f \x01(\bR\fresetPending\x121\n" +
 	"\x06copied\x18  \x03(\v2\x19.mqadmin.meta.CopiedQueueR\x06copied\x121\n" +
 	"\n" +
-	"last_login\x18( \x01(\v2\x12.mqadmin.meta.UserR\tlastLogin\"\xd8\x02\n" +
+	"last_login\x18( \x01(\v2\x12.mqadmin.meta.UserR\tlastLogin\x12\x14\n" +
+	"\x05proof\x18) \x01(\rR\x05proof\"\xd8\x02\n" +
 	"\aReplica\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x06R\x04node\x12\x16\n" +
 	"\x06holder\x18\x02 \x01(\x06R\x06holder\x12\x14\n" +
@@ -6067,43 +6097,44 @@ var file_command_proto_depIdxs = []int32{
 	4,  // 57: mqadmin.meta.SetHalf.epoch:type_name -> mqadmin.meta.Epoch
 	4,  // 58: mqadmin.meta.NoteUser.epoch:type_name -> mqadmin.meta.Epoch
 	3,  // 59: mqadmin.meta.NoteUser.user:type_name -> mqadmin.meta.User
-	55, // 60: mqadmin.meta.ImportSession.session:type_name -> mqadmin.meta.Session
-	6,  // 61: mqadmin.meta.ImportSession.subscriptions:type_name -> mqadmin.meta.Subscription
-	32, // 62: mqadmin.meta.ImportSession.will:type_name -> mqadmin.meta.Will
-	54, // 63: mqadmin.meta.PutKey.key:type_name -> mqadmin.meta.Key
-	53, // 64: mqadmin.meta.ChangeSettings.set:type_name -> mqadmin.meta.Setting
-	7,  // 65: mqadmin.meta.Parting.gone:type_name -> mqadmin.meta.Member
-	52, // 66: mqadmin.meta.PutBan.ban:type_name -> mqadmin.meta.Ban
-	51, // 67: mqadmin.meta.DropBan.target:type_name -> mqadmin.meta.BanTarget
-	49, // 68: mqadmin.meta.Provision.if_account:type_name -> mqadmin.meta.Account
-	49, // 69: mqadmin.meta.Provision.put_accounts:type_name -> mqadmin.meta.Account
-	50, // 70: mqadmin.meta.Provision.rules:type_name -> mqadmin.meta.Rule
-	52, // 71: mqadmin.meta.Provision.put_bans:type_name -> mqadmin.meta.Ban
-	51, // 72: mqadmin.meta.Provision.drop_bans:type_name -> mqadmin.meta.BanTarget
-	54, // 73: mqadmin.meta.Provision.put_keys:type_name -> mqadmin.meta.Key
-	37, // 74: mqadmin.meta.Provision.drop_keys:type_name -> mqadmin.meta.DropKey
-	40, // 75: mqadmin.meta.Provision.settings:type_name -> mqadmin.meta.ChangeSettings
-	46, // 76: mqadmin.meta.Provision.put_groups:type_name -> mqadmin.meta.Group
-	46, // 77: mqadmin.meta.Provision.drop_groups:type_name -> mqadmin.meta.Group
-	47, // 78: mqadmin.meta.Group.sink:type_name -> mqadmin.meta.Sink
-	46, // 79: mqadmin.meta.PutGroup.group:type_name -> mqadmin.meta.Group
-	46, // 80: mqadmin.meta.PutGroup.former:type_name -> mqadmin.meta.Group
-	51, // 81: mqadmin.meta.Ban.target:type_name -> mqadmin.meta.BanTarget
-	4,  // 82: mqadmin.meta.Session.epoch:type_name -> mqadmin.meta.Epoch
-	5,  // 83: mqadmin.meta.Session.sources:type_name -> mqadmin.meta.Source
-	0,  // 84: mqadmin.meta.Session.absence:type_name -> mqadmin.meta.Absence
-	3,  // 85: mqadmin.meta.Session.user:type_name -> mqadmin.meta.User
-	60, // 86: mqadmin.meta.Session.copied:type_name -> mqadmin.meta.CopiedQueue
-	3,  // 87: mqadmin.meta.Session.last_login:type_name -> mqadmin.meta.User
-	56, // 88: mqadmin.meta.PutReplica.replica:type_name -> mqadmin.meta.Replica
-	62, // 89: mqadmin.meta.CopiedQueue.spools:type_name -> mqadmin.meta.CopiedQueue.Spool
-	4,  // 90: mqadmin.meta.CopySource.epoch:type_name -> mqadmin.meta.Epoch
-	60, // 91: mqadmin.meta.CopySource.queue:type_name -> mqadmin.meta.CopiedQueue
-	92, // [92:92] is the sub-list for method output_type
-	92, // [92:92] is the sub-list for method input_type
-	92, // [92:92] is the sub-list for extension type_name
-	92, // [92:92] is the sub-list for extension extendee
-	0,  // [0:92] is the sub-list for field type_name
+	3,  // 60: mqadmin.meta.NoteUser.login:type_name -> mqadmin.meta.User
+	55, // 61: mqadmin.meta.ImportSession.session:type_name -> mqadmin.meta.Session
+	6,  // 62: mqadmin.meta.ImportSession.subscriptions:type_name -> mqadmin.meta.Subscription
+	32, // 63: mqadmin.meta.ImportSession.will:type_name -> mqadmin.meta.Will
+	54, // 64: mqadmin.meta.PutKey.key:type_name -> mqadmin.meta.Key
+	53, // 65: mqadmin.meta.ChangeSettings.set:type_name -> mqadmin.meta.Setting
+	7,  // 66: mqadmin.meta.Parting.gone:type_name -> mqadmin.meta.Member
+	52, // 67: mqadmin.meta.PutBan.ban:type_name -> mqadmin.meta.Ban
+	51, // 68: mqadmin.meta.DropBan.target:type_name -> mqadmin.meta.BanTarget
+	49, // 69: mqadmin.meta.Provision.if_account:type_name -> mqadmin.meta.Account
+	49, // 70: mqadmin.meta.Provision.put_accounts:type_name -> mqadmin.meta.Account
+	50, // 71: mqadmin.meta.Provision.rules:type_name -> mqadmin.meta.Rule
+	52, // 72: mqadmin.meta.Provision.put_bans:type_name -> mqadmin.meta.Ban
+	51, // 73: mqadmin.meta.Provision.drop_bans:type_name -> mqadmin.meta.BanTarget
+	54, // 74: mqadmin.meta.Provision.put_keys:type_name -> mqadmin.meta.Key
+	37, // 75: mqadmin.meta.Provision.drop_keys:type_name -> mqadmin.meta.DropKey
+	40, // 76: mqadmin.meta.Provision.settings:type_name -> mqadmin.meta.ChangeSettings
+	46, // 77: mqadmin.meta.Provision.put_groups:type_name -> mqadmin.meta.Group
+	46, // 78: mqadmin.meta.Provision.drop_groups:type_name -> mqadmin.meta.Group
+	47, // 79: mqadmin.meta.Group.sink:type_name -> mqadmin.meta.Sink
+	46, // 80: mqadmin.meta.PutGroup.group:type_name -> mqadmin.meta.Group
+	46, // 81: mqadmin.meta.PutGroup.former:type_name -> mqadmin.meta.Group
+	51, // 82: mqadmin.meta.Ban.target:type_name -> mqadmin.meta.BanTarget
+	4,  // 83: mqadmin.meta.Session.epoch:type_name -> mqadmin.meta.Epoch
+	5,  // 84: mqadmin.meta.Session.sources:type_name -> mqadmin.meta.Source
+	0,  // 85: mqadmin.meta.Session.absence:type_name -> mqadmin.meta.Absence
+	3,  // 86: mqadmin.meta.Session.user:type_name -> mqadmin.meta.User
+	60, // 87: mqadmin.meta.Session.copied:type_name -> mqadmin.meta.CopiedQueue
+	3,  // 88: mqadmin.meta.Session.last_login:type_name -> mqadmin.meta.User
+	56, // 89: mqadmin.meta.PutReplica.replica:type_name -> mqadmin.meta.Replica
+	62, // 90: mqadmin.meta.CopiedQueue.spools:type_name -> mqadmin.meta.CopiedQueue.Spool
+	4,  // 91: mqadmin.meta.CopySource.epoch:type_name -> mqadmin.meta.Epoch
+	60, // 92: mqadmin.meta.CopySource.queue:type_name -> mqadmin.meta.CopiedQueue
+	93, // [93:93] is the sub-list for method output_type
+	93, // [93:93] is the sub-list for method input_type
+	93, // [93:93] is the sub-list for extension type_name
+	93, // [93:93] is the sub-list for extension extendee
+	0,  // [0:93] is the sub-list for field type_name
 }
 
 func init() { file_command_proto_init() }

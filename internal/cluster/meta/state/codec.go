@@ -155,7 +155,7 @@ func SessionToPB(s *Session) *metapb.Session {
 		OfflineSince: s.OfflineSince, UpperHalf: s.UpperHalf, Stamp: s.Stamp.Time, StampNode: uint64(s.Stamp.Node),
 		Wiped: s.CleanStartStamp, OverlayIndex: s.OverlayIndex, Present: s.Present, Previous: uint64(s.Previous), Since: s.Since,
 		Forgotten: s.Forgotten, Absence: s.Absence, User: UserToPB(s.User), Narrowed: s.SubscriptionsRemoved,
-		WithoutQuorum: s.WithoutQuorum, ResetPending: s.ResetPending, LastLogin: UserToPB(s.LastLogin),
+		WithoutQuorum: s.WithoutQuorum, ResetPending: s.ResetPending, LastLogin: UserToPB(s.LastLogin), Proof: uint32(s.Proof),
 	}
 	for _, src := range s.Sources {
 		p.Sources = append(p.Sources, SourceToPB(src))
@@ -175,7 +175,7 @@ func sessionFromPB(p *metapb.Session) *Session {
 		CleanStartStamp: p.GetWiped(), OverlayIndex: p.GetOverlayIndex(), Present: p.GetPresent(), Previous: message.NodeID(p.GetPrevious()),
 		Since: p.GetSince(), Forgotten: p.GetForgotten(), Absence: p.GetAbsence(),
 		User: userFromPB(p.GetUser()), SubscriptionsRemoved: p.GetNarrowed(), WithoutQuorum: p.GetWithoutQuorum(),
-		ResetPending: p.GetResetPending(), LastLogin: userFromPB(p.GetLastLogin()),
+		ResetPending: p.GetResetPending(), LastLogin: userFromPB(p.GetLastLogin()), Proof: message.Proof(p.GetProof()),
 	}
 	for _, encoded := range p.GetSources() {
 		src := sourceFromPB(encoded)

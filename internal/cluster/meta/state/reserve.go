@@ -21,17 +21,16 @@ func (s *Session) Login() *message.User {
 // isClientUser is false for the placeholders of imported and unchecked sessions, which no client can send.
 func isClientUser(u *message.User) bool { return u != nil && (u.Named || u.Name == "") }
 
-// HasOtherUser reports whether the last client had a user name other than that of u.
-func (s *Session) HasOtherUser(u message.User) bool {
+// IsReservedAgainst reports whether the session is closed to a login for as long as it exists.
+func (s *Session) IsReservedAgainst(other message.Login) bool {
 	login := s.Login()
-	return login != nil && login.Named && *login != u
+	return login != nil && message.Login{User: *login, Proof: s.Proof}.ReservesAgainst(other)
 }
 
-// BelongsToOther reports whether the session has another user, and has not expired. now is in Unix milliseconds.
-func (s *Session) BelongsToOther(u message.User, now int64) bool {
-	isExpired := s.Durable && !s.IsConnected() && s.Absence != AbsenceOwnerDown && s.Expiry != message.NeverExpires &&
-		now-s.OfflineSince > int64(s.Expiry)*1000
-	return s.HasOtherUser(u) && !isExpired
+// isPastExpiry reports whether the session has been offline for longer than its expiry. now is in Unix milliseconds.
+func (s *Session) isPastExpiry(now int64) bool {
+	canExpire := s.Durable && !s.IsConnected() && s.Expiry != message.NeverExpires
+	return canExpire && now-s.OfflineSince > int64(s.Expiry)*1000
 }
 
 // isRefusedByReservation reports whether a registration must leave old, which may be nil, to its user.
@@ -43,25 +42,34 @@ func (s *State) isRefusedByReservation(c *metapb.Command, old *Session) bool {
 	if s.isOverlayMerge(c) && !old.Durable { // the origin has seen that session end with the failure of its node
 		return false
 	}
-	return old.BelongsToOther(*userFromPB(r.GetUser()), c.GetWall())
+	user, isExpired := *userFromPB(r.GetUser()), old.isPastExpiry(c.GetWall())
+	if s.level >= LevelV10 {
+		return old.IsReservedAgainst(message.Login{User: user, Proof: message.Proof(r.GetProof())}) && !isExpired
+	}
+	login := old.Login()
+	hasOtherName := login != nil && login.Named && *login != user
+	return hasOtherName && (!isExpired || old.Absence == AbsenceOwnerDown)
 }
 
 // chooseLogin returns the login after a registration. One that a node makes without a client keeps that of old.
-func chooseLogin(r *metapb.Register, old *Session) *message.User {
+func chooseLogin(r *metapb.Register, old *Session) (*message.User, message.Proof) {
 	switch u := userFromPB(r.GetUser()); {
 	case isClientUser(u) && r.GetIfEpoch() == nil:
-		return u
+		return u, message.Proof(r.GetProof())
 	case old != nil:
-		return old.Login()
+		return old.Login(), old.Proof
 	}
-	return nil
+	return nil, message.ProofUnknown
 }
 
 // setLogin makes u the result of n.Login. It has to follow each change of n.User.
-func (s *State) setLogin(n *Session, u *message.User) {
+func (s *State) setLogin(n *Session, u *message.User, proof message.Proof) {
 	isSameUser := u != nil && n.User != nil && *u == *n.User
 	if s.level < LevelSeals || isSameUser {
 		u = nil
 	}
-	n.LastLogin = u
+	if s.level < LevelV10 {
+		proof = message.ProofUnknown
+	}
+	n.LastLogin, n.Proof = u, proof
 }

@@ -38,10 +38,44 @@ func TestRegistrationKeepsSessionForItsUser(t *testing.T) {
 	}
 }
 
-func TestReservationEndsWithExpiry(t *testing.T) {
-	s := Session{Durable: true, Expiry: 1, OfflineSince: 1000, Absence: AbsenceEnded, User: &message.User{Name: "ann", Named: true}}
-	if before, after := s.BelongsToOther(message.User{}, 2000), s.BelongsToOther(message.User{}, 2001); !before || after {
-		t.Errorf("before the expiry %v, after it %v", before, after)
+func TestOnlyCheckedNameReservesUntilExpiry(t *testing.T) {
+	login := func(name string, proof message.Proof) message.Login {
+		return message.Login{User: message.User{Name: name, Named: true}, Proof: proof}
+	}
+	ann, bob := login("ann", message.Verified), login("bob", message.Verified)
+	for name, c := range map[string]struct {
+		owner, next message.Login
+		isRefused   bool
+	}{
+		"the same user":                  {ann, ann, false},
+		"another user":                   {ann, bob, true},
+		"the name without its password":  {ann, login("ann", message.Unchecked), true},
+		"no name":                        {ann, message.Login{Proof: message.Unchecked}, true},
+		"a token against a user":         {ann, login("t1", message.ByToken), true},
+		"an updated library":             {login("v1", message.Unchecked), login("v2", message.Unchecked), false},
+		"an empty name":                  {login("", message.Verified), message.Login{Proof: message.Unchecked}, false},
+		"the next token":                 {login("t1", message.ByToken), login("t2", message.ByToken), false},
+		"the token without a check":      {login("t1", message.ByToken), login("t1", message.Unchecked), true},
+		"a user against a token":         {login("t1", message.ByToken), bob, true},
+		"an old session":                 {login("ann", message.ProofUnknown), login("ann", message.Unchecked), false},
+		"an old session of another user": {login("ann", message.ProofUnknown), bob, true},
+	} {
+		m := NewMachine(t)
+		m.state.level = Level
+		newRegister := func(l message.Login) *metapb.Command {
+			return NewCommand(&metapb.Register{Client: "c", Durable: true, Expiry: 1, IfSameUser: true, User: UserToPB(&l.User), Proof: uint32(l.Proof)})
+		}
+		m.apply(1, newRegister(c.owner))
+		m.Restart()
+		s, _ := m.View().Session(message.SessionID{ClientID: "c"})
+		if got := m.state.isRefusedByReservation(newRegister(c.next), s); got != c.isRefused {
+			t.Errorf("%s: refused: %v", name, got)
+		}
+		ended, late := *s, newRegister(c.next)
+		ended.OfflineSince, ended.Absence = 1000, AbsenceOwnerDown
+		if late.Wall = 2001; m.state.isRefusedByReservation(late, &ended) {
+			t.Errorf("%s: refused after the expiry", name)
+		}
 	}
 }
 

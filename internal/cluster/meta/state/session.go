@@ -84,7 +84,8 @@ func (s *State) register(c *metapb.Command, r *metapb.Register) Result {
 	if old != nil && !n.Present {
 		s.keepFetchedJobs(old)
 	}
-	s.setLogin(n, chooseLogin(r, old))
+	login, proof := chooseLogin(r, old)
+	s.setLogin(n, login, proof)
 	s.leaveGroups(id)
 	s.replaceWill(c, r, n) // first, as observers close the former connection when the session changes
 	s.putSession(old, n)
@@ -298,7 +299,7 @@ func (s *State) importSession(c *metapb.Command, r *metapb.ImportSession) Result
 	if s.level < levelUser { // some member would not store these fields
 		in.User, in.SubscriptionsRemoved = nil, false
 	}
-	s.setLogin(in, in.Login())
+	s.setLogin(in, in.Login(), in.Proof)
 	in.ResetPending = in.ResetPending && s.level >= levelResets
 	if s.level < LevelReplicas {
 		in.forgetCopied()
@@ -327,7 +328,7 @@ func (s *State) importSession(c *metapb.Command, r *metapb.ImportSession) Result
 		n.SubscriptionsRemoved = n.SubscriptionsRemoved || in.SubscriptionsRemoved
 		if n.User == nil || in.User == nil || *n.User != *in.User {
 			n.User = nil // the session now has the subscriptions of both users
-			s.setLogin(n, cur.Login())
+			s.setLogin(n, cur.Login(), cur.Proof)
 		}
 		if origin := message.NodeID(c.GetOrigin()); cur.Owner != origin {
 			n.prependSource(origin, in.Epoch, in.Stamp.Time)

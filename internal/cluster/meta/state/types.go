@@ -119,6 +119,8 @@ type Session struct {
 
 	// Incarnation is that of the owner at the registration.
 	Incarnation uint32
+	// Proof is that of Login. It is stored from LevelV10 on.
+	Proof message.Proof
 	// Absence is the reason why the session is offline.
 	Absence Absence
 	// Durable sessions outlive their connection by Expiry seconds.

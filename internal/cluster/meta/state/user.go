@@ -32,7 +32,14 @@ func (s *State) recordUser(r *metapb.NoteUser) Result {
 	n := *cur
 	if u := userFromPB(r.GetUser()); u != nil {
 		n.User = u
-		s.setLogin(&n, cur.Login())
+		s.setLogin(&n, cur.Login(), cur.Proof)
+	}
+	if u := userFromPB(r.GetLogin()); u != nil && s.level >= LevelV10 {
+		proof := message.ProofUnknown // the name suffices, unless the session has needed more
+		if cur.Proof == message.Verified {
+			proof = cur.Proof
+		}
+		s.setLogin(&n, u, proof)
 	}
 	n.SubscriptionsRemoved = n.SubscriptionsRemoved || r.GetNarrowed()
 	s.putSession(cur, &n)

@@ -1,0 +1,110 @@
+package session
+
+import (
+	"slices"
+	"sync"
+
+	"github.com/mqadmin/mqadmin/internal/base/fifo"
+	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
+)
+
+// One producer serves all groups of a program, and does not need its answers in order. So a job for a full destination is parked in a
+// lane with the later jobs for that destination, and all others pass it.
+
+// parking has the lanes of a producer.
+type parking struct {
+	mu     sync.Mutex // guards lanes, and the jobs and topics of each
+	lanes  []*lane
+	shrunk latch.Changes
+}
+
+// lane has a goroutine, which ends with its last job. The first job stays in the lane while it is being published.
+type lane struct {
+	roomWait
+	full   *FullError
+	jobs   fifo.Queue[*delayedPublish]
+	topics map[string]int // the number of jobs for each
+}
+
+// isFor reports whether a job would overtake those in the lane.
+func (l *lane) isFor(name string) bool {
+	_, filter, isGroup := topic.SplitShare(l.full.Subscription)
+	return l.topics[name] > 0 || isGroup && topic.Match(filter, name)
+}
+
+// parkBehindOthers reports whether a job has joined a lane.
+func (c *conn) parkBehindOthers(m *message.Message, o *PublishOptions, slot *ackSlot) bool {
+	p := &c.listener.Internal.parking
+	p.mu.Lock()
+	i := slices.IndexFunc(p.lanes, func(l *lane) bool { return l.isFor(m.Topic) })
+	if i >= 0 {
+		c.addToLane(p.lanes[i], c.delay(m, o, slot, p.lanes[i].full))
+	}
+	p.mu.Unlock()
+	if i >= 0 {
+		c.awaitParkingRoom()
+	}
+	return i >= 0
+}
+
+// park takes a job for which the router has had no room.
+func (c *conn) park(job *delayedPublish) {
+	p := &c.listener.Internal.parking
+	p.mu.Lock()
+	i := slices.IndexFunc(p.lanes, func(l *lane) bool { return l.full.Destination == job.full.Destination })
+	if i < 0 {
+		l := &lane{full: job.full, topics: map[string]int{}}
+		i, p.lanes = len(p.lanes), append(p.lanes, l)
+		c.spawn(func() { c.publishLane(p, l) })
+	}
+	c.addToLane(p.lanes[i], job)
+	p.mu.Unlock()
+	c.awaitParkingRoom()
+}
+
+// addToLane counts the job apart from Budget.Incoming, which would slow other clients down. The caller has locked parking.mu.
+func (c *conn) addToLane(l *lane, job *delayedPublish) {
+	job.slot.size = 0
+	c.m.parkedBytes.Add(int64(job.msg.Size()))
+	l.jobs.Push(job)
+	l.topics[job.msg.Topic]++
+}
+
+// awaitParkingRoom stops reading a producer that has parked jobs, while those of the node take too much memory.
+func (c *conn) awaitParkingRoom() {
+	p := &c.listener.Internal.parking
+	hasRoom := func() bool {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		return len(p.lanes) == 0 || c.m.parkedBytes.Load() < c.m.cfg.Budget.ParkedBytes()
+	}
+	if !hasRoom() {
+		c.round.Yield()
+		p.shrunk.Await(c.ctx, hasRoom)
+	}
+}
+
+func (c *conn) publishLane(p *parking, l *lane) {
+	for isEmpty := false; !isEmpty; {
+		p.mu.Lock()
+		job := l.jobs.Front()
+		p.mu.Unlock()
+		name, size := job.msg.Topic, job.msg.Size()
+		c.publishDelayed(&l.roomWait, job)
+		c.m.parkedBytes.Add(-int64(size))
+		p.mu.Lock()
+		l.jobs.PopFront()
+		l.topics[name]--
+		if l.topics[name] == 0 {
+			delete(l.topics, name)
+		}
+		isEmpty = l.jobs.Len() == 0
+		if isEmpty {
+			p.lanes = slices.DeleteFunc(p.lanes, func(other *lane) bool { return other == l })
+		}
+		p.mu.Unlock()
+		p.shrunk.Wake()
+	}
+}
