@@ -66,7 +66,7 @@ func (w *workload) recordRun() *record.Run {
 		IsExact: w.plan.isExact && w.plan.hasWitness, Delay: w.plan.delay, End: w.c.History.Now(),
 		Faults: w.timeline.listSince(0), Evidence: w.c.Evidence(), Retained: map[string]string{}, Findings: w.listFindings(),
 		Groups: map[string]*record.Group{}, IsStrict: w.plan.isStrict, HasSmallDisks: w.plan.hasSmallDisks, SlowCommit: w.plan.findSlowCommit(),
-		LoadEnd: record.Time(w.endedAt.Load()), MayOverlap: !w.plan.isSequential, ReadyTimes: w.readiness.List(),
+		LoadEnd: record.Time(w.endedAt.Load()), MayOverlap: !w.plan.isSequential, ReadyTimes: w.readiness.List(), HasLaggards: w.plan.hasLaggards,
 	}
 	if w.hasFailed() { // the clients have not finished, so their messages prove nothing
 		return r

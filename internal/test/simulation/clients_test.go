@@ -91,6 +91,10 @@ func (w *workload) addPublisher(id string, n *simulation.Node, roams bool) *publ
 }
 
 func (p *publisher) run() {
+	if p.ownTopic == cameraTopic {
+		p.film()
+		return
+	}
 	if p.w.plan.isStrict {
 		p.runSteadily()
 		return

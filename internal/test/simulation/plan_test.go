@@ -156,6 +156,8 @@ type plan struct {
 	isExact bool
 	// isStrict plans start from an installation. They have one event at a time, and clients that reconnect only because of an event.
 	isStrict bool
+	// hasLaggards adds clean subscribers of all topics that cannot keep up.
+	hasLaggards bool
 	// hasSmallDisks: the nodes have no room for large backlogs, which therefore refuse their publishers.
 	hasSmallDisks bool
 	// changesAccounts: an operator adds users and rules while the load runs.

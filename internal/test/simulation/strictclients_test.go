@@ -53,6 +53,9 @@ func (w *workload) addStrictClients() {
 		addConsumer("watcher", jobFilter, w.anyNode(rng), drawWork()/2)
 	}
 	w.addTransientClients()
+	if w.plan.hasLaggards {
+		w.addLaggards()
+	}
 	for _, a := range w.listActors() {
 		a.Timeout = 10*time.Second + 10*w.plan.findSlowCommit()
 	}

@@ -77,6 +77,7 @@ func newStrictPlan(seed uint64) plan {
 	}
 	p.drawSequence(rng, 1+rng.IntN(3), time.Minute, kinds...)
 	p.hasSmallDisks = seed%5 == 0
+	p.hasLaggards = seed%3 == 0 && !p.hasSmallDisks // there, all clean sessions of a silent node may have to give way
 	for i := range p.faults {
 		p.faults[i].hitsWitness = rng.IntN(5) == 0
 		p.faults[i].lasts += 20 * p.findSlowCommit() // otherwise the event would end before a slow takeover is due

@@ -21,13 +21,17 @@ func (k *checker) checkTreatment() {
 	}
 	for _, p := range k.Publishers {
 		k.checkClient(&p.Client)
+		if k.HasLaggards && k.SlowCommit == 0 {
+			k.checkDelays(p)
+		}
 	}
 	for _, s := range k.Subscribers {
 		k.checkClient(&s.Client)
 		k.checkInterruptions(s)
 	}
 	for _, d := range k.Drops { // MQTT 3 and QoS 0 have no packet for a denial, and neither has a withheld message
-		if d.Reason == "publish_denied" || d.Reason == "not_authorized" {
+		isRefusedNeedlessly := d.Reason == "publish_refused" && !k.HasSmallDisks
+		if d.Reason == "publish_denied" || d.Reason == "not_authorized" || isRefusedNeedlessly {
 			k.report(record.KindDenied, d.Client, "%s has counted a message of %s as %s at %.3f", d.Node, d.Client, d.Reason, d.At.Seconds())
 		}
 	}
@@ -39,6 +43,9 @@ func (k *checker) checkTreatment() {
 func (k *checker) checkDrops() {
 	for _, x := range k.Drops {
 		if !slices.Contains([]string{"queue_full", "spool_full", "unconfirmed_dropped", "dead_letter_dropped", "not_retained"}, x.Reason) {
+			continue
+		}
+		if k.isGivingWay(x) { // checkLoss still demands that no client continues without the message
 			continue
 		}
 		isLost := func(m *record.Message) bool {
@@ -55,11 +62,36 @@ func (k *checker) checkDrops() {
 	}
 }
 
-// wasRefused reports whether a small disk has refused a publisher shortly before some time. MQTT 3 can only close the connection for that.
-func (k *checker) wasRefused(client string, at record.Time) bool {
-	return k.HasSmallDisks && slices.ContainsFunc(k.Drops, func(x record.Drop) bool {
-		return x.Client == client && x.Reason == "publish_refused" && x.At <= at && at <= x.At+2*readyMargin
-	})
+// isGivingWay reports whether a small disk has made a node drop a message for the clean sessions of an unreachable one.
+func (k *checker) isGivingWay(x record.Drop) bool {
+	return k.HasSmallDisks && x.Reason == "spool_full" && x.Client == ""
+}
+
+// Clean sessions may delay a publisher for 4 s in any minute. A delay below minDelay has other causes too.
+const maxDelayPerMinute, minDelay = 6 * time.Second, 500 * time.Millisecond
+
+// checkDelays adds up the times for which a publisher has waited for an acknowledgement, while no event was near.
+func (k *checker) checkDelays(p *record.Publisher) {
+	var waits []record.Interval // without overlaps
+	for _, m := range p.Messages {
+		if m.Acknowledged == record.Never || m.Acknowledged-m.Attempts[0].At < minDelay+4*k.Latency {
+			continue
+		}
+		wait := record.Interval{From: m.Attempts[0].At, To: m.Acknowledged}
+		if slices.ContainsFunc(k.Faults, func(f record.Fault) bool { return f.Overlaps(wait.From-Patience, wait.To) }) {
+			continue
+		}
+		total := time.Duration(0)
+		for _, earlier := range waits {
+			wait.From = max(wait.From, earlier.To)
+			total += max(earlier.To-max(earlier.From, wait.To-time.Minute), 0)
+		}
+		waits, total = append(waits, wait), total+wait.To-wait.From
+		if total > maxDelayPerMinute {
+			k.report(record.KindStalled, p.ID, "%s has waited for %v in the minute before %.3f", p.ID, total, wait.To.Seconds())
+			return
+		}
+	}
 }
 
 // wasUnregistered reports whether a client with a clean session was disconnected when its node regained a majority. That can end the
@@ -77,7 +109,8 @@ func (k *checker) checkClient(cl *record.Client) {
 		k.report(record.KindDenied, cl.ID, "%s got %s from %s at %.3f", cl.ID, d.Packet, d.Node, d.At.Seconds())
 	}
 	for _, c := range cl.Connections {
-		hasReason := k.isDuring(c.To, c.Node, record.Rebalance) || k.wasRefused(cl.ID, c.To) || k.wasUnregistered(cl, c)
+		hasGivenWay := !cl.Durable && slices.ContainsFunc(k.Drops, func(x record.Drop) bool { return k.isGivingWay(x) && c.Contains(x.At) })
+		hasReason := k.isDuring(c.To, c.Node, record.Rebalance) || k.wasUnregistered(cl, c) || hasGivenWay
 		if isClosedByNode(c) && k.staysReady(c.Node, c.To) && !hasReason {
 			k.report(record.KindDisconnected, cl.ID, "%s has disconnected %s at %.3f, although it stayed ready", c.Node, cl.ID, c.To.Seconds())
 		}

@@ -20,11 +20,20 @@ func TestTreatmentOfClients(t *testing.T) {
 			s.Faults = []record.Fault{{Interval: record.Interval{From: 100 * sec, To: 110 * sec}, Kind: kind, Nodes: []string{"n2"}}}
 		}
 	}
+	delay := func(indexes ...int) func(story) {
+		return func(s story) {
+			s.HasLaggards = true
+			for _, i := range indexes {
+				s.pub.Messages[i].Acknowledged += 4 * sec
+			}
+		}
+	}
 	var (
 		denial   = func(s story) { s.pub.Denials = []record.Denial{{Packet: "PUBACK 0x87"}} }
 		counted  = func(s story) { s.drop("other", "pub", "publish_denied") }
 		byClient = func(s story) { s.sub.Connections[0].ClosedByClient = true }
 		worker   = func(s story) { s.dispatch() }
+		refused  = func(s story) { s.drop("other", "pub", "publish_refused") }
 		finished = func(s story) { s.sub.Receipts[9].Completed = end }
 	)
 	for name, c := range map[string]struct {
@@ -33,6 +42,9 @@ func TestTreatmentOfClients(t *testing.T) {
 	}{
 		"a denial in a packet":                {[]func(story){denial}, record.KindDenied},
 		"a denial that is only counted":       {[]func(story){counted}, record.KindDenied},
+		"a refusal with room on the disks":    {[]func(story){refused}, record.KindDenied},
+		"a short wait in each minute":         {[]func(story){delay(0, 7)}, ""},
+		"two waits in one minute":             {[]func(story){delay(0, 3)}, record.KindStalled},
 		"a ready node disconnects":            {[]func(story){readyUntil(200 * sec)}, record.KindDisconnected},
 		"a ready node disconnects at reload":  {[]func(story){readyUntil(200 * sec), event(record.Reload)}, record.KindDisconnected},
 		"the node is about to be unready":     {[]func(story){readyUntil(end + 100*ms)}, ""},

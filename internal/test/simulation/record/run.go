@@ -38,6 +38,8 @@ type Run struct {
 	IsStrict bool
 	// HasSmallDisks means that large backlogs refuse their publishers.
 	HasSmallDisks bool
+	// HasLaggards means that clean sessions, which are not recorded, fall behind their messages.
+	HasLaggards bool
 	// MayOverlap means that the test has injected faults without waiting for the cluster to recover between them.
 	MayOverlap bool
 	// SlowCommit is the time that one voter adds to a commit of the metadata.
