@@ -58,7 +58,8 @@ func (r contractRun) checkCommandSlips() {
 		}
 		expectRefusal(try(words[:i], []string{key}, words[i+1:]))
 		expectNoChange(try(words, []string{key + unknown}))
-		if selectsExisting(cmd) && key != "username=" && key != "--socket=" && words[i-1] != "-f" { // these select no object
+		isNewUser := key == "username=" || key == "user=" && cmd.Name() == "hand-over"
+		if selectsExisting(cmd) && !isNewUser && key != "--socket=" && words[i-1] != "-f" { // these select no object
 			expectNoChange(try(words[:i], []string{key + unknown}, words[i+1:]))
 		}
 	}

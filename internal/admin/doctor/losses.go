@@ -4,13 +4,12 @@ import (
 	"context"
 	"strings"
 
-	"github.com/mqadmin/mqadmin/internal/admin/display"
-	"github.com/mqadmin/mqadmin/internal/admin/fanout"
-
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/display"
+	"github.com/mqadmin/mqadmin/internal/admin/fanout"
 	"github.com/mqadmin/mqadmin/internal/admin/finding"
 	"github.com/mqadmin/mqadmin/internal/admin/remedy"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"

@@ -5,10 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mqadmin/mqadmin/internal/engine/group"
-
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
+	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )

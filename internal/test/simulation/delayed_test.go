@@ -284,12 +284,14 @@ func TestDelayedMessagesAreRefusedOpenly(t *testing.T) {
 			old := connect(s.Cluster, "old", 4, false, s.a)
 			old.Publish(topic, "at most once", 0, false)
 			sent := old.Publish(topic, "at least once", 1, false)
-			if <-old.Gone(); sent.Kept {
-				s.T.Errorf("MQTT 3: %s was acknowledged", topic)
+			time.Sleep(5 * time.Second)
+			waitsForRoom := topic == "$delayed/60/t"
+			if isConnected := old.Connected() != nil; sent.Kept || isConnected != waitsForRoom {
+				s.T.Errorf("MQTT 3: %s: acknowledged %t, connected %t", topic, sent.Kept, isConnected)
 			}
 		}
 		s.expectLosses("publish_denied", 12)
-		s.expectLosses("publish_refused", 3)
+		s.expectLosses("publish_refused", 2)
 		s.awaitMetric("delayed_messages", 2)
 	}, "max_publish_delay", "1m", "max_delayed_messages", "2", "overflow_wait", "1s")
 }

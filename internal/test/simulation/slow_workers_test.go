@@ -223,8 +223,8 @@ func TestNewJobDisplacesOnlyOne(t *testing.T) {
 	})
 }
 
-// An MQTT 3 client whose PUBLISH is refused loses its connection a second later.
-func TestRefusedWorkerGetsNoFurtherJob(t *testing.T) {
+// The results of its jobs would wait behind that PUBLISH, so other workers should get them.
+func TestWorkerThatWaitsForRoomGetsNoJob(t *testing.T) {
 	runWorkQueue(t, func(q *workQueue, a, _ *simulation.Node) {
 		q.withGroup("next", "results").declare(groupRules{MaxMessages: 1})
 		q.declare(groupRules{})
@@ -235,8 +235,10 @@ func TestRefusedWorkerGetsNoFurtherJob(t *testing.T) {
 		w.Publish("results", "waits", 2, false)
 		time.Sleep(time.Second)
 		q.produce(a, 2, numbered("j", 10)...)
-		<-w.Gone()
-		q.expectFigures(groupFigures{waiting: 10})
+		time.Sleep(time.Minute)
+		if q.expectFigures(groupFigures{waiting: 10}); w.Connected() == nil {
+			q.T.Error("the worker was disconnected")
+		}
 	})
 }
 
