@@ -262,7 +262,7 @@ func handler(w io.Writer, format string, level slog.Leveler) slog.Handler {
 		return a
 	}}
 	if format == "json" {
-		return slog.NewJSONHandler(w, o)
+		return flatHandler{Handler: slog.NewJSONHandler(w, o)}
 	}
 	return slog.NewTextHandler(w, o)
 }
