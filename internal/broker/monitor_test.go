@@ -2,6 +2,7 @@ package broker
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -58,7 +59,12 @@ func TestSystemMonitoring(t *testing.T) {
 			t.Errorf("%v: %s", err, out)
 		}
 	}
-	check("config", filepath.Join(monitorDir, "prometheus.yaml")) // with the rules that it names
+	dir := t.TempDir()
+	err = errors.Join(os.CopyFS(dir, os.DirFS(monitorDir)), os.WriteFile(dir+"/ca.crt", nil, 0o600), os.WriteFile(dir+"/metrics.key", nil, 0o600))
+	if err != nil {
+		t.Fatal(err)
+	}
+	check("config", filepath.Join(dir, "prometheus.yaml")) // with the rules that it names
 	rules := "groups:\n- name: dashboard\n  rules:\n"
 	for i, e := range panels(t) {
 		e = strings.NewReplacer("$__rate_interval", "5m", "$node", ".*").Replace(e)

@@ -29,6 +29,7 @@ type initOptions struct {
 	add, renew      bool
 	newCookie       bool
 	health, metrics bool
+	rest            bool
 }
 
 func (c *command) initCommand() *cobra.Command {
@@ -73,6 +74,7 @@ func (c *command) initCommand() *cobra.Command {
 	f.BoolVar(&o.newCookie, "new-cookie", false, "give all hosts a new cookie")
 	f.BoolVar(&o.health, "health", false, "serve /health to load balancers on port 8887")
 	f.BoolVar(&o.metrics, "metrics", false, "serve /metrics with TLS and an API key on port 8886")
+	f.BoolVar(&o.rest, "rest", false, "serve the REST API with TLS and an API key on port 8885")
 	f.StringSliceVar(&o.names, "name", nil, "another `name` that clients connect to")
 	f.IntVar(&o.days, "days", defaultCertificateDays, "lifetime of new certificates")
 	f.StringVar(&o.cert, "cert", "", "`file` with an existing certificate and its chain")
@@ -90,8 +92,8 @@ func (o initOptions) parse(args []string, hasDays bool) (hosts []setup.Host, c s
 		return nil, c, errors.New("--witness does not apply to --renew; name the witness like any other host")
 	case o.add && o.renew:
 		return nil, c, errors.New("--add and --renew cannot be combined")
-	case o.renew && (o.health || o.metrics):
-		return nil, c, errors.New("--health and --metrics do not apply to --renew, which changes only certificates")
+	case o.renew && o.listListeners() != nil:
+		return nil, c, errors.New("--health, --metrics and --rest do not apply to --renew, which changes only certificates")
 	case len(args) == 0 && !o.renew:
 		return nil, c, errors.New("at least one host is required, for example: init 10.0.0.1 10.0.0.2 --dir cluster")
 	case o.dir == "":
@@ -117,6 +119,9 @@ func (o initOptions) listListeners() (listeners []setup.Listener) {
 	}
 	if o.metrics {
 		listeners = append(listeners, setup.Metrics)
+	}
+	if o.rest {
+		listeners = append(listeners, setup.REST)
 	}
 	return listeners
 }
@@ -161,12 +166,15 @@ func (o initOptions) run(out io.Writer, hosts []setup.Host, certificates setup.C
 	if slices.Contains(r.Listeners, setup.Metrics) {
 		text.WriteString("Prometheus can read https://HOST:8886/metrics with a key from\n\"mqadmin api-key create scope=metrics\".\n")
 	}
+	if slices.Contains(r.Listeners, setup.REST) {
+		text.WriteString("Programs can call https://HOST:8885/api/v3 with a key from\n\"mqadmin api-key create\".\n")
+	}
 	_, err = io.WriteString(out, text.String()+describe(dir, r))
 	return err
 }
 
 func (o initOptions) changeCookie(cmd *cobra.Command, args []string) error {
-	hasOtherFlag := slices.ContainsFunc([]string{"add", "renew", "name", "days", "cert", "key", "health", "metrics", "witness"}, cmd.Flags().Changed)
+	hasOtherFlag := slices.ContainsFunc([]string{"add", "renew", "name", "days", "cert", "key", "health", "metrics", "rest", "witness"}, cmd.Flags().Changed)
 	if len(args) > 0 || hasOtherFlag || o.dir == "" {
 		return &usageError{errors.New("--new-cookie applies to all hosts, and takes only --dir: init --new-cookie --dir cluster")}
 	}

@@ -35,9 +35,10 @@ type Listener string
 const (
 	Health  Listener = "health"
 	Metrics Listener = "metrics"
+	REST    Listener = "rest"
 )
 
-var optionalListener = regexp.MustCompile(`(?m)^\s*listener\.https?\.(health|metrics)\s*=`)
+var optionalListener = regexp.MustCompile(`(?m)^\s*listener\.https?\.(health|metrics|rest)\s*=`)
 
 // readListeners returns the optional listeners of a host.
 func (d Dir) readListeners(h Host) (listeners []Listener, _ error) {
