@@ -56,6 +56,9 @@ func (t target) NewStream(ctx context.Context, desc *grpc.StreamDesc, method str
 // Members returns the names of all nodes, according to the connected broker.
 func (f *Factory) Members(ctx context.Context) ([]string, error) { return f.listMembers(ctx, false) }
 
+// DataNodes is Members without the witnesses.
+func (f *Factory) DataNodes(ctx context.Context) ([]string, error) { return f.listMembers(ctx, true) }
+
 func (f *Factory) listMembers(ctx context.Context, skipsWitnesses bool) ([]string, error) {
 	ctx, cancel := f.Context(ctx)
 	defer cancel()

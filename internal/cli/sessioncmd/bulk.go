@@ -70,6 +70,9 @@ func (o *bulkOptions) run(cmd *cobra.Command, f *command.Factory, req *pb.CloseS
 	if o.Name != "" {
 		req.ClientIds = []string{o.Name}
 	}
+	if err := checkConditions(cmd.Context(), f, o.Filters); err != nil {
+		return err
+	}
 	o.PrintWarnings(f)
 	if o.IsSweeping() && !o.fromStdin && req.GetClientIds() == nil && req.GetOfflineFor() == nil && req.GetAction() != pb.CloseAction_CLOSE_ACTION_DISCONNECT {
 		f.WarnIfUnconfirmed("the pattern matches every session")
@@ -118,7 +121,11 @@ func readClientIDs(in io.Reader) (parts [][]string, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("could not read client ids from standard input: %w", err)
 	}
-	ids := strings.FieldsFunc(string(textfile.Decode(data)), func(r rune) bool { return r == '\n' || r == '\r' })
+	data = textfile.Decode(data)
+	ids := strings.FieldsFunc(string(data), func(r rune) bool { return r == '\n' || r == '\r' })
+	if err := checkPipedIDs(data, ids); err != nil {
+		return nil, err
+	}
 	slices.Sort(ids)
 	size := maxIDBytes
 	for _, id := range slices.Compact(ids) {
