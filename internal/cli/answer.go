@@ -23,7 +23,7 @@ const httpStreamLimit = "10s"
 // commands and flags marked by command.MarkHTTP are available. The error is an *AnswerError.
 func Answer(ctx context.Context, conn grpc.ClientConnInterface, words []string, out io.Writer) error {
 	f := &command.Factory{
-		Name: "vmq-admin", HTTP: true, Getenv: func(string) string { return "" }, Close: func() {},
+		Name: command.VerneMQName, HTTP: true, Getenv: func(string) string { return "" }, Close: func() {},
 		IO:   command.IO{In: bytes.NewReader(nil), Out: out, Err: io.Discard},
 		Dial: func(context.Context) (grpc.ClientConnInterface, error) { return conn, nil },
 	}

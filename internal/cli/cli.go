@@ -57,8 +57,11 @@ func Process() System {
 }
 
 // Run runs a command line and returns its exit code. args[0] is the program's name. If it is vmq-admin, help and hints
-// use that name.
+// use that name, and a terminal changes nothing: VerneMQ's scripts often run behind "docker exec -t", where nobody types.
 func Run(ctx context.Context, args []string, sys System) int {
+	if programName(args) == command.VerneMQName {
+		sys.InTTY, sys.OutTTY, sys.ErrTTY, sys.Size = false, false, false, nil
+	}
 	f := &command.Factory{
 		Name:   programName(args),
 		IO:     command.IO{In: sys.In, Out: sys.Out, Err: sys.Err, InTTY: sys.InTTY, OutTTY: sys.OutTTY, ErrTTY: sys.ErrTTY, Size: sys.Size},
@@ -82,7 +85,7 @@ func Run(ctx context.Context, args []string, sys System) int {
 
 func programName(args []string) string {
 	if len(args) > 0 {
-		if n := strings.TrimSuffix(filepath.Base(args[0]), ".exe"); n == "vmq-admin" {
+		if n := strings.TrimSuffix(filepath.Base(args[0]), ".exe"); n == command.VerneMQName {
 			return n
 		}
 	}

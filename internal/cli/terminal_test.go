@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -124,6 +125,22 @@ func TestTheManualFitsATerminal(t *testing.T) {
 		clitest.CheckWidth(t, entry.Page, code.ReplaceAllString(runOnTerminal(t, "help manual "+entry.Page), ""), terminalWidth)
 		if !strings.Contains(index, "\n  "+entry.Page+" ") {
 			t.Errorf("the list of pages lacks %s", entry.Page)
+		}
+	}
+}
+
+func TestTerminalChangesNothingForVmqAdmin(t *testing.T) {
+	for _, line := range []string{"session disconnect client-id=a --cleanup", "session show --help", "session shwo"} {
+		run := func(isTerminal bool) string {
+			var text strings.Builder
+			code := Run(t.Context(), strings.Fields("vmq-admin "+line+" --socket=missing.sock"), System{
+				In: strings.NewReader(""), Out: &text, Err: &text, InTTY: isTerminal, OutTTY: isTerminal, ErrTTY: isTerminal,
+				Size: func() (int, int) { return 40, 24 }, Getenv: func(string) string { return "" },
+			})
+			return fmt.Sprint(code, " ", text.String())
+		}
+		if piped, onTerminal := run(false), run(true); piped != onTerminal {
+			t.Errorf("%s in a pipe:\n%s\non a terminal:\n%s", line, piped, onTerminal)
 		}
 	}
 }

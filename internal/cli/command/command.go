@@ -70,6 +70,9 @@ type Globals struct {
 	Query *output.Query
 }
 
+// VerneMQName is the Name under which the program behaves as VerneMQ's command does.
+const VerneMQName = "vmq-admin"
+
 // Factory provides the resources of commands on demand.
 type Factory struct {
 	// Name is the name under which the program was started: mqadmin or vmq-admin.
@@ -176,6 +179,14 @@ func (f *Factory) CloseTable(t *output.Table, none string) error {
 		f.Note("%s", none)
 	}
 	return nil
+}
+
+// MarkShortened returns an error if a list has a next page, and the caller uses HTTP. That caller sees no notes, and gets the error as a header.
+func (f *Factory) MarkShortened(nextPageToken string) error {
+	if !f.HTTP || nextPageToken == "" {
+		return nil
+	}
+	return &Failure{Code: ExitPartial, Message: "the list is truncated; raise --limit, or for the next page add --page-token=" + nextPageToken}
 }
 
 // HideColumns adds to the columns that the human format shows only with --wide, for one table.

@@ -3,6 +3,7 @@
 package list
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -70,6 +71,8 @@ type Options struct {
 	// ShownPayload is the number of characters to which the human format shortens the payloads of a default column. A payload that the
 	// user has selected is printed whole.
 	ShownPayload int
+	// Nodes multiplies the limit, if it is above 1.
+	Nodes int
 
 	warnings []string
 	chosen   []string // the columns that were asked for
@@ -307,7 +310,7 @@ func Show[R proto.Message](ctx context.Context, f *command.Factory, o *Options, 
 	if !f.IsAPIFormat() {
 		o.PrintWarnings(f)
 	}
-	left := uint64(o.limit)
+	left := uint64(o.limit) * uint64(max(o.Nodes, 1))
 	timeout := f.Context
 	if o.all {
 		left, timeout = math.MaxUint64, f.LongContext
@@ -388,7 +391,7 @@ func (t *listSummary) report(f *command.Factory) error {
 	if t.expired > 0 {
 		f.Note("%d expired messages are not shown; to delete them, run: %s retain delete-expired", t.expired, f.Name)
 	}
-	return command.PartialFailures(t.failures)
+	return cmp.Or(command.PartialFailures(t.failures), f.MarkShortened(t.next))
 }
 
 func (t *listSummary) reportRange(f *command.Factory) {

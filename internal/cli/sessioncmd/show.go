@@ -65,6 +65,10 @@ func newShow(f *command.Factory, runF func(context.Context, *showOptions) error)
 }
 
 func show(ctx context.Context, f *command.Factory, o *showOptions) error {
+	if f.Name == command.VerneMQName && f.Node == "" { // VerneMQ applies the limit to each node
+		nodes, _ := f.DataNodes(command.Unrecorded(ctx)) // the list reports a broker that does not answer
+		o.Nodes = len(nodes)
+	}
 	return fetch(ctx, f, &o.Options, &pb.ShowSessionsRequest{
 		Filters: o.Filters, RowTimeout: durationpb.New(time.Duration(o.rowTimeout) * time.Millisecond),
 	})
