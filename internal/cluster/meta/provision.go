@@ -9,16 +9,19 @@ import (
 )
 
 // Provision changes users, ACL rules, bans, API keys and settings in one step, and returns the index of the change.
-// Unless it is a revocation, it needs a quorum. It returns state.ErrUserChanged if the condition of the command does not hold, and
-// also if its outcome is unknown. The caller then has to read the user again.
+// Unless it is a revocation, it needs a quorum. It returns state.ErrUserChanged or state.ErrOtherManifest if the condition of the
+// command does not hold, and also if its outcome is unknown. The caller then has to plan the change again.
 func (s *Store) Provision(ctx context.Context, p *metapb.Provision) (index uint64, err error) {
 	o := newOp(p, Options{})
 	if s.View().IsRevocation(p) {
 		o = newRevocation(p)
 	}
 	res, err := s.proposeOp(ctx, o)
-	if err == nil && p.GetIfAccount() != nil && len(res.Existed) == 0 { // the command arrived within a snapshot
+	switch isUnknown := err == nil && len(res.Existed) == 0; { // the command arrived within a snapshot
+	case isUnknown && p.GetIfAccount() != nil:
 		err = state.ErrUserChanged
+	case isUnknown && p.IfManifests != nil:
+		err = state.ErrOtherManifest
 	}
 	return res.Index, err
 }

@@ -3634,7 +3634,11 @@ type Provision struct {
 	PutGroups  []*Group `protobuf:"bytes,20,rep,name=put_groups,json=putGroups,proto3" json:"put_groups,omitempty"`
 	DropGroups []*Group `protobuf:"bytes,21,rep,name=drop_groups,json=dropGroups,proto3" json:"drop_groups,omitempty"`
 	// Since level 20. If present, the command has no effect unless the cluster has this number of objects.
-	IfObjects     *uint64 `protobuf:"varint,30,opt,name=if_objects,json=ifObjects,proto3,oneof" json:"if_objects,omitempty"`
+	IfObjects *uint64 `protobuf:"varint,30,opt,name=if_objects,json=ifObjects,proto3,oneof" json:"if_objects,omitempty"`
+	// Since the level of release 0.10. These are applied last, and only to entries that exist.
+	PutOwners []*Ownership `protobuf:"bytes,31,rep,name=put_owners,json=putOwners,proto3" json:"put_owners,omitempty"`
+	// If present, the command is a manifest, and has no effect unless the cluster has applied this number of them.
+	IfManifests   *uint64 `protobuf:"varint,32,opt,name=if_manifests,json=ifManifests,proto3,oneof" json:"if_manifests,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3753,6 +3757,75 @@ func (x *Provision) GetIfObjects() uint64 {
 	return 0
 }
 
+func (x *Provision) GetPutOwners() []*Ownership {
+	if x != nil {
+		return x.PutOwners
+	}
+	return nil
+}
+
+func (x *Provision) GetIfManifests() uint64 {
+	if x != nil && x.IfManifests != nil {
+		return *x.IfManifests
+	}
+	return 0
+}
+
+// Ownership names the owner of the manifest that lists an entry.
+type Ownership struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A state.Entry.
+	Entry []byte `protobuf:"bytes,1,opt,name=entry,proto3" json:"entry,omitempty"`
+	// Empty removes the owner.
+	Owner         string `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Ownership) Reset() {
+	*x = Ownership{}
+	mi := &file_command_proto_msgTypes[45]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Ownership) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Ownership) ProtoMessage() {}
+
+func (x *Ownership) ProtoReflect() protoreflect.Message {
+	mi := &file_command_proto_msgTypes[45]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Ownership.ProtoReflect.Descriptor instead.
+func (*Ownership) Descriptor() ([]byte, []int) {
+	return file_command_proto_rawDescGZIP(), []int{45}
+}
+
+func (x *Ownership) GetEntry() []byte {
+	if x != nil {
+		return x.Entry
+	}
+	return nil
+}
+
+func (x *Ownership) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
 // Group is a declared group. See groupinfo.Declaration for the fields. Times are in milliseconds.
 type Group struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3789,7 +3862,7 @@ type Group struct {
 
 func (x *Group) Reset() {
 	*x = Group{}
-	mi := &file_command_proto_msgTypes[45]
+	mi := &file_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3801,7 +3874,7 @@ func (x *Group) String() string {
 func (*Group) ProtoMessage() {}
 
 func (x *Group) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[45]
+	mi := &file_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3814,7 +3887,7 @@ func (x *Group) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Group.ProtoReflect.Descriptor instead.
 func (*Group) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{45}
+	return file_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Group) GetMountpoint() string {
@@ -4002,7 +4075,7 @@ type Sink struct {
 
 func (x *Sink) Reset() {
 	*x = Sink{}
-	mi := &file_command_proto_msgTypes[46]
+	mi := &file_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4014,7 +4087,7 @@ func (x *Sink) String() string {
 func (*Sink) ProtoMessage() {}
 
 func (x *Sink) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[46]
+	mi := &file_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4027,7 +4100,7 @@ func (x *Sink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sink.ProtoReflect.Descriptor instead.
 func (*Sink) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{46}
+	return file_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Sink) GetType() string {
@@ -4175,7 +4248,7 @@ type PutGroup struct {
 
 func (x *PutGroup) Reset() {
 	*x = PutGroup{}
-	mi := &file_command_proto_msgTypes[47]
+	mi := &file_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4187,7 +4260,7 @@ func (x *PutGroup) String() string {
 func (*PutGroup) ProtoMessage() {}
 
 func (x *PutGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[47]
+	mi := &file_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4200,7 +4273,7 @@ func (x *PutGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutGroup.ProtoReflect.Descriptor instead.
 func (*PutGroup) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{47}
+	return file_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *PutGroup) GetGroup() *Group {
@@ -4234,7 +4307,7 @@ type Account struct {
 
 func (x *Account) Reset() {
 	*x = Account{}
-	mi := &file_command_proto_msgTypes[48]
+	mi := &file_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4246,7 +4319,7 @@ func (x *Account) String() string {
 func (*Account) ProtoMessage() {}
 
 func (x *Account) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[48]
+	mi := &file_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4259,7 +4332,7 @@ func (x *Account) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Account.ProtoReflect.Descriptor instead.
 func (*Account) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{48}
+	return file_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Account) GetName() string {
@@ -4318,7 +4391,7 @@ type Rule struct {
 
 func (x *Rule) Reset() {
 	*x = Rule{}
-	mi := &file_command_proto_msgTypes[49]
+	mi := &file_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4330,7 +4403,7 @@ func (x *Rule) String() string {
 func (*Rule) ProtoMessage() {}
 
 func (x *Rule) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[49]
+	mi := &file_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4343,7 +4416,7 @@ func (x *Rule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rule.ProtoReflect.Descriptor instead.
 func (*Rule) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{49}
+	return file_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Rule) GetUser() string {
@@ -4380,7 +4453,7 @@ type BanTarget struct {
 
 func (x *BanTarget) Reset() {
 	*x = BanTarget{}
-	mi := &file_command_proto_msgTypes[50]
+	mi := &file_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4392,7 +4465,7 @@ func (x *BanTarget) String() string {
 func (*BanTarget) ProtoMessage() {}
 
 func (x *BanTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[50]
+	mi := &file_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4405,7 +4478,7 @@ func (x *BanTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BanTarget.ProtoReflect.Descriptor instead.
 func (*BanTarget) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{50}
+	return file_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *BanTarget) GetKind() uint32 {
@@ -4443,7 +4516,7 @@ type Ban struct {
 
 func (x *Ban) Reset() {
 	*x = Ban{}
-	mi := &file_command_proto_msgTypes[51]
+	mi := &file_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4455,7 +4528,7 @@ func (x *Ban) String() string {
 func (*Ban) ProtoMessage() {}
 
 func (x *Ban) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[51]
+	mi := &file_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4468,7 +4541,7 @@ func (x *Ban) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ban.ProtoReflect.Descriptor instead.
 func (*Ban) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{51}
+	return file_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Ban) GetTarget() *BanTarget {
@@ -4516,7 +4589,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_command_proto_msgTypes[52]
+	mi := &file_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4528,7 +4601,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[52]
+	mi := &file_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4541,7 +4614,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{52}
+	return file_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Setting) GetKey() string {
@@ -4581,7 +4654,7 @@ type Key struct {
 
 func (x *Key) Reset() {
 	*x = Key{}
-	mi := &file_command_proto_msgTypes[53]
+	mi := &file_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4593,7 +4666,7 @@ func (x *Key) String() string {
 func (*Key) ProtoMessage() {}
 
 func (x *Key) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[53]
+	mi := &file_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4606,7 +4679,7 @@ func (x *Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Key.ProtoReflect.Descriptor instead.
 func (*Key) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{53}
+	return file_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Key) GetHash() []byte {
@@ -4721,7 +4794,7 @@ type Session struct {
 
 func (x *Session) Reset() {
 	*x = Session{}
-	mi := &file_command_proto_msgTypes[54]
+	mi := &file_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4733,7 +4806,7 @@ func (x *Session) String() string {
 func (*Session) ProtoMessage() {}
 
 func (x *Session) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[54]
+	mi := &file_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4746,7 +4819,7 @@ func (x *Session) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Session.ProtoReflect.Descriptor instead.
 func (*Session) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{54}
+	return file_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Session) GetMountpoint() string {
@@ -4959,7 +5032,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_command_proto_msgTypes[55]
+	mi := &file_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4971,7 +5044,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[55]
+	mi := &file_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4984,7 +5057,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{55}
+	return file_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Replica) GetNode() uint64 {
@@ -5081,7 +5154,7 @@ type PutReplica struct {
 
 func (x *PutReplica) Reset() {
 	*x = PutReplica{}
-	mi := &file_command_proto_msgTypes[56]
+	mi := &file_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5093,7 +5166,7 @@ func (x *PutReplica) String() string {
 func (*PutReplica) ProtoMessage() {}
 
 func (x *PutReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[56]
+	mi := &file_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5106,7 +5179,7 @@ func (x *PutReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutReplica.ProtoReflect.Descriptor instead.
 func (*PutReplica) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{56}
+	return file_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *PutReplica) GetReplica() *Replica {
@@ -5128,7 +5201,7 @@ type FenceReplica struct {
 
 func (x *FenceReplica) Reset() {
 	*x = FenceReplica{}
-	mi := &file_command_proto_msgTypes[57]
+	mi := &file_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5140,7 +5213,7 @@ func (x *FenceReplica) String() string {
 func (*FenceReplica) ProtoMessage() {}
 
 func (x *FenceReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[57]
+	mi := &file_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5153,7 +5226,7 @@ func (x *FenceReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceReplica.ProtoReflect.Descriptor instead.
 func (*FenceReplica) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{57}
+	return file_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *FenceReplica) GetNode() uint64 {
@@ -5190,7 +5263,7 @@ type DropReplica struct {
 
 func (x *DropReplica) Reset() {
 	*x = DropReplica{}
-	mi := &file_command_proto_msgTypes[58]
+	mi := &file_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5202,7 +5275,7 @@ func (x *DropReplica) String() string {
 func (*DropReplica) ProtoMessage() {}
 
 func (x *DropReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[58]
+	mi := &file_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5215,7 +5288,7 @@ func (x *DropReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropReplica.ProtoReflect.Descriptor instead.
 func (*DropReplica) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{58}
+	return file_command_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *DropReplica) GetNode() uint64 {
@@ -5255,7 +5328,7 @@ type CopiedQueue struct {
 
 func (x *CopiedQueue) Reset() {
 	*x = CopiedQueue{}
-	mi := &file_command_proto_msgTypes[59]
+	mi := &file_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5267,7 +5340,7 @@ func (x *CopiedQueue) String() string {
 func (*CopiedQueue) ProtoMessage() {}
 
 func (x *CopiedQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[59]
+	mi := &file_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5280,7 +5353,7 @@ func (x *CopiedQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiedQueue.ProtoReflect.Descriptor instead.
 func (*CopiedQueue) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{59}
+	return file_command_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *CopiedQueue) GetNode() uint64 {
@@ -5346,7 +5419,7 @@ type CopySource struct {
 
 func (x *CopySource) Reset() {
 	*x = CopySource{}
-	mi := &file_command_proto_msgTypes[60]
+	mi := &file_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5358,7 +5431,7 @@ func (x *CopySource) String() string {
 func (*CopySource) ProtoMessage() {}
 
 func (x *CopySource) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[60]
+	mi := &file_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5371,7 +5444,7 @@ func (x *CopySource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopySource.ProtoReflect.Descriptor instead.
 func (*CopySource) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{60}
+	return file_command_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *CopySource) GetMountpoint() string {
@@ -5412,7 +5485,7 @@ type CopiedQueue_Spool struct {
 
 func (x *CopiedQueue_Spool) Reset() {
 	*x = CopiedQueue_Spool{}
-	mi := &file_command_proto_msgTypes[61]
+	mi := &file_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5424,7 +5497,7 @@ func (x *CopiedQueue_Spool) String() string {
 func (*CopiedQueue_Spool) ProtoMessage() {}
 
 func (x *CopiedQueue_Spool) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[61]
+	mi := &file_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5437,7 +5510,7 @@ func (x *CopiedQueue_Spool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiedQueue_Spool.ProtoReflect.Descriptor instead.
 func (*CopiedQueue_Spool) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{59, 0}
+	return file_command_proto_rawDescGZIP(), []int{60, 0}
 }
 
 func (x *CopiedQueue_Spool) GetSender() uint64 {
@@ -5757,7 +5830,7 @@ const file_command_proto_rawDesc = "" +
 	"\aDropBan\x12/\n" +
 	"\x06target\x18\x01 \x01(\v2\x17.mqadmin.meta.BanTargetR\x06target\x12\x1d\n" +
 	"\n" +
-	"expired_at\x18\x02 \x01(\x03R\texpiredAt\"\xe7\x04\n" +
+	"expired_at\x18\x02 \x01(\x03R\texpiredAt\"\xd8\x05\n" +
 	"\tProvision\x124\n" +
 	"\n" +
 	"if_account\x18\x01 \x01(\v2\x15.mqadmin.meta.AccountR\tifAccount\x128\n" +
@@ -5774,8 +5847,15 @@ const file_command_proto_rawDesc = "" +
 	"\vdrop_groups\x18\x15 \x03(\v2\x13.mqadmin.meta.GroupR\n" +
 	"dropGroups\x12\"\n" +
 	"\n" +
-	"if_objects\x18\x1e \x01(\x04H\x00R\tifObjects\x88\x01\x01B\r\n" +
-	"\v_if_objects\"\xde\x05\n" +
+	"if_objects\x18\x1e \x01(\x04H\x00R\tifObjects\x88\x01\x01\x126\n" +
+	"\n" +
+	"put_owners\x18\x1f \x03(\v2\x17.mqadmin.meta.OwnershipR\tputOwners\x12&\n" +
+	"\fif_manifests\x18  \x01(\x04H\x01R\vifManifests\x88\x01\x01B\r\n" +
+	"\v_if_objectsB\x0f\n" +
+	"\r_if_manifests\"7\n" +
+	"\tOwnership\x12\x14\n" +
+	"\x05entry\x18\x01 \x01(\fR\x05entry\x12\x14\n" +
+	"\x05owner\x18\x02 \x01(\tR\x05owner\"\xde\x05\n" +
 	"\x05Group\x12\x1e\n" +
 	"\n" +
 	"mountpoint\x18\x01 \x01(\tR\n" +
@@ -5970,7 +6050,7 @@ func file_command_proto_rawDescGZIP() []byte {
 }
 
 var file_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_command_proto_msgTypes = make([]protoimpl.MessageInfo, 62)
+var file_command_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
 var file_command_proto_goTypes = []any{
 	(Absence)(0),              // 0: mqadmin.meta.Absence
 	(*Batch)(nil),             // 1: mqadmin.meta.Batch
@@ -6018,23 +6098,24 @@ var file_command_proto_goTypes = []any{
 	(*PutBan)(nil),            // 43: mqadmin.meta.PutBan
 	(*DropBan)(nil),           // 44: mqadmin.meta.DropBan
 	(*Provision)(nil),         // 45: mqadmin.meta.Provision
-	(*Group)(nil),             // 46: mqadmin.meta.Group
-	(*Sink)(nil),              // 47: mqadmin.meta.Sink
-	(*PutGroup)(nil),          // 48: mqadmin.meta.PutGroup
-	(*Account)(nil),           // 49: mqadmin.meta.Account
-	(*Rule)(nil),              // 50: mqadmin.meta.Rule
-	(*BanTarget)(nil),         // 51: mqadmin.meta.BanTarget
-	(*Ban)(nil),               // 52: mqadmin.meta.Ban
-	(*Setting)(nil),           // 53: mqadmin.meta.Setting
-	(*Key)(nil),               // 54: mqadmin.meta.Key
-	(*Session)(nil),           // 55: mqadmin.meta.Session
-	(*Replica)(nil),           // 56: mqadmin.meta.Replica
-	(*PutReplica)(nil),        // 57: mqadmin.meta.PutReplica
-	(*FenceReplica)(nil),      // 58: mqadmin.meta.FenceReplica
-	(*DropReplica)(nil),       // 59: mqadmin.meta.DropReplica
-	(*CopiedQueue)(nil),       // 60: mqadmin.meta.CopiedQueue
-	(*CopySource)(nil),        // 61: mqadmin.meta.CopySource
-	(*CopiedQueue_Spool)(nil), // 62: mqadmin.meta.CopiedQueue.Spool
+	(*Ownership)(nil),         // 46: mqadmin.meta.Ownership
+	(*Group)(nil),             // 47: mqadmin.meta.Group
+	(*Sink)(nil),              // 48: mqadmin.meta.Sink
+	(*PutGroup)(nil),          // 49: mqadmin.meta.PutGroup
+	(*Account)(nil),           // 50: mqadmin.meta.Account
+	(*Rule)(nil),              // 51: mqadmin.meta.Rule
+	(*BanTarget)(nil),         // 52: mqadmin.meta.BanTarget
+	(*Ban)(nil),               // 53: mqadmin.meta.Ban
+	(*Setting)(nil),           // 54: mqadmin.meta.Setting
+	(*Key)(nil),               // 55: mqadmin.meta.Key
+	(*Session)(nil),           // 56: mqadmin.meta.Session
+	(*Replica)(nil),           // 57: mqadmin.meta.Replica
+	(*PutReplica)(nil),        // 58: mqadmin.meta.PutReplica
+	(*FenceReplica)(nil),      // 59: mqadmin.meta.FenceReplica
+	(*DropReplica)(nil),       // 60: mqadmin.meta.DropReplica
+	(*CopiedQueue)(nil),       // 61: mqadmin.meta.CopiedQueue
+	(*CopySource)(nil),        // 62: mqadmin.meta.CopySource
+	(*CopiedQueue_Spool)(nil), // 63: mqadmin.meta.CopiedQueue.Spool
 }
 var file_command_proto_depIdxs = []int32{
 	8,  // 0: mqadmin.meta.Command.bootstrap:type_name -> mqadmin.meta.Bootstrap
@@ -6068,12 +6149,12 @@ var file_command_proto_depIdxs = []int32{
 	44, // 28: mqadmin.meta.Command.drop_ban:type_name -> mqadmin.meta.DropBan
 	33, // 29: mqadmin.meta.Command.drop_will:type_name -> mqadmin.meta.DropWill
 	45, // 30: mqadmin.meta.Command.provision:type_name -> mqadmin.meta.Provision
-	48, // 31: mqadmin.meta.Command.put_group:type_name -> mqadmin.meta.PutGroup
+	49, // 31: mqadmin.meta.Command.put_group:type_name -> mqadmin.meta.PutGroup
 	31, // 32: mqadmin.meta.Command.set_restore:type_name -> mqadmin.meta.SetRestore
-	57, // 33: mqadmin.meta.Command.put_replica:type_name -> mqadmin.meta.PutReplica
-	59, // 34: mqadmin.meta.Command.drop_replica:type_name -> mqadmin.meta.DropReplica
-	58, // 35: mqadmin.meta.Command.fence_replica:type_name -> mqadmin.meta.FenceReplica
-	61, // 36: mqadmin.meta.Command.copy_source:type_name -> mqadmin.meta.CopySource
+	58, // 33: mqadmin.meta.Command.put_replica:type_name -> mqadmin.meta.PutReplica
+	60, // 34: mqadmin.meta.Command.drop_replica:type_name -> mqadmin.meta.DropReplica
+	59, // 35: mqadmin.meta.Command.fence_replica:type_name -> mqadmin.meta.FenceReplica
+	62, // 36: mqadmin.meta.Command.copy_source:type_name -> mqadmin.meta.CopySource
 	27, // 37: mqadmin.meta.Command.add_source:type_name -> mqadmin.meta.AddSource
 	38, // 38: mqadmin.meta.Command.reserve_stop:type_name -> mqadmin.meta.ReserveStop
 	10, // 39: mqadmin.meta.Command.retire:type_name -> mqadmin.meta.Retire
@@ -6098,43 +6179,44 @@ var file_command_proto_depIdxs = []int32{
 	4,  // 58: mqadmin.meta.NoteUser.epoch:type_name -> mqadmin.meta.Epoch
 	3,  // 59: mqadmin.meta.NoteUser.user:type_name -> mqadmin.meta.User
 	3,  // 60: mqadmin.meta.NoteUser.login:type_name -> mqadmin.meta.User
-	55, // 61: mqadmin.meta.ImportSession.session:type_name -> mqadmin.meta.Session
+	56, // 61: mqadmin.meta.ImportSession.session:type_name -> mqadmin.meta.Session
 	6,  // 62: mqadmin.meta.ImportSession.subscriptions:type_name -> mqadmin.meta.Subscription
 	32, // 63: mqadmin.meta.ImportSession.will:type_name -> mqadmin.meta.Will
-	54, // 64: mqadmin.meta.PutKey.key:type_name -> mqadmin.meta.Key
-	53, // 65: mqadmin.meta.ChangeSettings.set:type_name -> mqadmin.meta.Setting
+	55, // 64: mqadmin.meta.PutKey.key:type_name -> mqadmin.meta.Key
+	54, // 65: mqadmin.meta.ChangeSettings.set:type_name -> mqadmin.meta.Setting
 	7,  // 66: mqadmin.meta.Parting.gone:type_name -> mqadmin.meta.Member
-	52, // 67: mqadmin.meta.PutBan.ban:type_name -> mqadmin.meta.Ban
-	51, // 68: mqadmin.meta.DropBan.target:type_name -> mqadmin.meta.BanTarget
-	49, // 69: mqadmin.meta.Provision.if_account:type_name -> mqadmin.meta.Account
-	49, // 70: mqadmin.meta.Provision.put_accounts:type_name -> mqadmin.meta.Account
-	50, // 71: mqadmin.meta.Provision.rules:type_name -> mqadmin.meta.Rule
-	52, // 72: mqadmin.meta.Provision.put_bans:type_name -> mqadmin.meta.Ban
-	51, // 73: mqadmin.meta.Provision.drop_bans:type_name -> mqadmin.meta.BanTarget
-	54, // 74: mqadmin.meta.Provision.put_keys:type_name -> mqadmin.meta.Key
+	53, // 67: mqadmin.meta.PutBan.ban:type_name -> mqadmin.meta.Ban
+	52, // 68: mqadmin.meta.DropBan.target:type_name -> mqadmin.meta.BanTarget
+	50, // 69: mqadmin.meta.Provision.if_account:type_name -> mqadmin.meta.Account
+	50, // 70: mqadmin.meta.Provision.put_accounts:type_name -> mqadmin.meta.Account
+	51, // 71: mqadmin.meta.Provision.rules:type_name -> mqadmin.meta.Rule
+	53, // 72: mqadmin.meta.Provision.put_bans:type_name -> mqadmin.meta.Ban
+	52, // 73: mqadmin.meta.Provision.drop_bans:type_name -> mqadmin.meta.BanTarget
+	55, // 74: mqadmin.meta.Provision.put_keys:type_name -> mqadmin.meta.Key
 	37, // 75: mqadmin.meta.Provision.drop_keys:type_name -> mqadmin.meta.DropKey
 	40, // 76: mqadmin.meta.Provision.settings:type_name -> mqadmin.meta.ChangeSettings
-	46, // 77: mqadmin.meta.Provision.put_groups:type_name -> mqadmin.meta.Group
-	46, // 78: mqadmin.meta.Provision.drop_groups:type_name -> mqadmin.meta.Group
-	47, // 79: mqadmin.meta.Group.sink:type_name -> mqadmin.meta.Sink
-	46, // 80: mqadmin.meta.PutGroup.group:type_name -> mqadmin.meta.Group
-	46, // 81: mqadmin.meta.PutGroup.former:type_name -> mqadmin.meta.Group
-	51, // 82: mqadmin.meta.Ban.target:type_name -> mqadmin.meta.BanTarget
-	4,  // 83: mqadmin.meta.Session.epoch:type_name -> mqadmin.meta.Epoch
-	5,  // 84: mqadmin.meta.Session.sources:type_name -> mqadmin.meta.Source
-	0,  // 85: mqadmin.meta.Session.absence:type_name -> mqadmin.meta.Absence
-	3,  // 86: mqadmin.meta.Session.user:type_name -> mqadmin.meta.User
-	60, // 87: mqadmin.meta.Session.copied:type_name -> mqadmin.meta.CopiedQueue
-	3,  // 88: mqadmin.meta.Session.last_login:type_name -> mqadmin.meta.User
-	56, // 89: mqadmin.meta.PutReplica.replica:type_name -> mqadmin.meta.Replica
-	62, // 90: mqadmin.meta.CopiedQueue.spools:type_name -> mqadmin.meta.CopiedQueue.Spool
-	4,  // 91: mqadmin.meta.CopySource.epoch:type_name -> mqadmin.meta.Epoch
-	60, // 92: mqadmin.meta.CopySource.queue:type_name -> mqadmin.meta.CopiedQueue
-	93, // [93:93] is the sub-list for method output_type
-	93, // [93:93] is the sub-list for method input_type
-	93, // [93:93] is the sub-list for extension type_name
-	93, // [93:93] is the sub-list for extension extendee
-	0,  // [0:93] is the sub-list for field type_name
+	47, // 77: mqadmin.meta.Provision.put_groups:type_name -> mqadmin.meta.Group
+	47, // 78: mqadmin.meta.Provision.drop_groups:type_name -> mqadmin.meta.Group
+	46, // 79: mqadmin.meta.Provision.put_owners:type_name -> mqadmin.meta.Ownership
+	48, // 80: mqadmin.meta.Group.sink:type_name -> mqadmin.meta.Sink
+	47, // 81: mqadmin.meta.PutGroup.group:type_name -> mqadmin.meta.Group
+	47, // 82: mqadmin.meta.PutGroup.former:type_name -> mqadmin.meta.Group
+	52, // 83: mqadmin.meta.Ban.target:type_name -> mqadmin.meta.BanTarget
+	4,  // 84: mqadmin.meta.Session.epoch:type_name -> mqadmin.meta.Epoch
+	5,  // 85: mqadmin.meta.Session.sources:type_name -> mqadmin.meta.Source
+	0,  // 86: mqadmin.meta.Session.absence:type_name -> mqadmin.meta.Absence
+	3,  // 87: mqadmin.meta.Session.user:type_name -> mqadmin.meta.User
+	61, // 88: mqadmin.meta.Session.copied:type_name -> mqadmin.meta.CopiedQueue
+	3,  // 89: mqadmin.meta.Session.last_login:type_name -> mqadmin.meta.User
+	57, // 90: mqadmin.meta.PutReplica.replica:type_name -> mqadmin.meta.Replica
+	63, // 91: mqadmin.meta.CopiedQueue.spools:type_name -> mqadmin.meta.CopiedQueue.Spool
+	4,  // 92: mqadmin.meta.CopySource.epoch:type_name -> mqadmin.meta.Epoch
+	61, // 93: mqadmin.meta.CopySource.queue:type_name -> mqadmin.meta.CopiedQueue
+	94, // [94:94] is the sub-list for method output_type
+	94, // [94:94] is the sub-list for method input_type
+	94, // [94:94] is the sub-list for extension type_name
+	94, // [94:94] is the sub-list for extension extendee
+	0,  // [0:94] is the sub-list for field type_name
 }
 
 func init() { file_command_proto_init() }
@@ -6185,14 +6267,14 @@ func file_command_proto_init() {
 		(*Command_Retire)(nil),
 	}
 	file_command_proto_msgTypes[44].OneofWrappers = []any{}
-	file_command_proto_msgTypes[48].OneofWrappers = []any{}
+	file_command_proto_msgTypes[49].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_command_proto_rawDesc), len(file_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   62,
+			NumMessages:   63,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

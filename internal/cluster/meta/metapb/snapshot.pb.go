@@ -58,7 +58,9 @@ type SnapshotHeader struct {
 	// At the level of restores: the SHA-256 of the file that the last restore loaded completely.
 	RestoredFile []byte `protobuf:"bytes,90,opt,name=restored_file,json=restoredFile,proto3" json:"restored_file,omitempty"`
 	// Since level 20: the member that has reserved the right to stop, or 0.
-	StopHolder    uint64 `protobuf:"fixed64,30,opt,name=stop_holder,json=stopHolder,proto3" json:"stop_holder,omitempty"`
+	StopHolder uint64 `protobuf:"fixed64,30,opt,name=stop_holder,json=stopHolder,proto3" json:"stop_holder,omitempty"`
+	// Since the level of release 0.10: the number of manifests that have changed something.
+	Manifests     uint64 `protobuf:"varint,31,opt,name=manifests,proto3" json:"manifests,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -254,6 +256,13 @@ func (x *SnapshotHeader) GetStopHolder() uint64 {
 	return 0
 }
 
+func (x *SnapshotHeader) GetManifests() uint64 {
+	if x != nil {
+		return x.Manifests
+	}
+	return 0
+}
+
 // SnapshotRecord is one value of the state. Durable routes and durable shared
 // members are derived from sessions and subscriptions and not stored.
 type SnapshotRecord struct {
@@ -278,6 +287,7 @@ type SnapshotRecord struct {
 	//	*SnapshotRecord_Rule
 	//	*SnapshotRecord_Replica
 	//	*SnapshotRecord_Group
+	//	*SnapshotRecord_Ownership
 	Value         isSnapshotRecord_Value `protobuf_oneof:"value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -482,6 +492,15 @@ func (x *SnapshotRecord) GetGroup() *GroupRecord {
 	return nil
 }
 
+func (x *SnapshotRecord) GetOwnership() *Ownership {
+	if x != nil {
+		if x, ok := x.Value.(*SnapshotRecord_Ownership); ok {
+			return x.Ownership
+		}
+	}
+	return nil
+}
+
 type isSnapshotRecord_Value interface {
 	isSnapshotRecord_Value()
 }
@@ -560,6 +579,11 @@ type SnapshotRecord_Group struct {
 	Group *GroupRecord `protobuf:"bytes,30,opt,name=group,proto3,oneof"`
 }
 
+type SnapshotRecord_Ownership struct {
+	// Since the level of release 0.10.
+	Ownership *Ownership `protobuf:"bytes,31,opt,name=ownership,proto3,oneof"`
+}
+
 func (*SnapshotRecord_Member) isSnapshotRecord_Value() {}
 
 func (*SnapshotRecord_Session) isSnapshotRecord_Value() {}
@@ -595,6 +619,8 @@ func (*SnapshotRecord_Rule) isSnapshotRecord_Value() {}
 func (*SnapshotRecord_Replica) isSnapshotRecord_Value() {}
 
 func (*SnapshotRecord_Group) isSnapshotRecord_Value() {}
+
+func (*SnapshotRecord_Ownership) isSnapshotRecord_Value() {}
 
 // PackedRoutes are routes in the order of their keys, so many that a message for
 // each would be most of the work. They are numbered from 0 through all records.
@@ -1265,7 +1291,7 @@ var File_snapshot_proto protoreflect.FileDescriptor
 
 const file_snapshot_proto_rawDesc = "" +
 	"\n" +
-	"\x0esnapshot.proto\x12\fmqadmin.meta\x1a\rcommand.proto\"\xa1\x05\n" +
+	"\x0esnapshot.proto\x12\fmqadmin.meta\x1a\rcommand.proto\"\xbf\x05\n" +
 	"\x0eSnapshotHeader\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\x06R\acluster\x12\x1e\n" +
@@ -1296,7 +1322,8 @@ const file_snapshot_proto_rawDesc = "" +
 	"firstLevel\x12#\n" +
 	"\rrestored_file\x18Z \x01(\fR\frestoredFile\x12\x1f\n" +
 	"\vstop_holder\x18\x1e \x01(\x06R\n" +
-	"stopHolder\"\xdb\a\n" +
+	"stopHolder\x12\x1c\n" +
+	"\tmanifests\x18\x1f \x01(\x04R\tmanifests\"\x94\b\n" +
 	"\x0eSnapshotRecord\x12.\n" +
 	"\x06member\x18\x01 \x01(\v2\x14.mqadmin.meta.MemberH\x00R\x06member\x121\n" +
 	"\asession\x18\x02 \x01(\v2\x15.mqadmin.meta.SessionH\x00R\asession\x12F\n" +
@@ -1316,7 +1343,8 @@ const file_snapshot_proto_rawDesc = "" +
 	"\aaccount\x18\x14 \x01(\v2\x15.mqadmin.meta.AccountH\x00R\aaccount\x12(\n" +
 	"\x04rule\x18\x15 \x01(\v2\x12.mqadmin.meta.RuleH\x00R\x04rule\x121\n" +
 	"\areplica\x18\x16 \x01(\v2\x15.mqadmin.meta.ReplicaH\x00R\areplica\x121\n" +
-	"\x05group\x18\x1e \x01(\v2\x19.mqadmin.meta.GroupRecordH\x00R\x05groupB\a\n" +
+	"\x05group\x18\x1e \x01(\v2\x19.mqadmin.meta.GroupRecordH\x00R\x05group\x127\n" +
+	"\townership\x18\x1f \x01(\v2\x17.mqadmin.meta.OwnershipH\x00R\townershipB\a\n" +
 	"\x05value\"Y\n" +
 	"\fPackedRoutes\x12\x12\n" +
 	"\x04keys\x18\x01 \x03(\tR\x04keys\x12\x14\n" +
@@ -1420,8 +1448,9 @@ var file_snapshot_proto_goTypes = []any{
 	(*Account)(nil),             // 18: mqadmin.meta.Account
 	(*Rule)(nil),                // 19: mqadmin.meta.Rule
 	(*Replica)(nil),             // 20: mqadmin.meta.Replica
-	(*Subscription)(nil),        // 21: mqadmin.meta.Subscription
-	(*Group)(nil),               // 22: mqadmin.meta.Group
+	(*Ownership)(nil),           // 21: mqadmin.meta.Ownership
+	(*Subscription)(nil),        // 22: mqadmin.meta.Subscription
+	(*Group)(nil),               // 23: mqadmin.meta.Group
 }
 var file_snapshot_proto_depIdxs = []int32{
 	11, // 0: mqadmin.meta.SnapshotHeader.partings:type_name -> mqadmin.meta.Parting
@@ -1443,14 +1472,15 @@ var file_snapshot_proto_depIdxs = []int32{
 	19, // 16: mqadmin.meta.SnapshotRecord.rule:type_name -> mqadmin.meta.Rule
 	20, // 17: mqadmin.meta.SnapshotRecord.replica:type_name -> mqadmin.meta.Replica
 	8,  // 18: mqadmin.meta.SnapshotRecord.group:type_name -> mqadmin.meta.GroupRecord
-	21, // 19: mqadmin.meta.SubscriptionRecord.subscription:type_name -> mqadmin.meta.Subscription
-	21, // 20: mqadmin.meta.SharedRecord.subscription:type_name -> mqadmin.meta.Subscription
-	22, // 21: mqadmin.meta.GroupRecord.group:type_name -> mqadmin.meta.Group
-	22, // [22:22] is the sub-list for method output_type
-	22, // [22:22] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	21, // 19: mqadmin.meta.SnapshotRecord.ownership:type_name -> mqadmin.meta.Ownership
+	22, // 20: mqadmin.meta.SubscriptionRecord.subscription:type_name -> mqadmin.meta.Subscription
+	22, // 21: mqadmin.meta.SharedRecord.subscription:type_name -> mqadmin.meta.Subscription
+	23, // 22: mqadmin.meta.GroupRecord.group:type_name -> mqadmin.meta.Group
+	23, // [23:23] is the sub-list for method output_type
+	23, // [23:23] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_snapshot_proto_init() }
@@ -1478,6 +1508,7 @@ func file_snapshot_proto_init() {
 		(*SnapshotRecord_Rule)(nil),
 		(*SnapshotRecord_Replica)(nil),
 		(*SnapshotRecord_Group)(nil),
+		(*SnapshotRecord_Ownership)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

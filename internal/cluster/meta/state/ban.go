@@ -24,6 +24,7 @@ func (s *State) dropBan(r *metapb.DropBan) Result {
 		return Result{Existed: []bool{false}}
 	}
 	s.bans.Delete(key)
+	s.owners.Delete(BanEntry(old.Target))
 	s.emit(BanChanged{Old: old})
 	return Result{Existed: []bool{true}}
 }

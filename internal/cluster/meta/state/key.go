@@ -23,6 +23,7 @@ func (s *State) putKey(k *Key) Result {
 
 // dropKey deletes an API key.
 func (s *State) dropKey(r *metapb.DropKey) Result {
+	s.owners.Delete(KeyEntry(r.GetHash(), r.GetScope()))
 	_, ok := s.keys.Delete(keyOf(r.GetHash(), r.GetScope()))
 	return Result{Existed: []bool{ok}}
 }

@@ -50,6 +50,7 @@ func Kinds() []Kind {
 			Objects: listGroups, Add: appendTo(func(p *metapb.Provision) *[]*metapb.Group { return &p.PutGroups }),
 		},
 		{Name: "API key", Objects: listKeys, Add: appendTo(func(p *metapb.Provision) *[]*metapb.Key { return &p.PutKeys })},
+		{Name: "owner", Objects: listOwners, Add: appendTo(func(p *metapb.Provision) *[]*metapb.Ownership { return &p.PutOwners })}, // after their entries
 	}
 }
 

@@ -21,6 +21,7 @@ func newSampleObjects() *metapb.Provision {
 		PutBans:     []*metapb.Ban{{Target: &metapb.BanTarget{Kind: 1, Name: "c"}}},
 		PutKeys:     []*metapb.Key{{Hash: make([]byte, 32), Scope: "mgmt"}},
 		PutGroups:   []*metapb.Group{{Name: "g", Filter: "t", Sink: &metapb.Sink{Type: "http"}}},
+		PutOwners:   []*metapb.Ownership{{Entry: []byte(UserEntry("ann")), Owner: "team"}},
 	}
 }
 

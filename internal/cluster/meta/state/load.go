@@ -85,6 +85,8 @@ func (l *loader) loadRecord(rec *metapb.SnapshotRecord) error {
 		d := DeclarationFromPB(v.Group.GetGroup())
 		stamp := Stamp{Time: v.Group.GetStamp(), Node: message.NodeID(v.Group.GetStampNode())}
 		l.declared.Set(declarationKey(d.Key), declared{group: d, stamp: stamp, historyStart: v.Group.GetHistoryStart()})
+	case *metapb.SnapshotRecord_Ownership:
+		l.owners.Set(Entry(v.Ownership.GetEntry()), v.Ownership.GetOwner())
 	case *metapb.SnapshotRecord_Replica:
 		r := replicaFromPB(v.Replica)
 		l.replicas.Set(r.Node, r)

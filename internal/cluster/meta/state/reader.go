@@ -62,6 +62,7 @@ func OpenSnapshot(r io.Reader, payloads message.PayloadStore) (*SnapshotReader, 
 	s.restoredFile = h.GetRestoredFile()
 	s.firstLevel = h.GetFirstLevel()
 	s.stopHolder = message.NodeID(h.GetStopHolder())
+	s.manifests = h.GetManifests()
 	out.loader = &loader{State: s}
 	return out, nil
 }

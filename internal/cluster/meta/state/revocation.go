@@ -21,7 +21,7 @@ func (v *View) IsRevocation(p *metapb.Provision) bool {
 	addsAccess := slices.ContainsFunc(p.GetRules(), func(r *metapb.Rule) bool {
 		return r.GetAccess() != 0 && v.level < LevelSeals || v.limitAccess(p, r) != r.GetAccess()
 	})
-	changesOthers := hasGroups(p) || ChangesQuotas(p)
+	changesOthers := hasGroups(p) || ChangesQuotas(p) || len(p.GetPutOwners()) > 0
 	return !addsUser && !changesOthers && !addsAccess && len(p.GetPutKeys())+len(p.GetDropBans())+proto.Size(p.GetSettings()) == 0
 }
 
@@ -53,6 +53,7 @@ func (s *State) limitProvision(c *metapb.Command) *metapb.Provision {
 		return c.GetProvision()
 	}
 	p := proto.CloneOf(c.GetProvision())
+	p.IfManifests = nil // the operator was already told that the access is revoked
 	for _, r := range p.GetRules() {
 		r.Access = s.limitAccess(p, r)
 	}

@@ -14,6 +14,7 @@ func (s *State) changeSettings(r *metapb.ChangeSettings) {
 		changed = changed || !had || old != p.GetValue()
 	}
 	for _, key := range r.GetDrop() {
+		s.owners.Delete(SettingEntry(key))
 		_, had := s.settings.Delete(key)
 		changed = changed || had
 	}

@@ -82,7 +82,7 @@ func (v *View) snapshotHeader() *metapb.SnapshotHeader {
 	return &metapb.SnapshotHeader{
 		Index: v.index, Cluster: uint64(v.cluster), Generation: v.generation.Number, GenerationId: v.generation.Random,
 		Stamp: v.stamp, Level: v.level, Ended: true, Partings: v.generationEnds, Restore: v.restore, RestoredFile: v.restoredFile,
-		FirstLevel: v.firstLevel, StopHolder: uint64(v.stopHolder),
+		FirstLevel: v.firstLevel, StopHolder: uint64(v.stopHolder), Manifests: v.manifests,
 	}
 }
 
@@ -158,6 +158,9 @@ func (v *View) writeRecords(w *recordWriter) {
 	})
 	v.writeAccounts(w)
 	v.writeDeclarations(w)
+	v.owners.Scan(func(e Entry, owner string) bool {
+		return w.put(&metapb.SnapshotRecord{Value: &metapb.SnapshotRecord_Ownership{Ownership: &metapb.Ownership{Entry: []byte(e), Owner: owner}}})
+	})
 }
 
 func subRecord(e subEntry) *metapb.SnapshotRecord {

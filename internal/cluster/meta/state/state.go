@@ -81,6 +81,7 @@ func New(payloads message.PayloadStore) *State {
 		bans:          sorted.NewMap[string, *ban.Ban](),
 		replicas:      sorted.NewMap[message.NodeID, Replica](),
 		declared:      sorted.NewMap[string, declared](),
+		owners:        sorted.NewMap[Entry, string](),
 		accounts:      account.NewTable(),
 	}}
 }
@@ -106,6 +107,7 @@ func (s *State) Copy() *State {
 	c.orphanedWills = s.orphanedWills.Copy()
 	c.replicas = s.replicas.Copy()
 	c.declared = s.declared.Copy()
+	c.owners = s.owners.Copy()
 	return &c
 }
 

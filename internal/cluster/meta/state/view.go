@@ -30,6 +30,8 @@ type View struct {
 	restoredFile []byte
 	// stopHolder is the member that has reserved the right to stop, or 0.
 	stopHolder message.NodeID
+	// manifests counts the manifests that have changed something.
+	manifests uint64
 
 	members  sorted.Map[message.NodeID, *Member]
 	sessions sorted.Map[string, *Session] // SessionID.Key
@@ -48,6 +50,7 @@ type View struct {
 	bans                 sorted.Map[string, *ban.Ban] // Target.Key
 	replicas             sorted.Map[message.NodeID, Replica]
 	declared             sorted.Map[string, declared] // declarationKey
+	owners               sorted.Map[Entry, string]
 	// accounts is replaced as a whole, so copies of the state share it.
 	accounts *account.Table
 
