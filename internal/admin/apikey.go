@@ -13,6 +13,7 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 )
 
 type keyService struct {
@@ -54,6 +55,7 @@ func (k keyService) CreateApiKey(ctx context.Context, req *pb.CreateApiKeyReques
 	if req.GetSecret() == "" {
 		effect.Warnings = k.describeNamesakes(key)
 	}
+	warnOfFilters(effect, key.Topics...)
 	resp := &pb.CreateApiKeyResponse{Secret: secret, Key: k.toProto(key), Effect: effect}
 	if req.GetDryRun() && req.GetSecret() == "" {
 		resp.Key.Id = "" // it depends on the secret, which a dry run does not generate
@@ -123,6 +125,7 @@ func (k keyService) toProto(key apikey.Key) *pb.ApiKey {
 	return &pb.ApiKey{
 		Id: key.ID(), Scope: key.Scope, KeyRole: key.Role, ExpiresAt: timestamp(key.Expires), Expired: k.s.cfg.Keys.Expired(key),
 		CreatedAt: timestamp(key.Created), CreatedBy: key.CreatedBy, Name: key.Name, Groups: key.Groups, Topics: key.Topics,
+		Owner: k.s.findOwner(state.KeyEntry(key.Hash[:], key.Scope)),
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/impact"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/ban"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 )
 
 // Bans are those of the cluster; *cluster.Bans changes them.
@@ -129,7 +130,9 @@ func (v banService) DeleteBan(ctx context.Context, req *pb.DeleteBanRequest) (*p
 func (v banService) ShowBans(context.Context, *pb.ShowBansRequest) (*pb.ShowBansResponse, error) {
 	resp := &pb.ShowBansResponse{}
 	for _, b := range v.s.cfg.Bans.List() {
-		resp.Bans = append(resp.Bans, banToProto(b))
+		described := banToProto(b)
+		described.Owner = v.s.findOwner(state.BanEntry(b.Target))
+		resp.Bans = append(resp.Bans, described)
 	}
 	return resp, nil
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
 
@@ -107,6 +108,9 @@ func (v groupService) listGroups(ctx context.Context, req *pb.ShowGroupsRequest)
 		resp.NextPageToken = formatGroupToken(groupspec.KeyOf(groups[size]))
 	}
 	resp.Groups = groups[:min(size, len(groups))]
+	for _, g := range resp.GetGroups() {
+		g.Owner = v.s.findOwner(state.GroupEntry(groupspec.KeyOf(g)))
+	}
 	return resp, nil
 }
 

@@ -49,6 +49,7 @@ func (v groupService) changeTopic(ctx context.Context, req *pb.SetGroupRequest) 
 	}
 	effect := newEffect(req, counts{"groups_changed": 1})
 	effect.Warnings = impact.DescribeNewTopic(former, d.Filter)
+	warnOfFilters(effect, d.Filter)
 	return &pb.SetGroupResponse{Effect: v.s.warnInEffect(effect)}, nil
 }
 

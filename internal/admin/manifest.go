@@ -7,14 +7,23 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/impact"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 )
 
 // Manifests exports and applies the entries of the cluster as a YAML file. *provision.Service implements it.
 type Manifests interface {
 	// SetGroups is called at most once, before all other methods.
 	SetGroups(impact.Groups)
+	FindOwner(state.Entry) string
 	ExportManifest(ctx context.Context, r *pb.ExportManifestRequest) (*pb.ExportManifestResponse, error)
 	ApplyManifest(ctx context.Context, r *pb.ApplyManifestRequest, caller string) (*pb.ApplyManifestResponse, error)
+}
+
+func (s *Server) findOwner(e state.Entry) string {
+	if s.cfg.Manifests == nil {
+		return ""
+	}
+	return s.cfg.Manifests.FindOwner(e)
 }
 
 type manifestService struct {

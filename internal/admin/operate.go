@@ -78,6 +78,7 @@ func (ss sessionService) SubscribeSession(ctx context.Context, req *pb.Subscribe
 			existed, err = ss.s.cfg.LocalSessions.Subscribe(ctx, id, sub)
 		}
 		effect := newEffect(req, counts{"subscriptions_added": oneIf(!existed), "subscriptions_replaced": oneIf(existed && !isSame)})
+		warnOfFilters(effect, sub.Filter)
 		return &pb.SubscribeSessionResponse{Existed: existed, Effect: effect}, err
 	}, func(conn grpc.ClientConnInterface) (*pb.SubscribeSessionResponse, error) {
 		return pb.NewSessionServiceClient(conn).SubscribeSession(ctx, &pb.SubscribeSessionRequest{

@@ -18,6 +18,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/sinkspec"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
@@ -103,6 +104,7 @@ func (v sinkService) ShowSinks(ctx context.Context, req *pb.ShowSinksRequest) (*
 	for _, d := range declarations {
 		described := &pb.Sink{Name: d.Name, Topic: d.Filter, Mountpoint: d.Mountpoint, Settings: sinkspec.Describe(d.Sink), Group: sums[d.Key]}
 		described.State, described.Error = groupstats.SummarizeSink(described.GetGroup())
+		described.Owner = v.s.findOwner(state.GroupEntry(d.Key))
 		resp.Sinks = append(resp.Sinks, described)
 	}
 	return resp, cmp.Or(err, ctx.Err())

@@ -78,6 +78,7 @@ func (v sinkService) addSink(ctx context.Context, req *pb.AddSinkRequest) (*pb.E
 		return nil, err
 	}
 	addJobLoss(effect, v.groups().PreviewChange(ctx, former, &d))
+	warnOfFilters(effect, d.Filter)
 	return v.s.warnInEffect(effect), explainFieldError(v.s.cfg.Declarations.Put(ctx, former, &d, req.GetDryRun()))
 }
 

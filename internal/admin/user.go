@@ -12,6 +12,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/impact"
 	"github.com/mqadmin/mqadmin/internal/cluster/account"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -114,7 +115,7 @@ func (v userService) ShowUsers(_ context.Context, req *pb.ShowUsersRequest) (*pb
 			break
 		}
 		resp.Users = append(resp.Users, &pb.MqttUser{
-			Name: u.Name, ClientId: string(u.ClientID), Rules: uint32(len(t.RulesOf(u.Name))),
+			Name: u.Name, ClientId: string(u.ClientID), Rules: uint32(len(t.RulesOf(u.Name))), Owner: v.s.findOwner(state.UserEntry(u.Name)),
 			MaxConnections: u.Quotas[account.Connections].String(),
 			MaxSessions:    u.Quotas[account.Sessions].String(),
 			MaxMessageRate: u.Quotas[account.MessageRate].String(),
@@ -137,7 +138,9 @@ func (v userService) ShowRules(_ context.Context, req *pb.ShowRulesRequest) (*pb
 			resp.NextPageToken = base64.RawURLEncoding.EncodeToString([]byte(r.Key()))
 			break
 		}
-		resp.Rules = append(resp.Rules, RuleToProto(r))
+		rule := RuleToProto(r)
+		rule.Owner = v.s.findOwner(state.RuleEntry(r))
+		resp.Rules = append(resp.Rules, rule)
 	}
 	return resp, nil
 }

@@ -16,6 +16,7 @@ func kindSamples() map[string][]string {
 	return map[string][]string{
 		"setting":        {"set max_client_id_size=77 --all"},
 		"user":           {"apply -f USERS", "user set ann max-connections=5 max-sessions=unlimited max-message-rate=7"},
+		"owner":          {"apply -f OWNED"},
 		"ACL rule":       {"acl add user=ann topic=t access=read"},
 		"ban":            {"ban add client-id=noisy"},
 		"API key":        {"api-key add key=0123456789abcdef0123", "api-key add key=0123456789abcdef4567 role=worker groups=billing,007"},
@@ -49,7 +50,7 @@ func TestEveryKindSurvives(t *testing.T) {
 		return run(t, n, append([]string{"cluster", "join", "other@" + address}, flags...)...)
 	}
 	users := write("users:\n  - name: ann\n    password_hash: $7$101$c2FsdHNhbHRzYWx0$c2l4dGVlbiBieXRlcyBvciBtb3Jl\n")
-	expand := strings.NewReplacer("USERS", users, "KEY", write("whsec_"+strings.Repeat("abcd", 8)), "WEB", startWebService(t).URL)
+	expand := strings.NewReplacer("USERS", users, "OWNED", write("owner: ops\nbans: [{client_id: owned}]"), "KEY", write("whsec_"+strings.Repeat("abcd", 8)), "WEB", startWebService(t).URL)
 	for _, kind := range state.Kinds() {
 		for _, line := range kindSamples()[kind.Name] {
 			run(t, source, strings.Fields(expand.Replace(line))...)
@@ -69,16 +70,24 @@ func TestEveryKindSurvives(t *testing.T) {
 	run(t, source, "backup", backup)
 	run(t, restored, "restore", backup, "--yes")
 	expectAll("a restore", restored)
+	expectOwner := func(n *realNode) {
+		t.Helper()
+		if got := run(t, n, "export", "--owner", "ops"); !strings.Contains(got, "client_id: owned") {
+			t.Errorf("the owner has lost its ban:\n%s", got)
+		}
+	}
+	expectOwner(restored)
 	run(t, applied, "apply", "-f", write(want))
 	expectAll("apply", applied)
 	names := join(applied, empty, "--dry-run", "--jq", ".result.added")
 	for _, kind := range state.Kinds() {
-		if !strings.Contains(names, `"`+kind.Name+" ") {
+		if kind.Name != "owner" && !strings.Contains(names, `"`+kind.Name+" ") { // a file has at most one owner
 			t.Errorf("kindSamples, export or apply lacks the kind %q: %s", kind.Name, names)
 		}
 	}
 	join(source, empty)
 	expectAll("a join", empty)
+	expectOwner(empty)
 
 	// A cluster that is in use takes only the groups, and the rest is saved.
 	run(t, used, "set", "max_client_id_size=66", "--all")

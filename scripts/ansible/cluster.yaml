@@ -1,4 +1,5 @@
-# The playbook deletes the users and rules that this file does not list. The secrets are in files on the hosts.
+# The playbook deletes the entries of this owner that the file no longer lists. The secrets are in files on the hosts.
+owner: ansible
 users:
 - {name: alice, password_hash: {file: /etc/mqadmin/alice.hash}}
 rules:

@@ -18,11 +18,16 @@
 
     - name: Apply the users, groups and sinks
       ansible.builtin.command:
-        cmd: mqadmin apply -f - --prune {{ report }}
+        cmd: mqadmin apply -f - --prune --format api {{ '--dry-run' if ansible_check_mode else '' }}
         stdin: "{{ lookup('file', 'cluster.yaml') }}"
       check_mode: false
       register: result
-      changed_when: result.stdout == 'true'
+      changed_when: (result.stdout | from_json).changed
+
+    - name: Name the deleted entries
+      ansible.builtin.debug:
+        msg: "deleted {{ item.kind }} {{ item.name }}"
+      loop: "{{ (result.stdout | from_json).differences | default([]) | selectattr('action', 'eq', 'delete') }}"
 
     - name: Install the configuration
       ansible.builtin.copy:

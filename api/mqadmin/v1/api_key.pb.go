@@ -237,7 +237,9 @@ type ApiKey struct {
 	// Names of the groups whose jobs a key with the role worker may take.
 	Groups []string `protobuf:"bytes,9,rep,name=groups,proto3" json:"groups,omitempty"`
 	// Topic filters to which a key with the role worker may publish jobs.
-	Topics        []string `protobuf:"bytes,10,rep,name=topics,proto3" json:"topics,omitempty"`
+	Topics []string `protobuf:"bytes,10,rep,name=topics,proto3" json:"topics,omitempty"`
+	// The owner of the manifest that lists this entry, if it has one. Only the call that lists such entries sets it.
+	Owner         string `protobuf:"bytes,11,opt,name=owner,proto3" json:"owner,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -340,6 +342,13 @@ func (x *ApiKey) GetTopics() []string {
 		return x.Topics
 	}
 	return nil
+}
+
+func (x *ApiKey) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
 }
 
 // DeleteApiKeyRequest identifies the key to delete.
@@ -575,7 +584,7 @@ const file_mqadmin_v1_api_key_proto_rawDesc = "" +
 	"\x14CreateApiKeyResponse\x12\x1b\n" +
 	"\x06secret\x18\x01 \x01(\tB\x03\x80\x01\x01R\x06secret\x12$\n" +
 	"\x03key\x18\x02 \x01(\v2\x12.mqadmin.v1.ApiKeyR\x03key\x12*\n" +
-	"\x06effect\x18\x03 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\xbc\x02\n" +
+	"\x06effect\x18\x03 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\xd2\x02\n" +
 	"\x06ApiKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x19\n" +
@@ -590,7 +599,8 @@ const file_mqadmin_v1_api_key_proto_rawDesc = "" +
 	"\x04name\x18\b \x01(\tR\x04name\x12\x16\n" +
 	"\x06groups\x18\t \x03(\tR\x06groups\x12\x16\n" +
 	"\x06topics\x18\n" +
-	" \x03(\tR\x06topics\"[\n" +
+	" \x03(\tR\x06topics\x12\x14\n" +
+	"\x05owner\x18\v \x01(\tR\x05owner\"[\n" +
 	"\x13DeleteApiKeyRequest\x12\x15\n" +
 	"\x03key\x18\x01 \x01(\tB\x03\x80\x01\x01R\x03key\x12\x14\n" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x17\n" +

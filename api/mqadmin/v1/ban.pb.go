@@ -43,7 +43,9 @@ type Ban struct {
 	// When the ban was added.
 	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	// Identity of the caller that added the ban.
-	CreatedBy     string `protobuf:"bytes,8,opt,name=created_by,json=createdBy,proto3" json:"created_by,omitempty"`
+	CreatedBy string `protobuf:"bytes,8,opt,name=created_by,json=createdBy,proto3" json:"created_by,omitempty"`
+	// The owner of the manifest that lists this entry, if it has one. Only the call that lists such entries sets it.
+	Owner         string `protobuf:"bytes,9,opt,name=owner,proto3" json:"owner,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -130,6 +132,13 @@ func (x *Ban) GetCreatedAt() *timestamppb.Timestamp {
 func (x *Ban) GetCreatedBy() string {
 	if x != nil {
 		return x.CreatedBy
+	}
+	return ""
+}
+
+func (x *Ban) GetOwner() string {
+	if x != nil {
+		return x.Owner
 	}
 	return ""
 }
@@ -528,7 +537,7 @@ var File_mqadmin_v1_ban_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_ban_proto_rawDesc = "" +
 	"\n" +
 	"\x14mqadmin/v1/ban.proto\x12\n" +
-	"mqadmin.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\"\x9d\x02\n" +
+	"mqadmin.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\"\xb3\x02\n" +
 	"\x03Ban\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x18\n" +
@@ -542,7 +551,8 @@ const file_mqadmin_v1_ban_proto_rawDesc = "" +
 	"\n" +
 	"created_at\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\x1d\n" +
 	"\n" +
-	"created_by\x18\b \x01(\tR\tcreatedBy\"\xe6\x01\n" +
+	"created_by\x18\b \x01(\tR\tcreatedBy\x12\x14\n" +
+	"\x05owner\x18\t \x01(\tR\x05owner\"\xe6\x01\n" +
 	"\rAddBanRequest\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x18\n" +

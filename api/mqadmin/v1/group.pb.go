@@ -313,7 +313,9 @@ type Group struct {
 	FailingMembers []*GroupMember `protobuf:"bytes,53,rep,name=failing_members,json=failingMembers,proto3" json:"failing_members,omitempty"`
 	// The latest gap of a history. The field is absent unless the history lacks messages that it should
 	// still have. The messages of a history count as waiting, so oldest_seconds is the age of the oldest.
-	HistoryGap    *HistoryGap `protobuf:"bytes,70,opt,name=history_gap,json=historyGap,proto3" json:"history_gap,omitempty"`
+	HistoryGap *HistoryGap `protobuf:"bytes,70,opt,name=history_gap,json=historyGap,proto3" json:"history_gap,omitempty"`
+	// The owner of the manifest that lists this entry, if it has one. Only the call that lists such entries sets it.
+	Owner         string `protobuf:"bytes,71,opt,name=owner,proto3" json:"owner,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -654,6 +656,13 @@ func (x *Group) GetHistoryGap() *HistoryGap {
 		return x.HistoryGap
 	}
 	return nil
+}
+
+func (x *Group) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
 }
 
 // SinkRunner is the state of a sink on one node.
@@ -3859,7 +3868,7 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"_on_rejectB\x0e\n" +
 	"\f_unconfirmedB\x10\n" +
 	"\x0e_dead_overflowB\x17\n" +
-	"\x15_unconfirmed_overflow\"\x9c\x0e\n" +
+	"\x15_unconfirmed_overflow\"\xb2\x0e\n" +
 	"\x05Group\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -3913,7 +3922,8 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\x11last_dead_seconds\x184 \x01(\x01H\x04R\x0flastDeadSeconds\x88\x01\x01\x12@\n" +
 	"\x0ffailing_members\x185 \x03(\v2\x17.mqadmin.v1.GroupMemberR\x0efailingMembers\x127\n" +
 	"\vhistory_gap\x18F \x01(\v2\x16.mqadmin.v1.HistoryGapR\n" +
-	"historyGapB\x13\n" +
+	"historyGap\x12\x14\n" +
+	"\x05owner\x18G \x01(\tR\x05ownerB\x13\n" +
 	"\x11_empty_in_secondsB\x12\n" +
 	"\x10_full_in_secondsB\x15\n" +
 	"\x13_next_retry_secondsB\x1b\n" +

@@ -29,8 +29,10 @@ type ExportManifestRequest struct {
 	// If true, the secrets of settings and sinks are exported in clear text. Otherwise each has the value `{keep: true}`,
 	// which ApplyManifest neither changes nor deletes. The hashes of passwords and API keys are always exported.
 	IncludeSecrets bool `protobuf:"varint,2,opt,name=include_secrets,json=includeSecrets,proto3" json:"include_secrets,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// If set, the manifest has only the entries of this owner, and names that owner.
+	Owner         string `protobuf:"bytes,3,opt,name=owner,proto3" json:"owner,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ExportManifestRequest) Reset() {
@@ -75,6 +77,13 @@ func (x *ExportManifestRequest) GetIncludeSecrets() bool {
 		return x.IncludeSecrets
 	}
 	return false
+}
+
+func (x *ExportManifestRequest) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
 }
 
 // ExportManifestResponse has the manifest.
@@ -146,15 +155,18 @@ type ApplyManifestRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The content of the YAML file.
 	Manifest []byte `protobuf:"bytes,1,opt,name=manifest,proto3" json:"manifest,omitempty"`
-	// If true, entries that exist in the cluster but not in the manifest are
-	// deleted. If a whole section is missing from the manifest, the entries of
-	// that section are kept.
+	// If true, the entries of the manifest's owner that it does not list are deleted. A manifest
+	// without an owner deletes only entries that have none. If a whole section is missing from the
+	// manifest, the entries of that section are kept.
 	Prune bool `protobuf:"varint,2,opt,name=prune,proto3" json:"prune,omitempty"`
 	// If true, the call lists the changes but does not make them.
 	DryRun bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	// If true, pruned groups and sinks lose their jobs and dead letters. Otherwise they are retired:
 	// they collect no more jobs, and keep those that they have.
-	DiscardJobs   bool `protobuf:"varint,4,opt,name=discard_jobs,json=discardJobs,proto3" json:"discard_jobs,omitempty"`
+	DiscardJobs bool `protobuf:"varint,4,opt,name=discard_jobs,json=discardJobs,proto3" json:"discard_jobs,omitempty"`
+	// If true, the entries of another owner that the manifest lists pass to the owner of the manifest.
+	// Otherwise the call refuses to change or claim them.
+	TakeOver      bool `protobuf:"varint,5,opt,name=take_over,json=takeOver,proto3" json:"take_over,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -217,12 +229,19 @@ func (x *ApplyManifestRequest) GetDiscardJobs() bool {
 	return false
 }
 
+func (x *ApplyManifestRequest) GetTakeOver() bool {
+	if x != nil {
+		return x.TakeOver
+	}
+	return false
+}
+
 // ApplyManifestResponse reports the change.
 type ApplyManifestResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// What has changed.
 	Report *ChangeReport `protobuf:"bytes,1,opt,name=report,proto3" json:"report,omitempty"`
-	// The entries that would change. This list is filled only in a dry run.
+	// In a dry run, the entries that would change. Otherwise the first 1,000 entries that were deleted.
 	Differences []*Difference `protobuf:"bytes,2,rep,name=differences,proto3" json:"differences,omitempty"`
 	// Number of entries that exist in the cluster but not in the manifest. These
 	// entries were kept because `prune` was not set.
@@ -361,19 +380,21 @@ var File_mqadmin_v1_manifest_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_manifest_proto_rawDesc = "" +
 	"\n" +
 	"\x19mqadmin/v1/manifest.proto\x12\n" +
-	"mqadmin.v1\x1a\x18mqadmin/v1/options.proto\x1a\x15mqadmin/v1/user.proto\"c\n" +
+	"mqadmin.v1\x1a\x18mqadmin/v1/options.proto\x1a\x15mqadmin/v1/user.proto\"y\n" +
 	"\x15ExportManifestRequest\x12!\n" +
 	"\fomit_secrets\x18\x01 \x01(\bR\vomitSecrets\x12'\n" +
-	"\x0finclude_secrets\x18\x02 \x01(\bR\x0eincludeSecrets\"~\n" +
+	"\x0finclude_secrets\x18\x02 \x01(\bR\x0eincludeSecrets\x12\x14\n" +
+	"\x05owner\x18\x03 \x01(\tR\x05owner\"~\n" +
 	"\x16ExportManifestResponse\x12\x1f\n" +
 	"\bmanifest\x18\x01 \x01(\tB\x03\x80\x01\x01R\bmanifest\x12\x1a\n" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\x12'\n" +
-	"\x0fsecrets_omitted\x18\x03 \x01(\bR\x0esecretsOmitted\"\x89\x01\n" +
+	"\x0fsecrets_omitted\x18\x03 \x01(\bR\x0esecretsOmitted\"\xa6\x01\n" +
 	"\x14ApplyManifestRequest\x12\x1f\n" +
 	"\bmanifest\x18\x01 \x01(\fB\x03\x80\x01\x01R\bmanifest\x12\x14\n" +
 	"\x05prune\x18\x02 \x01(\bR\x05prune\x12\x17\n" +
 	"\adry_run\x18\x03 \x01(\bR\x06dryRun\x12!\n" +
-	"\fdiscard_jobs\x18\x04 \x01(\bR\vdiscardJobs\"\x9f\x01\n" +
+	"\fdiscard_jobs\x18\x04 \x01(\bR\vdiscardJobs\x12\x1b\n" +
+	"\ttake_over\x18\x05 \x01(\bR\btakeOver\"\x9f\x01\n" +
 	"\x15ApplyManifestResponse\x120\n" +
 	"\x06report\x18\x01 \x01(\v2\x18.mqadmin.v1.ChangeReportR\x06report\x128\n" +
 	"\vdifferences\x18\x02 \x03(\v2\x16.mqadmin.v1.DifferenceR\vdifferences\x12\x1a\n" +

@@ -252,7 +252,9 @@ type Sink struct {
 	// The cause of an outage, or else the last error of any node. It may be empty.
 	Error string `protobuf:"bytes,6,opt,name=error,proto3" json:"error,omitempty"`
 	// The figures and settings of the group. Its field sink_runners has the state on each node.
-	Group         *Group `protobuf:"bytes,7,opt,name=group,proto3" json:"group,omitempty"`
+	Group *Group `protobuf:"bytes,7,opt,name=group,proto3" json:"group,omitempty"`
+	// The owner of the manifest that lists this entry, if it has one. Only the call that lists such entries sets it.
+	Owner         string `protobuf:"bytes,8,opt,name=owner,proto3" json:"owner,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -334,6 +336,13 @@ func (x *Sink) GetGroup() *Group {
 		return x.Group
 	}
 	return nil
+}
+
+func (x *Sink) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
 }
 
 // ShowSinksRequest selects sinks. Without a name, it selects all.
@@ -1365,7 +1374,7 @@ const file_mqadmin_v1_sink_proto_rawDesc = "" +
 	"\x10_client_key_fileB\x0e\n" +
 	"\f_compressionB\f\n" +
 	"\n" +
-	"_timestamp\"\xdb\x01\n" +
+	"_timestamp\"\xf1\x01\n" +
 	"\x04Sink\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -1375,7 +1384,8 @@ const file_mqadmin_v1_sink_proto_rawDesc = "" +
 	"\bsettings\x18\x04 \x01(\v2\x18.mqadmin.v1.SinkSettingsR\bsettings\x12\x14\n" +
 	"\x05state\x18\x05 \x01(\tR\x05state\x12\x14\n" +
 	"\x05error\x18\x06 \x01(\tR\x05error\x12'\n" +
-	"\x05group\x18\a \x01(\v2\x11.mqadmin.v1.GroupR\x05group\"E\n" +
+	"\x05group\x18\a \x01(\v2\x11.mqadmin.v1.GroupR\x05group\x12\x14\n" +
+	"\x05owner\x18\b \x01(\tR\x05owner\"E\n" +
 	"\x10ShowSinksRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +

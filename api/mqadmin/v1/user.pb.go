@@ -339,8 +339,10 @@ type MqttUser struct {
 	MaxSessions string `protobuf:"bytes,5,opt,name=max_sessions,json=maxSessions,proto3" json:"max_sessions,omitempty"`
 	// The user's quota of messages per second, in the same form.
 	MaxMessageRate string `protobuf:"bytes,6,opt,name=max_message_rate,json=maxMessageRate,proto3" json:"max_message_rate,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The owner of the manifest that lists this entry, if it has one. Only the call that lists such entries sets it.
+	Owner         string `protobuf:"bytes,7,opt,name=owner,proto3" json:"owner,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *MqttUser) Reset() {
@@ -415,6 +417,13 @@ func (x *MqttUser) GetMaxMessageRate() string {
 	return ""
 }
 
+func (x *MqttUser) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
 // An AclRule gives or denies access to the topics that match a topic filter.
 type AclRule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -428,7 +437,9 @@ type AclRule struct {
 	// The access that the rule grants: read (subscribe), write (publish) or
 	// readwrite. The value deny forbids both, whatever other rules and plugins allow, and deny-read and
 	// deny-write forbid one. "read,deny-write" and "write,deny-read" also grant the other one.
-	Access        string `protobuf:"bytes,4,opt,name=access,proto3" json:"access,omitempty"`
+	Access string `protobuf:"bytes,4,opt,name=access,proto3" json:"access,omitempty"`
+	// The owner of the manifest that lists this entry, if it has one. Only the call that lists such entries sets it.
+	Owner         string `protobuf:"bytes,5,opt,name=owner,proto3" json:"owner,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -487,6 +498,13 @@ func (x *AclRule) GetTopic() string {
 func (x *AclRule) GetAccess() string {
 	if x != nil {
 		return x.Access
+	}
+	return ""
+}
+
+func (x *AclRule) GetOwner() string {
+	if x != nil {
+		return x.Owner
 	}
 	return ""
 }
@@ -1855,20 +1873,22 @@ const file_mqadmin_v1_user_proto_rawDesc = "" +
 	"\x05added\x18\x01 \x01(\rR\x05added\x12\x18\n" +
 	"\aupdated\x18\x02 \x01(\rR\aupdated\x12\x18\n" +
 	"\adeleted\x18\x03 \x01(\rR\adeleted\x12\x1c\n" +
-	"\tunchanged\x18\x04 \x01(\rR\tunchanged\"\xc7\x01\n" +
+	"\tunchanged\x18\x04 \x01(\rR\tunchanged\"\xdd\x01\n" +
 	"\bMqttUser\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05rules\x18\x02 \x01(\rR\x05rules\x12\x1b\n" +
 	"\tclient_id\x18\x03 \x01(\tR\bclientId\x12'\n" +
 	"\x0fmax_connections\x18\x04 \x01(\tR\x0emaxConnections\x12!\n" +
 	"\fmax_sessions\x18\x05 \x01(\tR\vmaxSessions\x12(\n" +
-	"\x10max_message_rate\x18\x06 \x01(\tR\x0emaxMessageRate\"l\n" +
+	"\x10max_message_rate\x18\x06 \x01(\tR\x0emaxMessageRate\x12\x14\n" +
+	"\x05owner\x18\a \x01(\tR\x05owner\"\x82\x01\n" +
 	"\aAclRule\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x1f\n" +
 	"\vall_clients\x18\x02 \x01(\bR\n" +
 	"allClients\x12\x14\n" +
 	"\x05topic\x18\x03 \x01(\tR\x05topic\x12\x16\n" +
-	"\x06access\x18\x04 \x01(\tR\x06access\"\x9e\x02\n" +
+	"\x06access\x18\x04 \x01(\tR\x06access\x12\x14\n" +
+	"\x05owner\x18\x05 \x01(\tR\x05owner\"\x9e\x02\n" +
 	"\x0eAddUserRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
 	"\bpassword\x18\x02 \x01(\tB\x03\x80\x01\x01R\bpassword\x12\x17\n" +

@@ -18,6 +18,8 @@ import (
 
 // Manifest is the content of a file. A section that the file does not have is nil, and an empty one is not.
 type Manifest struct {
+	// Owner is the team or tool to which the entries belong, or empty.
+	Owner    string
 	Users    []User
 	Rules    []Rule
 	Bans     []Ban
@@ -192,6 +194,9 @@ const entriesPerEncoder = 1000
 func (m *Manifest) Marshal() (string, error) {
 	w := &writer{}
 	w.out.WriteString(firstLine + "\n")
+	if m.Owner != "" {
+		w.encode(newMapping([]field{{key: "owner", text: &m.Owner}}))
+	}
 	writeList(w, "users", m.Users)
 	writeList(w, "rules", m.Rules)
 	writeList(w, "bans", m.Bans)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -31,6 +32,8 @@ func errorAt(n *yaml.Node, format string, args ...any) *Error {
 
 const sectionNames = "users, rules, bans, api_keys, groups, sinks and settings"
 
+var ownerName = regexp.MustCompile(`^[\pL\pN._/@:-]{1,100}$`)
+
 // Parse reads a file in UTF-8, or in UTF-16 with a byte-order mark. Every error is an *Error.
 // It refuses references, because a caller of the API must not read the files or the environment of a broker.
 func Parse(data []byte) (*Manifest, error) {
@@ -55,6 +58,10 @@ func parse(data []byte, read SecretReader) (*Manifest, error) {
 	m := &Manifest{}
 	return m, eachPair(root, func(key, value *yaml.Node) (err error) {
 		switch key.Value {
+		case "owner":
+			if err = (field{text: &m.Owner}).set(key, value, nil); err == nil && !ownerName.MatchString(m.Owner) {
+				err = errorAt(key, "owner must have 1 to 100 letters, digits or characters of ._/@:-")
+			}
 		case "users":
 			m.Users, err = parseList[User](key, value, read)
 		case "rules":

@@ -89,7 +89,7 @@ func Resolve(data []byte, read SecretReader) ([]byte, error) {
 	case err != nil:
 		return nil, err
 	}
-	return m.marshalInLines(), nil
+	return m.MarshalInLines(), nil
 }
 
 // piece is JSON text that belongs into a line.
@@ -98,11 +98,14 @@ type piece struct {
 	text string
 }
 
-// marshalInLines returns JSON, which allows any number of line breaks between two entries.
-func (m *Manifest) marshalInLines() []byte {
+// MarshalInLines returns a file in which each entry stands in its Line. That is JSON, which allows any number of line breaks.
+func (m *Manifest) MarshalInLines() []byte {
 	sections := [][]piece{
 		encodeList("users", m.Users), encodeList("rules", m.Rules), encodeList("bans", m.Bans), encodeList("api_keys", m.APIKeys),
 		encodeList("groups", m.Groups), encodeList("sinks", m.Sinks), encodeSettings(m.Settings),
+	}
+	if m.Owner != "" {
+		sections = append(sections, []piece{{text: `"owner":` + encodeJSON(newString(m.Owner))}})
 	}
 	sections = slices.DeleteFunc(sections, func(s []piece) bool { return s == nil })
 	slices.SortStableFunc(sections, func(a, b []piece) int { return a[0].line - b[0].line })

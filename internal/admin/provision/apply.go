@@ -13,6 +13,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/impact"
 	"github.com/mqadmin/mqadmin/internal/admin/manifest"
 	"github.com/mqadmin/mqadmin/internal/cluster/account"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
 )
@@ -31,10 +32,11 @@ func (s *Service) ApplyManifest(ctx context.Context, r *pb.ApplyManifestRequest,
 	report, err := s.change(ctx, r.GetDryRun(), func(p *plan) error {
 		resp = &pb.ApplyManifestResponse{}
 		a := &applier{
-			plan: p, service: s, manifest: m, prune: r.GetPrune(), discardsJobs: r.GetDiscardJobs(), caller: caller, now: time.Now(), response: resp,
+			plan: p, service: s, manifest: m, caller: caller, now: time.Now(), response: resp,
+			prune: r.GetPrune(), discardsJobs: r.GetDiscardJobs(), takesOver: r.GetTakeOver(),
 		}
 		planDeclarations := func() error { return a.planDeclarations(ctx) }
-		for _, step := range []func() error{a.planUsers, a.planRules, a.planBans, a.planAPIKeys, planDeclarations, a.planSettings} {
+		for _, step := range []func() error{a.checkOwnerLevel, a.planUsers, a.planRules, a.planBans, a.planAPIKeys, planDeclarations, a.planSettings} {
 			if err := step(); err != nil {
 				return err
 			}
@@ -66,6 +68,8 @@ type applier struct {
 	response *pb.ApplyManifestResponse
 	// discardsJobs makes prune delete groups and sinks instead of retiring them.
 	discardsJobs bool
+	// takesOver lets the manifest claim the entries of other owners.
+	takesOver bool
 	// predecessors has the declarations whose topic changes, by their new keys.
 	predecessors map[groupinfo.Key]*groupinfo.Declaration
 	// retiredFor has the retired declarations by their successors. It is nil until listLineage needs it.
@@ -76,15 +80,21 @@ type applier struct {
 	listedGroups map[groupinfo.Key]bool
 }
 
-// list adds a difference to the response of a dry run.
+// maxListedDeletions keeps the response to a change small enough to arrive.
+const maxListedDeletions = 1000
+
+// list adds a difference to the response. Outside a dry run, that has only deletions.
 func (a *applier) list(act action, kind, name, detail string) {
-	if act != actionNone && a.report.GetDryRun() {
+	if act != actionNone && a.report.GetDryRun() || act == actionDelete && len(a.response.GetDifferences()) < maxListedDeletions {
 		a.response.Differences = append(a.response.Differences, &pb.Difference{Action: string(act), Kind: kind, Name: name, Detail: detail})
 	}
 }
 
 // pruneEntry is called for an entry that the manifest does not list, and reports whether to delete it.
-func (a *applier) pruneEntry(kind, name, detail string) bool {
+func (a *applier) pruneEntry(e state.Entry, kind, name, detail string) bool {
+	if !a.owns(e) {
+		return false
+	}
 	if a.prune {
 		a.list(actionDelete, kind, name, detail)
 	} else {
@@ -134,10 +144,13 @@ func (a *applier) planUsers() error {
 			return invalidFile(manifestFile, u.Line, err.Error())
 		}
 		act := a.putUser(requested)
-		a.list(act, "user", u.Name, describeUser(act, a.view.Accounts().User(u.Name), requested))
+		entry := listedEntry{state.UserEntry(u.Name), "user", u.Name, u.Line, a.report.GetUsers()}
+		if err := a.claim(entry, act, describeUser(act, a.view.Accounts().User(u.Name), requested)); err != nil {
+			return err
+		}
 	}
 	for u := range a.view.Accounts().Users("") {
-		if !names.has(u.Name) && a.pruneEntry("user", u.Name, "") {
+		if !names.has(u.Name) && a.pruneEntry(state.UserEntry(u.Name), "user", u.Name, "") {
 			a.deleteUser(u.Name)
 		}
 	}
@@ -186,10 +199,13 @@ func (a *applier) planRules() error {
 			return err
 		}
 		act := a.putRule(r)
-		a.list(act, "rule", nameRule(r), describeUpdate(act, t.Access(r.User, r.Topic).String(), r.Access.String()))
+		entry := listedEntry{state.RuleEntry(r), "rule", nameRule(r), e.Line, a.report.GetRules()}
+		if err := a.claim(entry, act, describeUpdate(act, t.Access(r.User, r.Topic).String(), r.Access.String())); err != nil {
+			return err
+		}
 	}
 	for r := range t.Rules("") {
-		if !keys.has(r.Key()) && a.pruneEntry("rule", nameRule(r), r.Access.String()) {
+		if !keys.has(r.Key()) && a.pruneEntry(state.RuleEntry(r), "rule", nameRule(r), r.Access.String()) {
 			a.deleteRule(r)
 		}
 	}
@@ -197,9 +213,13 @@ func (a *applier) planRules() error {
 }
 
 // deleteRulesOfDeletedUsers deletes the ACL rules of each deleted user, so that a later user of the same name inherits no rules.
+// The rules of other owners stay, as they would for a user that another plugin authenticates.
 func (a *applier) deleteRulesOfDeletedUsers() {
 	for _, name := range a.command.GetDropAccounts() {
 		for _, r := range a.view.Accounts().RulesOf(name) {
+			if !a.owns(state.RuleEntry(r)) {
+				continue
+			}
 			if a.report.GetRules() == nil {
 				a.report.Rules = &pb.ChangeCount{}
 			}

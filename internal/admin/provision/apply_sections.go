@@ -55,14 +55,18 @@ func (a *applier) planBans() error {
 		if !exists {
 			former = &ban.Ban{}
 		}
-		if act := chooseAction(exists, former.Reason == b.Reason && former.Expires == b.Expires); a.count(a.report.GetBans(), act) {
+		act := chooseAction(exists, former.Reason == b.Reason && former.Expires == b.Expires)
+		if a.count(a.report.GetBans(), act) {
 			b.Created, b.CreatedBy = a.now.UnixMilli(), a.caller
 			a.command.PutBans = append(a.command.PutBans, state.BanToPB(b))
-			a.list(act, "ban", b.Target.String(), describeUpdate(act, describeBan(former), describeBan(b)))
+		}
+		entry := listedEntry{state.BanEntry(b.Target), "ban", b.Target.String(), e.Line, a.report.GetBans()}
+		if err := a.claim(entry, act, describeUpdate(act, describeBan(former), describeBan(b))); err != nil {
+			return err
 		}
 	}
 	for _, b := range active {
-		if !keys.has(b.Key()) && a.pruneEntry("ban", b.Target.String(), describeBan(b)) {
+		if !keys.has(b.Key()) && a.pruneEntry(state.BanEntry(b.Target), "ban", b.Target.String(), describeBan(b)) {
 			a.count(a.report.GetBans(), actionDelete)
 			a.command.DropBans = append(a.command.DropBans, state.BanTargetToPB(b.Target))
 		}
@@ -124,19 +128,21 @@ func (a *applier) planAPIKeys() error {
 		former, exists := a.view.Key(k.GetHash(), k.GetScope())
 		hasSameRights := former.GetRole() == k.GetRole() && slices.Equal(former.GetGroups(), k.GetGroups()) && slices.Equal(former.GetTopics(), k.GetTopics())
 		act := chooseAction(exists, hasSameRights && former.GetExpires() == k.GetExpires() && former.GetName() == k.GetName())
-		if !a.count(a.report.GetApiKeys(), act) {
-			continue
+		if a.count(a.report.GetApiKeys(), act) {
+			if err := a.checkKeyExpiry(e.ExpiresAt); err != nil {
+				return invalidFile(manifestFile, e.Line, err.Error())
+			}
+			k.Created, k.CreatedBy = a.now.UnixMilli(), a.caller
+			a.command.PutKeys = append(a.command.PutKeys, k)
 		}
-		if err := a.checkKeyExpiry(e.ExpiresAt); err != nil {
-			return invalidFile(manifestFile, e.Line, err.Error())
+		entry := listedEntry{state.KeyEntry(k.GetHash(), k.GetScope()), "api_key", nameAPIKey(k), e.Line, a.report.GetApiKeys()}
+		if err := a.claim(entry, act, describeUpdate(act, describeAPIKey(former), describeAPIKey(k))); err != nil {
+			return err
 		}
-		k.Created, k.CreatedBy = a.now.UnixMilli(), a.caller
-		a.command.PutKeys = append(a.command.PutKeys, k)
-		a.list(act, "api_key", nameAPIKey(k), describeUpdate(act, describeAPIKey(former), describeAPIKey(k)))
 	}
 	stored := apiKeys(a.view)
 	for _, k := range stored {
-		if !keys.has(string(k.GetHash())+k.GetScope()) && a.pruneEntry("api_key", nameAPIKey(k), describeAPIKey(k)) {
+		if !keys.has(string(k.GetHash())+k.GetScope()) && a.pruneEntry(state.KeyEntry(k.GetHash(), k.GetScope()), "api_key", nameAPIKey(k), describeAPIKey(k)) {
 			a.count(a.report.GetApiKeys(), actionDelete)
 			a.command.DropKeys = append(a.command.DropKeys, &metapb.DropKey{Hash: k.GetHash(), Scope: k.GetScope()})
 		}
@@ -223,13 +229,17 @@ func (a *applier) planSettings() error {
 		if text := config.DescribeAmbiguity(key, e.Value); text != "" {
 			a.report.Warnings = append(a.report.Warnings, text)
 		}
-		if act := chooseAction(exists, former == e.Value); a.count(a.report.GetSettings(), act) {
+		act := chooseAction(exists, former == e.Value)
+		if a.count(a.report.GetSettings(), act) {
 			a.command.Settings.Set = append(a.command.Settings.Set, &metapb.Setting{Key: key, Value: e.Value})
-			a.list(act, "setting", key, describeUpdate(act, describeSetting(key, former), describeSetting(key, e.Value)))
+		}
+		entry := listedEntry{state.SettingEntry(key), "setting", key, e.Line, a.report.GetSettings()}
+		if err := a.claim(entry, act, describeUpdate(act, describeSetting(key, former), describeSetting(key, e.Value))); err != nil {
+			return err
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(stored)) {
-		if !keys.has(key) && a.pruneEntry("setting", key, describeSetting(key, stored[key])) {
+		if !keys.has(key) && a.pruneEntry(state.SettingEntry(key), "setting", key, describeSetting(key, stored[key])) {
 			a.count(a.report.GetSettings(), actionDelete)
 			a.command.Settings.Drop = append(a.command.Settings.Drop, key)
 		}

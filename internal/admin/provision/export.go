@@ -1,6 +1,7 @@
 package provision
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"maps"
@@ -27,13 +28,36 @@ func (s *Service) ExportManifest(ctx context.Context, r *pb.ExportManifestReques
 	if !hasQuorum && !hasAllCommitted(v) { // an outdated file would undo changes when it is applied
 		return nil, meta.ErrNoQuorum
 	}
-	return ExportView(v, r)
+	resp, err := ExportView(v, r)
+	switch owners := v.ListOwners(); {
+	case r.GetOwner() != "" && !slices.Contains(owners, r.GetOwner()):
+		return nil, invalidArgument(blame("owner", "no entry has the owner %.100q; the owners are: %s", r.GetOwner(), cmp.Or(strings.Join(owners, ", "), "none")))
+	case r.GetOwner() == "" && len(owners) > 0:
+		resp.Warnings = append(resp.Warnings, "the file does not record the owners of its entries; to keep them, export each with --owner: "+strings.Join(owners, ", "))
+	}
+	return resp, err
 }
 
+// FindOwner returns the owner of an entry, or "".
+func (s *Service) FindOwner(e state.Entry) string { return s.Meta.View().Owner(e) }
+
+// selection is the entries of one owner. Without an owner, it is all entries.
+type selection struct {
+	*state.View
+
+	owner string
+}
+
+func (s selection) has(e state.Entry) bool { return s.owner == "" || s.Owner(e) == s.owner }
+
 // ExportView returns the manifest with the objects of a view.
-func ExportView(v *state.View, r *pb.ExportManifestRequest) (*pb.ExportManifestResponse, error) {
-	m := &manifest.Manifest{Groups: exportGroups(v)}
+func ExportView(view *state.View, r *pb.ExportManifestRequest) (*pb.ExportManifestResponse, error) {
+	v := selection{view, r.GetOwner()}
+	m := &manifest.Manifest{Owner: v.owner, Groups: exportGroups(v)}
 	for u := range v.Accounts().Users("") {
+		if !v.has(state.UserEntry(u.Name)) {
+			continue
+		}
 		m.Users = append(m.Users, manifest.User{
 			Name: u.Name, PasswordHash: u.Hash, ClientID: string(u.ClientID),
 			MaxConnections: u.Quotas[account.Connections].String(),
@@ -42,12 +66,19 @@ func ExportView(v *state.View, r *pb.ExportManifestRequest) (*pb.ExportManifestR
 		})
 	}
 	for r := range v.Accounts().Rules("") {
-		m.Rules = append(m.Rules, manifest.Rule{User: r.User, AllClients: r.User == "", Topic: r.Topic, Access: r.Access.String()})
+		if v.has(state.RuleEntry(r)) {
+			m.Rules = append(m.Rules, manifest.Rule{User: r.User, AllClients: r.User == "", Topic: r.Topic, Access: r.Access.String()})
+		}
 	}
-	for _, b := range activeBans(v, time.Now()) {
-		m.Bans = append(m.Bans, exportBan(b))
+	for _, b := range activeBans(view, time.Now()) {
+		if v.has(state.BanEntry(b.Target)) {
+			m.Bans = append(m.Bans, exportBan(b))
+		}
 	}
-	for _, k := range apiKeys(v) {
+	for _, k := range apiKeys(view) {
+		if !v.has(state.KeyEntry(k.GetHash(), k.GetScope())) {
+			continue
+		}
 		m.APIKeys = append(m.APIKeys, manifest.APIKey{
 			SHA256: hex.EncodeToString(k.GetHash()), Name: k.GetName(), Scope: k.GetScope(), Role: k.GetRole(), ExpiresAt: fromMillis(k.GetExpires()),
 			Groups: k.GetGroups(), Topics: k.GetTopics(),
@@ -55,7 +86,7 @@ func ExportView(v *state.View, r *pb.ExportManifestRequest) (*pb.ExportManifestR
 	}
 	resp := &pb.ExportManifestResponse{SecretsOmitted: !r.GetIncludeSecrets() || r.GetOmitSecrets()}
 	var inSettings, inSinks []string
-	m.Settings, inSettings = exportSettings(v.Settings(), resp.GetSecretsOmitted())
+	m.Settings, inSettings = exportSettings(v, resp.GetSecretsOmitted())
 	m.Sinks, inSinks = exportSinks(v, resp.GetSecretsOmitted())
 	switch secrets := strings.Join(slices.Concat(inSettings, inSinks), ", "); {
 	case secrets == "":
@@ -70,7 +101,9 @@ func ExportView(v *state.View, r *pb.ExportManifestRequest) (*pb.ExportManifestR
 }
 
 // exportSettings treats every value as a secret that "diff" would not show in full. It also returns the keys of the secrets.
-func exportSettings(settings map[string]string, omitSecrets bool) (list []manifest.Setting, secrets []string) {
+func exportSettings(v selection, omitSecrets bool) (list []manifest.Setting, secrets []string) {
+	settings := v.Settings()
+	maps.DeleteFunc(settings, func(key, _ string) bool { return !v.has(state.SettingEntry(key)) })
 	for _, key := range slices.Sorted(maps.Keys(settings)) {
 		s := manifest.Setting{Key: key, Value: settings[key]}
 		if s.Value != "" && describeSetting(key, s.Value) != s.Value {

@@ -52,6 +52,17 @@ func findManifestMistakes(m *manifest.Manifest) []string {
 	for _, b := range m.Bans {
 		d.Add(manifestFile, b.Line, authfile.DescribeNameMistake(b.ClientID+b.User), authfile.DescribeNameMistake(b.Mountpoint))
 	}
+	for _, k := range m.APIKeys {
+		for _, filter := range k.Topics {
+			d.Add(manifestFile, k.Line, authfile.DescribeFilterMistake(filter))
+		}
+	}
+	for _, g := range m.Groups {
+		d.Add(manifestFile, g.Line, authfile.DescribeFilterMistake(g.Topic))
+	}
+	for _, s := range m.Sinks {
+		d.Add(manifestFile, s.Line, authfile.DescribeFilterMistake(s.Topic))
+	}
 	return d.List()
 }
 

@@ -22,9 +22,9 @@ func formatGroupOfSink(s *pb.GroupSettings) *groupspec.Text {
 }
 
 // exportSinks also returns the fields that have secrets.
-func exportSinks(v *state.View, omitSecrets bool) (out []manifest.Sink, secrets []string) {
+func exportSinks(v selection, omitSecrets bool) (out []manifest.Sink, secrets []string) {
 	for _, d := range v.Declarations() {
-		if !d.IsSink() {
+		if !d.IsSink() || !v.has(state.GroupEntry(d.Key)) {
 			continue
 		}
 		e := manifest.Sink{Group: exportGroup(d, formatGroupOfSink), Target: *sinkspec.Format(sinkspec.Reveal(d.Sink))}
@@ -65,16 +65,29 @@ func (a *applier) planSinks(ctx context.Context) error {
 		if former.Key == d.Key && !former.IsSink() {
 			a.report.Warnings = append(a.report.Warnings, fmt.Sprintf("a sink takes over the declared group %.200q, whose workers then get no more jobs", d.Key))
 		}
-		if act := chooseAction(former.IsSink(), *former == d); a.count(a.report.GetSinks(), act) {
+		act := chooseAction(former.IsSink(), *former == d)
+		if a.count(a.report.GetSinks(), act) {
 			a.putDeclaration(&d)
-			a.list(act, "sink", d.Name, describeUpdate(act, describeSink(former), describeSink(&d))+describeSecrets(former, &d))
+		}
+		entry := listedEntry{state.GroupEntry(d.Key), "sink", d.Name, e.Line, a.report.GetSinks()}
+		if err := a.claim(entry, act, describeUpdate(act, describeSink(former), describeSink(&d))+describeSecrets(former, &d)); err != nil {
+			return err
 		}
 	}
+	return a.pruneSinks(ctx, names)
+}
+
+// pruneSinks plans the sinks that the manifest does not list. names has those that it lists, by mountpoint and name.
+func (a *applier) pruneSinks(ctx context.Context, names listed) error {
 	for _, d := range a.listUnlisted() {
 		if !d.IsSink() {
 			continue
 		}
-		if line := names[d.Mountpoint+"\x00"+d.Name]; line > 0 && !a.prune {
+		switch line := names[d.Mountpoint+"\x00"+d.Name]; {
+		case line > 0 && !a.owns(state.GroupEntry(d.Key)):
+			return invalidFile(manifestFile, line, fmt.Sprintf("this sink exists with the topic %.200q, and does not belong to the owner of this file; "+
+				"choose another name, or first apply the file with that topic", d.Filter))
+		case line > 0 && !a.prune:
 			return invalidFile(manifestFile, line, fmt.Sprintf("this sink exists with the topic %.200q, which cannot be changed before "+
 				`"mqadmin cluster finalize" or while a group has the new topic; choose another name, or add --prune to replace the sink`, d.Filter))
 		}

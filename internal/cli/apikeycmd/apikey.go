@@ -232,7 +232,7 @@ func newShow(f *command.Factory) *cobra.Command {
 	kv.Bind(cmd, kv.Arg{Key: "scope", Usage: "show only keys with this scope", Value: &scope, Enum: append(scopes(), "all")})
 	command.MarkReading(cmd)
 	command.MarkMinor(cmd, "has expired", "Scope", "Expires (UTC)")
-	command.MarkWide(cmd, "Created (UTC)", "Created by")
+	command.MarkWide(cmd, "Created (UTC)", "Created by", "Owner")
 	command.MarkHTTP(cmd, "scope")
 	return cmd
 }
@@ -245,7 +245,7 @@ func show(ctx context.Context, f *command.Factory, scope string) error {
 	if err != nil {
 		return err
 	}
-	t := f.Table("Key", "Scope", "Expires (UTC)", "has expired", "Role", "Created (UTC)", "Created by", "Name", "Groups", "Topics")
+	t := f.Table("Key", "Scope", "Expires (UTC)", "has expired", "Role", "Created (UTC)", "Created by", "Name", "Groups", "Topics", "Owner")
 	for _, k := range resp.GetKeys() {
 		var role any
 		if k.GetKeyRole() != "" {
@@ -256,8 +256,8 @@ func show(ctx context.Context, f *command.Factory, scope string) error {
 			expires = utc(k.GetExpiresAt())
 		}
 		name, groups := output.OrNone(k.GetName()), output.OrNone(strings.Join(k.GetGroups(), ","))
-		topics := output.OrNone(strings.Join(k.GetTopics(), ","))
-		if err := t.Row(k.GetId(), k.GetScope(), expires, k.GetExpired(), role, utc(k.GetCreatedAt()), k.GetCreatedBy(), name, groups, topics); err != nil {
+		topics, owner := output.OrNone(strings.Join(k.GetTopics(), ",")), output.OrNone(k.GetOwner())
+		if err := t.Row(k.GetId(), k.GetScope(), expires, k.GetExpired(), role, utc(k.GetCreatedAt()), k.GetCreatedBy(), name, groups, topics, owner); err != nil {
 			return err
 		}
 	}

@@ -135,7 +135,7 @@ func newShow(f *command.Factory) *cobra.Command {
 		RunE:    func(cmd *cobra.Command, _ []string) error { return show(cmd.Context(), f) },
 	}
 	command.MarkReading(cmd)
-	command.MarkWide(cmd, "mountpoint", "created_at", "created_by")
+	command.MarkWide(cmd, "mountpoint", "created_at", "created_by", "owner")
 	command.MarkHTTP(cmd)
 	return cmd
 }
@@ -145,11 +145,11 @@ func show(ctx context.Context, f *command.Factory) error {
 	if err != nil {
 		return err
 	}
-	t := f.Table("client_id", "user", "address", "mountpoint", "reason", "expires_at", "created_at", "created_by")
+	t := f.Table("client_id", "user", "address", "mountpoint", "reason", "expires_at", "created_at", "created_by", "owner")
 	for _, b := range resp.GetBans() {
 		if err := t.Row(output.OrNone(b.GetClientId()), output.OrNone(b.GetUser()), output.OrNone(b.GetAddress()), b.GetMountpoint(),
 			output.OrNone(b.GetReason()), output.Time(b.GetExpiresAt()),
-			output.Time(b.GetCreatedAt()), output.OrNone(b.GetCreatedBy())); err != nil {
+			output.Time(b.GetCreatedAt()), output.OrNone(b.GetCreatedBy()), output.OrNone(b.GetOwner())); err != nil {
 			return err
 		}
 	}

@@ -29,7 +29,8 @@ func newShow(f *command.Factory) *cobra.Command {
 		Example: "  mqadmin group show\n  mqadmin group show name=billing --wide",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return listing[*pb.ShowGroupsResponse, *pb.Group]{
-				field: "groups", none: "no groups were found", columns: listGroupColumns(), rowsOf: (*pb.ShowGroupsResponse).GetGroups, cellsOf: listGroupCells,
+				field: "groups", none: "no groups were found", columns: append(listGroupColumns(), "owner"), rowsOf: (*pb.ShowGroupsResponse).GetGroups,
+				cellsOf:  func(g *pb.Group) []any { return append(listGroupCells(g), output.OrNone(g.GetOwner())) },
 				isNeeded: map[string]func(*pb.Group) bool{"retrying": func(g *pb.Group) bool { return g.GetRetrying() > 0 }},
 				warn:     func(g *pb.Group) { warnOfWaits(f, g) },
 				fetch: func(limit uint32, token string) (*pb.ShowGroupsResponse, error) {
@@ -46,7 +47,7 @@ func newShow(f *command.Factory) *cobra.Command {
 	command.MarkReading(cmd)
 	command.MarkMinor(cmd, "in_rate", "topic", "dead_letters", "in_flight", "members", "out_rate")
 	command.MarkWide(cmd, "mountpoint", "declared", "online_members", "oldest_seconds", "next_retry_seconds", "accepted", "completed", "dead", "dropped",
-		"moved", "refused", "unconfirmed", "dead_letter_bytes")
+		"moved", "refused", "unconfirmed", "dead_letter_bytes", "owner")
 	return cmd
 }
 

@@ -65,6 +65,15 @@ func escapeCell(s string) string {
 	}
 }
 
+// escapePaddedCell also shows a space at the end of a value, which the padding of a table would hide.
+func escapePaddedCell(s string) string {
+	before, hasSpace := strings.CutSuffix(s, " ")
+	if !hasSpace {
+		return escapeCell(s)
+	}
+	return strings.TrimSuffix(escapeCell(before+"\t"), `\t`) + `\x20` // the tab makes escapeCell double a backslash before it
+}
+
 // looksEscaped reports whether a backslash before s could be taken for the
 // beginning of an escape.
 func looksEscaped(s string) bool {

@@ -153,7 +153,7 @@ func (t *Table) Row(cells ...any) error {
 		_, err := fmt.Fprintln(t.w, strings.Join(shown, "\t"))
 		return err
 	default:
-		t.human = append(t.human, texts(cells, escapeCell))
+		t.human = append(t.human, texts(cells, escapePaddedCell))
 		return nil
 	}
 }

@@ -34,12 +34,12 @@ func newShow(f *command.Factory) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			table := f.Table(listColumns()...)
+			table := f.Table(append(listColumns(), "owner")...)
 			if !slices.ContainsFunc(resp.GetSinks(), func(s *pb.Sink) bool { return s.GetError() != "" }) {
 				f.HideColumns(table, "error")
 			}
 			for _, s := range resp.GetSinks() {
-				if err := table.Row(listCells(s)...); err != nil {
+				if err := table.Row(append(listCells(s), output.OrNone(s.GetOwner()))...); err != nil {
 					return err
 				}
 			}
@@ -51,7 +51,7 @@ func newShow(f *command.Factory) *cobra.Command {
 	bindArgs(cmd, args)
 	command.MarkReading(cmd)
 	command.MarkMinor(cmd, "type", "topic", "out_rate", "dead_letters")
-	command.MarkWide(cmd, "mountpoint", "url", "completed")
+	command.MarkWide(cmd, "mountpoint", "url", "completed", "owner")
 	return cmd
 }
 

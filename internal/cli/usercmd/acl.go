@@ -121,6 +121,7 @@ func newShowRules(f *command.Factory) *cobra.Command {
 		RunE:    func(cmd *cobra.Command, _ []string) error { return showRules(cmd.Context(), f, user) },
 	}
 	kv.Bind(cmd, userArg(f, &user))
+	command.MarkWide(cmd, "owner")
 	command.MarkReading(cmd)
 	command.MarkHTTP(cmd, "user")
 	return cmd
@@ -128,14 +129,14 @@ func newShowRules(f *command.Factory) *cobra.Command {
 
 func showRules(ctx context.Context, f *command.Factory, user string) error {
 	req := &pb.ShowRulesRequest{User: user, Limit: pageSize}
-	t, all := f.Table("user", "all_clients", "topic", "access"), []command.Message{}
+	t, all := f.Table("user", "all_clients", "topic", "access", "owner"), []command.Message{}
 	for {
 		resp, err := command.Ask(ctx, f, pb.NewUserServiceClient, pb.UserServiceClient.ShowRules, req)
 		if err != nil {
 			return err
 		}
 		for _, r := range resp.GetRules() {
-			if err := t.Row(output.OrNone(r.GetUser()), r.GetAllClients(), r.GetTopic(), r.GetAccess()); err != nil {
+			if err := t.Row(output.OrNone(r.GetUser()), r.GetAllClients(), r.GetTopic(), r.GetAccess(), output.OrNone(r.GetOwner())); err != nil {
 				return err
 			}
 			all = append(all, command.Message{Message: r})

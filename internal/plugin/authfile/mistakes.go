@@ -31,8 +31,8 @@ func DescribeNameMistake(name string) string {
 	return ""
 }
 
-// describeFilterMistake describes a likely mistake in the filter of a rule. It returns "" if there is none.
-func describeFilterMistake(filter string) string {
+// describeRuleFilterMistake describes a likely mistake in the filter of a rule. It returns "" if there is none.
+func describeRuleFilterMistake(filter string) string {
 	if found := foreignPlaceholder.FindString(filter); found != "" {
 		return fmt.Sprintf("%.100s is literal text; the placeholders are %%u, %%c and %%m", found)
 	}
@@ -40,6 +40,17 @@ func describeFilterMistake(filter string) string {
 		if len(level) > len("%u") && placeholder.MatchString(level) {
 			return fmt.Sprintf("%.100q is literal text, because a placeholder must be a whole topic level", level)
 		}
+	}
+	return DescribeFilterMistake(filter)
+}
+
+// DescribeFilterMistake describes a likely mistake in any topic filter that an operator stores. It returns "" if there is none.
+func DescribeFilterMistake(filter string) string {
+	if strings.Contains(filter, ",") {
+		return fmt.Sprintf("the comma in %.100q is literal text; a topic filter is not a list", filter)
+	}
+	if strings.ContainsFunc(filter, unicode.IsControl) {
+		return fmt.Sprintf("%.100q contains a control character, which clients must send too", filter)
 	}
 	if strings.Contains(filter, "*") {
 		return fmt.Sprintf("the * in %.100q is literal text; the wildcards are + for one level and # for all remaining levels", filter)

@@ -25,7 +25,7 @@ func AddRuleMistakes(lines []ACLLine) {
 
 // FindRuleMistakes returns the likely mistakes in one rule.
 func (l *ACLLine) FindRuleMistakes() []string {
-	mistakes := []string{describeAccessWordMistake(l.Filter), describeFilterMistake(l.Filter), DescribeNameMistake(l.User)}
+	mistakes := []string{describeAccessWordMistake(l.Filter), describeRuleFilterMistake(l.Filter), DescribeNameMistake(l.User)}
 	if l.Deny && !l.Read && topic.IsShared(topic.ExpandQueue(l.Filter)) {
 		mistakes = append(mistakes,
 			fmt.Sprintf("denying only writing on %.100q has no effect, because clients publish to the topic without the group's prefix", l.Filter))

@@ -79,10 +79,11 @@ networkPolicy:
   extraIngress: []
 
 # Users, rules, groups, API keys and the other sections of "mqadmin export". A second container applies them.
+# Their owner is "helm", unless they name another.
 definitions: {}
 # A secret whose key "definitions.yaml" has such a file. It replaces definitions.
 definitionsSecret: ""
-# Also delete what a section does not list. A group that is deleted loses its jobs.
+# Also delete the entries of that owner that a section does not list. A group that is deleted loses its jobs.
 pruneDefinitions: false
 
 # An ACL file, which applies besides the rules in definitions. Without either, no client may use any topic.

@@ -8,6 +8,7 @@
   Name: prometheus
   Groups: null
   Topics: null
+  Owner: null
 - Key: fedcba9876543210
   Scope: mgmt
   "Expires (UTC)": "2027-01-15T08:00:00Z"
@@ -18,3 +19,4 @@
   Name: null
   Groups: null
   Topics: null
+  Owner: null

@@ -36,5 +36,5 @@ metadata:
   name: {{ $name }}-definitions
   labels: {{- include "mqadmin.labels" (list $) | nindent 4 }}
 data:
-  definitions.yaml: {{ print (toYaml .) "\n" | b64enc | quote }}
+  definitions.yaml: {{ print (toYaml (mergeOverwrite (dict "owner" "helm") .)) "\n" | b64enc | quote }}
 {{- end }}
