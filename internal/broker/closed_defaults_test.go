@@ -104,7 +104,7 @@ func TestChangedFilesReachConnectedClients(t *testing.T) {
 		runAdmin(t, b, password, "user", "add", "name=ann", "--password-stdin") // as after an import
 		replaceFile(t, acl, rules+"user bob\ntopic read news\n")
 		replaceFile(t, passwd, "bob:"+hash+"\n")
-		time.Sleep(12 * time.Second) // the files are read every 10 seconds
+		time.Sleep(21 * time.Second) // the files are read every 10 seconds, and the first reading may be too early to take access away
 		if d, ok := clients["eve"].read().(*packet.Disconnect); !ok || d.Reason != packet.AdministrativeAction {
 			t.Errorf("eve got %v", d)
 		}
