@@ -323,9 +323,9 @@ func listDifferentScenarios() []scenario {
 			difference: "A client repeats a QoS 2 PUBLISH", onlyMochi: []string{"PUBREC 1 0x91", "pub OnACLCheck a/1 true"}, onlyOurs: []string{"PUBREC 1"},
 		},
 		{
-			name: "reserved topic", run: func(r *trial) { r.exchange(pub("$aws/x", 1, 1)) }, versions: v5,
+			name: "reserved topic", run: func(r *trial) { r.exchange(pub("$mqadmin/x", 1, 1)) }, versions: v5,
 			difference: "A client publishes to a topic that begins with `$`",
-			onlyMochi:  []string{"PUBACK 1", "pub OnACLCheck $aws/x true", "pub OnPublish $aws/x 1 false 1 pub  []", "pub OnPublished $aws/x x false"},
+			onlyMochi:  []string{"PUBACK 1", "pub OnACLCheck $mqadmin/x true", "pub OnPublish $mqadmin/x 1 false 1 pub  []", "pub OnPublished $mqadmin/x x false"},
 			onlyOurs:   []string{"PUBACK 1 0x87"},
 		},
 		{

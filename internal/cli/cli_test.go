@@ -140,6 +140,9 @@ func TestExamplesWork(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	if err := os.WriteFile("devices.csv", []byte("name,password\nsensor-17,secret\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
 	var lines []string
 	walk(newRoot(f), func(c *cobra.Command) {
 		for line := range strings.Lines(c.Example) {

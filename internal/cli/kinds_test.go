@@ -50,7 +50,8 @@ func TestEveryKindSurvives(t *testing.T) {
 		return run(t, n, append([]string{"cluster", "join", "other@" + address}, flags...)...)
 	}
 	users := write("users:\n  - name: ann\n    password_hash: $7$101$c2FsdHNhbHRzYWx0$c2l4dGVlbiBieXRlcyBvciBtb3Jl\n")
-	expand := strings.NewReplacer("USERS", users, "OWNED", write("owner: ops\nbans: [{client_id: owned}]"), "KEY", write("whsec_"+strings.Repeat("abcd", 8)), "WEB", startWebService(t).URL)
+	expand := strings.NewReplacer("USERS", users, "OWNED", write("owner: ops\nbans: [{client_id: owned}]"),
+		"KEY", write("whsec_"+strings.Repeat("abcd", 8)), "WEB", startWebService(t).URL)
 	for _, kind := range state.Kinds() {
 		for _, line := range kindSamples()[kind.Name] {
 			run(t, source, strings.Fields(expand.Replace(line))...)

@@ -185,7 +185,7 @@ func TestAnswers(t *testing.T) {
 		},
 		{
 			&pb.ApiKey{Id: "x", ExpiresAt: timestamppb.New(time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC))},
-			`{"id":"x","scope":"","key_role":"","expires_at":"2026-01-02T03:04:05Z","expired":false,"created_by":"","name":"","groups":[],"topics":[]}`,
+			`{"id":"x","scope":"","key_role":"","expires_at":"2026-01-02T03:04:05Z","expired":false,"created_by":"","name":"","groups":[],"topics":[],"owner":""}`,
 		},
 	} {
 		b, err := marshal(c.m.ProtoReflect())

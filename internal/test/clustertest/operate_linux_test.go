@@ -93,7 +93,7 @@ func (o *operator) prepare(what string) {
 	switch what {
 	case "":
 	case "without 125":
-		o.do("125", "systemctl stop")
+		o.do("125", "mqadmin node safe-to-stop --wait && systemctl stop") // 124 keeps its reservation for a moment after its restart
 		o.do("123", "until mqadmin cluster show | grep '125 | false'; do sleep 0.1; done")
 	case "fresh":
 		o.install("125")
