@@ -51,6 +51,7 @@ type connection struct {
 	requested atomic.Pointer[packets.Code]
 	// payloadCopy is the payload that OnPublish has received for the current message.
 	payloadCopy []byte
+	sent        sentFields
 	reports     reportQueue
 }
 

@@ -2,6 +2,7 @@ package embedded
 
 import (
 	"bytes"
+	"encoding/binary"
 	"math"
 	"slices"
 	"strings"
@@ -18,44 +19,51 @@ import (
 // The functions convertX return mochi's form of a value, which shares no memory with the broker. The functions readX do the reverse.
 
 func convertConnect(r *hook.Register) *packets.Packet {
-	pk := &packets.Packet{FixedHeader: packets.FixedHeader{Type: packets.Connect}, ProtocolVersion: r.Client.Version}
-	pk.Connect = packets.ConnectParams{
-		ProtocolName: []byte("MQTT"), ClientIdentifier: r.Client.ID.ClientID, Keepalive: r.KeepAlive, Clean: r.CleanStart,
-		UsernameFlag: r.Client.HasUsername, Password: slices.Clone(r.Password), PasswordFlag: r.HasPassword,
+	pk := packets.Packet{FixedHeader: packets.FixedHeader{Type: packets.Connect}, ProtocolVersion: r.Client.Version}
+	pk.Connect = packets.ConnectParams{ProtocolName: []byte("MQTT"), ClientIdentifier: r.Client.ID.ClientID}
+	if r.Connect != nil { // unlike a publish over HTTP
+		sent := *r.Connect
+		sent.Bridge = false                                                            // mochi has no such level
+		pk, _, _ = decodePacket(sent.Version, packet.Append(nil, sent.Version, &sent)) // the broker has found it valid
 	}
+	c := &pk.Connect // a listener or a plugin may have changed the following
+	c.Keepalive, c.Clean, c.UsernameFlag, c.Username = r.KeepAlive, r.CleanStart, r.Client.HasUsername, nil
+	c.Password, c.PasswordFlag = slices.Clone(r.Password), r.HasPassword
 	if r.Client.HasUsername {
-		pk.Connect.Username = []byte(r.Client.Username)
+		c.Username = []byte(r.Client.Username)
 	}
-	if r.Client.Version == packet.V31 {
-		pk.Connect.ProtocolName = []byte("MQIsdp")
+	pk.Properties.SessionExpiryInterval, pk.Properties.SessionExpiryIntervalFlag = r.SessionExpiry, r.HasSessionExpiry
+	pk.Properties.AuthenticationMethod, pk.Properties.User = r.Method, convertUser(r.User)
+	return &pk
+}
+
+// readRemaining returns the remaining length in the header with which encoded begins.
+func readRemaining(encoded []byte) int {
+	remaining, _ := binary.Uvarint(encoded[min(1, len(encoded)):])
+	return int(remaining)
+}
+
+// measurePublish returns the remaining length of the PUBLISH that has brought a message.
+func measurePublish(m *hook.Publish) int {
+	p := packet.Publish{
+		Topic: m.Topic, Payload: m.Payload, QoS: m.QoS, PacketID: m.PacketID, TopicAlias: m.TopicAlias,
+		Expiry: m.Expiry, HasExpiry: m.HasExpiry, Properties: m.Properties,
 	}
-	pk.Properties = packets.Properties{
-		SessionExpiryInterval: r.SessionExpiry, SessionExpiryIntervalFlag: r.HasSessionExpiry, AuthenticationMethod: r.Method, User: convertUser(r.User),
+	if m.TopicAlias != 0 && m.HasAliasOnly {
+		p.Topic = ""
 	}
-	p := r.Connect
-	if p == nil { // a publish over HTTP
-		return pk
-	}
-	pk.Connect.ClientIdentifier = p.ClientID // if it is empty, mochi's client assigns itself an id
-	if p.Version == packet.V5 {
-		pk.Properties.ReceiveMaximum, pk.Properties.MaximumPacketSize = p.ReceiveMaximum, p.MaximumPacketSize
-		pk.Properties.TopicAliasMaximum = p.TopicAliasMaximum
-	}
-	if w, c := p.Will, &pk.Connect; w != nil {
-		c.WillFlag, c.WillQos, c.WillRetain = true, w.QoS, w.Retain
-		c.WillTopic, c.WillPayload = w.Topic, slices.Clone(w.Payload)
-		convertProperties(&c.WillProperties, w.Properties)
-		c.WillProperties.WillDelayInterval, c.WillProperties.MessageExpiryInterval = w.Delay, w.Expiry
-	}
-	return pk
+	var buffer [256]byte
+	head, _ := packet.AppendPublishHead(buffer[:0], m.Client.Version, &p)
+	return readRemaining(head)
 }
 
 // convertPublish fills an empty packet. That type is large, and this function runs for each message.
 func convertPublish(pk *packets.Packet, m *hook.Publish, payload []byte) {
-	pk.FixedHeader = packets.FixedHeader{Type: packets.Publish, Qos: m.QoS, Retain: m.Retain, Dup: m.Dup}
+	pk.FixedHeader = packets.FixedHeader{Type: packets.Publish, Qos: m.QoS, Retain: m.Retain, Dup: m.Dup, Remaining: measurePublish(m)}
 	pk.TopicName, pk.Payload, pk.PacketID = m.Topic, payload, m.PacketID
 	pk.Origin, pk.ProtocolVersion, pk.Created = m.Client.ID.ClientID, m.Client.Version, time.Now().Unix()
 	convertProperties(&pk.Properties, m.Properties)
+	pk.Properties.TopicAlias, pk.Properties.TopicAliasFlag = m.TopicAlias, m.TopicAlias != 0
 	if m.HasExpiry {
 		pk.Properties.MessageExpiryInterval, pk.Expiry = m.Expiry, pk.Created+int64(m.Expiry)
 	}
@@ -136,6 +144,10 @@ func readSubscription(s packets.Subscription) message.Subscription {
 func convertSubscribe(s *hook.Subscribe) packets.Packet {
 	pk := packets.Packet{FixedHeader: packets.FixedHeader{Type: packets.Subscribe, Qos: 1}, ProtocolVersion: s.Client.Version, PacketID: s.PacketID}
 	pk.Properties.User = convertUser(s.User)
+	if s.PacketID != 0 {
+		sent := &packet.Subscribe{PacketID: s.PacketID, Subscriptions: s.Subscriptions, User: s.User}
+		pk.FixedHeader.Remaining = readRemaining(packet.Append(nil, pk.ProtocolVersion, sent))
+	}
 	for _, sub := range s.Subscriptions {
 		pk.Filters = append(pk.Filters, convertSubscription(sub))
 	}
@@ -148,6 +160,10 @@ func convertSubscribe(s *hook.Subscribe) packets.Packet {
 func convertUnsubscribe(u *hook.Unsubscribe) packets.Packet {
 	pk := packets.Packet{FixedHeader: packets.FixedHeader{Type: packets.Unsubscribe, Qos: 1}, ProtocolVersion: u.Client.Version, PacketID: u.PacketID}
 	pk.Properties.User = convertUser(u.User)
+	if u.PacketID != 0 {
+		sent := &packet.Unsubscribe{PacketID: u.PacketID, Filters: u.Filters, User: u.User}
+		pk.FixedHeader.Remaining = readRemaining(packet.Append(nil, pk.ProtocolVersion, sent))
+	}
 	for _, filter := range u.Filters {
 		pk.Filters = append(pk.Filters, packets.Subscription{Filter: filter})
 	}

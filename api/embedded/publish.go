@@ -13,13 +13,19 @@ import (
 // This file implements hook.PublishInterceptor.
 
 func (p *plugin) ChangePublish(m *hook.Publish) hook.Result {
+	c := findConnection(&m.Client)
 	if p.hooks.has(mqtt.OnPublish) {
-		c := findConnection(&m.Client)
 		payload := slices.Clone(m.Payload) // hooks keep and change it, and the original is part of a read buffer
 		var pk packets.Packet
 		convertPublish(&pk, m, payload)
-		before := readEnvelope(&pk)
+		before, ownEnd := readEnvelope(&pk), pk.Expiry
+		p.showExpiryLimit(&pk)
+		shownEnd := pk.Expiry
 		pk, err := p.hooks.OnPublish(c.client, pk)
+		if pk.Expiry == shownEnd { // limitExpiry applies the limit, also to an interval that the hook has set
+			pk.Expiry = ownEnd
+		}
+		c.sent.remaining = pk.FixedHeader.Remaining
 		c.refuseLateChange()
 		if err != nil {
 			return judgePublishError(err, m.QoS)
@@ -36,7 +42,10 @@ func (p *plugin) ChangePublish(m *hook.Publish) hook.Result {
 		if p.hooks.has(mqtt.OnPublished) {
 			c.payloadCopy = payload
 		}
+	} else if p.hooks.has(mqtt.OnPublished) {
+		c.sent.remaining = measurePublish(m)
 	}
+	c.sent.interval = m.Expiry
 	p.limitExpiry(m)
 	return hook.Allow()
 }
@@ -90,6 +99,19 @@ func (p *plugin) limitExpiry(m *hook.Publish) {
 	}
 }
 
+// showExpiryLimit shortens the Expiry of a packet as mochi does, which leaves its property alone.
+func (p *plugin) showExpiryLimit(pk *packets.Packet) {
+	if end := pk.Created + int64(p.maxExpiry); p.maxExpiry > 0 && (pk.Expiry == 0 || pk.Expiry > end) {
+		pk.Expiry = end
+	}
+}
+
+// sentFields are those of the last PUBLISH that OnPublished gets as they were before ChangePublish.
+type sentFields struct {
+	remaining int
+	interval  uint32
+}
+
 func (p *plugin) TrackPublish(m *hook.Publish, isConsumed bool) hook.Receipt {
 	c := findConnection(&m.Client)
 	payload := m.Payload
@@ -99,6 +121,9 @@ func (p *plugin) TrackPublish(m *hook.Publish, isConsumed bool) hook.Receipt {
 	c.payloadCopy = nil
 	r := p.receipts.Get().(*receipt)
 	convertPublish(&r.packet, m, payload)
+	if c.sent.remaining > 0 {
+		r.packet.FixedHeader.Remaining, r.packet.Properties.MessageExpiryInterval, c.sent = c.sent.remaining, c.sent.interval, sentFields{}
+	}
 	r.packet.Ignore = isConsumed
 	c.reports.add(r)
 	return r

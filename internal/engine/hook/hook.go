@@ -293,6 +293,9 @@ type Publish struct {
 	// PacketID is 0 unless the message is a PUBLISH of QoS 1 or 2.
 	PacketID uint16
 	Dup      bool
+	// TopicAlias is 0 unless the PUBLISH has one. HasAliasOnly then says that it lacks the topic.
+	TopicAlias   uint16
+	HasAliasOnly bool
 	// Will: the message is the will of a CONNECT.
 	Will bool
 	// Expiry is the message expiry interval in seconds (MQTT 5).

@@ -47,6 +47,7 @@ func (b *publishBatch) hookOf(p *packet.Publish) *hook.Publish {
 	h.QoS, h.Retain = p.QoS, p.Retain
 	h.Expiry, h.HasExpiry = p.Expiry, p.HasExpiry
 	h.PacketID, h.Dup = p.PacketID, p.Dup
+	h.TopicAlias = p.TopicAlias
 	h.Throttle, h.IsTopicAllowed = 0, false
 	return h
 }

@@ -115,6 +115,7 @@ func (c *conn) resolveAlias(p *packet.Publish) bool {
 	if int(p.TopicAlias) > c.settings.TopicAliasMaxClient {
 		return c.fail(packet.TopicAliasInvalid, "topic alias is larger than the maximum")
 	}
+	c.currentBatch().hook.HasAliasOnly = p.Topic == ""
 	if p.Topic != "" {
 		if c.inboundAliases == nil {
 			c.inboundAliases = map[uint16]string{}
