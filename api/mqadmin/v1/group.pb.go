@@ -685,7 +685,9 @@ type SinkRunner struct {
 	SuccessSeconds *float64 `protobuf:"fixed64,7,opt,name=success_seconds,json=successSeconds,proto3,oneof" json:"success_seconds,omitempty"`
 	// Why the target has taken fewer jobs than the sink has offered in the last minute, such as a quota
 	// or a slow line. It is usually empty.
-	Slowdown      string `protobuf:"bytes,8,opt,name=slowdown,proto3" json:"slowdown,omitempty"`
+	Slowdown string `protobuf:"bytes,8,opt,name=slowdown,proto3" json:"slowdown,omitempty"`
+	// Why the sink cannot delete its old records in the target. It is usually empty.
+	UpkeepError   string `protobuf:"bytes,9,opt,name=upkeep_error,json=upkeepError,proto3" json:"upkeep_error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -772,6 +774,13 @@ func (x *SinkRunner) GetSuccessSeconds() float64 {
 func (x *SinkRunner) GetSlowdown() string {
 	if x != nil {
 		return x.Slowdown
+	}
+	return ""
+}
+
+func (x *SinkRunner) GetUpkeepError() string {
+	if x != nil {
+		return x.UpkeepError
 	}
 	return ""
 }
@@ -3928,7 +3937,7 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\x10_full_in_secondsB\x15\n" +
 	"\x13_next_retry_secondsB\x1b\n" +
 	"\x19_last_unconfirmed_secondsB\x14\n" +
-	"\x12_last_dead_seconds\"\x9d\x02\n" +
+	"\x12_last_dead_seconds\"\xc0\x02\n" +
 	"\n" +
 	"SinkRunner\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
@@ -3938,7 +3947,8 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\rerror_seconds\x18\x05 \x01(\x01R\ferrorSeconds\x12'\n" +
 	"\x0ffailing_seconds\x18\x06 \x01(\x01R\x0efailingSeconds\x12,\n" +
 	"\x0fsuccess_seconds\x18\a \x01(\x01H\x00R\x0esuccessSeconds\x88\x01\x01\x12\x1a\n" +
-	"\bslowdown\x18\b \x01(\tR\bslowdownB\x12\n" +
+	"\bslowdown\x18\b \x01(\tR\bslowdown\x12!\n" +
+	"\fupkeep_error\x18\t \x01(\tR\vupkeepErrorB\x12\n" +
 	"\x10_success_seconds\"\xab\x01\n" +
 	"\fGroupFinding\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x1d\n" +

@@ -17,7 +17,7 @@ import (
 const (
 	// KindSinkUnavailable: the target takes no jobs from at least one node.
 	KindSinkUnavailable = "sink_unavailable"
-	// KindSinkSlow: jobs wait because of a quota, a limit or a slow line.
+	// KindSinkSlow: jobs wait because of a quota, a limit or a slow line, or the target is too slow to delete the sink's old records.
 	KindSinkSlow = "sink_slow"
 	// KindSinkUnordered: the sink has the policy prefer_local, and so does not keep the order of a topic.
 	KindSinkUnordered = "sink_unordered"
@@ -39,7 +39,7 @@ func (m *Monitor) describeSink(out *pb.Group, d *groupinfo.Declaration, now time
 	out.SinkType = d.Sink.Type
 	out.SinkRunners = []*pb.SinkRunner{{
 		Node: m.cfg.Node, State: string(r.State), StateSeconds: secondsSince(r.Since, now), Error: r.Error, ErrorSeconds: secondsSince(r.ErrorAt, now),
-		FailingSeconds: secondsSince(r.FailingSince, now), Slowdown: r.Slowdown,
+		FailingSeconds: secondsSince(r.FailingSince, now), Slowdown: r.Slowdown, UpkeepError: r.UpkeepError,
 	}}
 	if !r.SuccessAt.IsZero() {
 		out.SinkRunners[0].SuccessSeconds = new(secondsSince(r.SuccessAt, now))
@@ -157,6 +157,19 @@ func judgeSinkSpeed(g *pb.Group) *pb.GroupFinding {
 		Text: fmt.Sprintf("The sink is behind by %s. On %s, %s.", plural.Count(g.GetWaiting()+g.GetInFlight(), "job"), r.GetNode(), r.GetSlowdown()),
 		Help: "The jobs wait and use up no attempts. Give the sink a higher limit or a faster line, or send it fewer messages.",
 	}
+}
+
+func judgeSinkUpkeep(g *pb.Group) *pb.GroupFinding {
+	for _, r := range g.GetSinkRunners() {
+		if r.GetUpkeepError() != "" {
+			return &pb.GroupFinding{
+				Kind: KindSinkSlow, IsProblem: true, Text: fmt.Sprintf("On %s, %s.", r.GetNode(), r.GetUpkeepError()),
+				Help: "No job is affected, and the sink tries again with fewer records. If this stays, check the table's index on (sink, stored_at), " +
+					"and the statement_timeout of the database user.",
+			}
+		}
+	}
+	return nil
 }
 
 // judgeSinkOrder leaves out the policy random, with which an operator can say that the order does not matter.

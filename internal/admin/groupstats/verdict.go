@@ -1,6 +1,7 @@
 package groupstats
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -99,7 +100,7 @@ func judgeGroup(g *pb.Group, isPartial bool) []*pb.GroupFinding {
 			findings = append(findings, judgeStalled(g, m))
 		}
 	}
-	findings = append(findings, judgePublishing(g), judgeLookAhead(g), judgeSinkSpeed(g))
+	findings = append(findings, judgePublishing(g), judgeLookAhead(g), cmp.Or(judgeSinkUpkeep(g), judgeSinkSpeed(g)))
 	for _, f := range []*pb.GroupFinding{judgeQoS0(g), judgeUnconfirmed(g)} {
 		if f.GetIsProblem() {
 			findings = append(findings, f)

@@ -20,6 +20,8 @@ type Control struct {
 	Interrupted <-chan struct{}
 	// ReportOutage shows operators why the write waits. The outage ends when the write returns.
 	ReportOutage func(cause error)
+	// onUpkeep gets the argument of ReportUpkeep.
+	onUpkeep func(error)
 	// onSlow is called at each check at which a write that is not quick has made progress. Its argument may be empty.
 	onSlow func(cause string)
 
@@ -54,6 +56,13 @@ func (c *Control) Watch(measure func() int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.measure, c.progress = measure, measure()
+}
+
+// ReportUpkeep shows operators that the target cannot delete its old records, until it is called with nil.
+func (c *Control) ReportUpkeep(err error) {
+	if c.onUpkeep != nil {
+		c.onUpkeep(err)
+	}
 }
 
 // ExplainSlowdown is for a target that knows why it is slow.

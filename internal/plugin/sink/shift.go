@@ -141,6 +141,7 @@ func (s *shift) startWrites(writes context.Context) <-chan time.Time {
 func (s *shift) writeJobs(ctx context.Context, a *worker.Attempt, control *Control) result {
 	began := time.Now()
 	control.onSlow = func(cause string) { s.status.setSlowdown(cmp.Or(cause, describeSlowWrite(a, time.Since(began)))) }
+	control.onUpkeep = s.status.setUpkeep
 	control.ReportOutage = func(cause error) {
 		if text := describeError(cause); s.status.recordStall(a, text) {
 			s.log.Warn(outageWarning, "error", text)

@@ -107,6 +107,14 @@ func (s *status) setSlowdown(cause string) {
 	s.report.Slowdown, s.slowedAt = cause, time.Now()
 }
 
+func (s *status) setUpkeep(err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.report.UpkeepError = ""; err != nil {
+		s.report.UpkeepError = describeError(err)
+	}
+}
+
 func (s *status) setState(state groupinfo.SinkState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -93,4 +93,6 @@ type SinkReport struct {
 	SuccessAt, FailingSince time.Time
 	// Slowdown says why the target has recently taken fewer jobs than the sink has offered. It is usually empty.
 	Slowdown string
+	// UpkeepError says why the sink cannot delete its old records in the target. It is usually empty.
+	UpkeepError string
 }

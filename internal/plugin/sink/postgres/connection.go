@@ -2,7 +2,10 @@ package postgres
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"regexp"
+	"strconv"
 	"strings"
 	"time"
 
@@ -36,14 +39,38 @@ func (c *connection) exec(ctx context.Context, sql string) error {
 	return c.conn.Exec(ctx, sql).Close()
 }
 
-// createTable runs a CREATE TABLE statement. It is no error if another node has been faster, but that aborts an open transaction.
-func (c *connection) createTable(ctx context.Context, sql string) (isNew bool, err error) {
+// errPublished means that a new table would stop a logical replication.
+var errPublished = errors.New("its subscribers would stop at a table that they lack")
+
+// createTable runs a CREATE TABLE statement for a schema, which is empty for the current one. It is no error if another node has been
+// faster, but that aborts an open transaction.
+func (c *connection) createTable(ctx context.Context, schema, sql string) (isNew bool, err error) {
+	switch publications, err := c.listPublications(ctx, schema); {
+	case err != nil:
+		return false, err
+	case len(publications) > 0:
+		return false, fmt.Errorf("the publication %s includes new tables, and %w, so first on each subscriber and then on this server: run %s",
+			publications[0][0], errPublished, sql)
+	}
 	err = c.exec(ctx, sql)
 	if hasCode(err, uniqueViolation, duplicateTable, duplicateObject) {
 		return false, nil
 	}
 	return err == nil, err
 }
+
+// listPublications returns the names of the publications that would include a new table in a schema.
+func (c *connection) listPublications(ctx context.Context, schema string) ([][][]byte, error) {
+	const firstWithSchemas = 15
+	includesSchema := "$1::text IS NULL"
+	if major, _ := strconv.Atoi(leadingDigits.FindString(c.version())); major >= firstWithSchemas {
+		includesSchema = `oid IN (SELECT pnpubid FROM pg_catalog.pg_publication_namespace JOIN pg_catalog.pg_namespace n ON n.oid = pnnspid
+			WHERE n.nspname = coalesce(nullif($1, ''), pg_catalog.current_schema()))`
+	}
+	return c.selectRows(ctx, "SELECT pubname FROM pg_catalog.pg_publication WHERE puballtables OR "+includesSchema, schema)
+}
+
+var leadingDigits = regexp.MustCompile(`^\d+`)
 
 // selectRows runs a query with one parameter.
 func (c *connection) selectRows(ctx context.Context, sql, argument string) ([][][]byte, error) {

@@ -3,6 +3,7 @@
 package postgres
 
 import (
+	"fmt"
 	"strings"
 	"sync"
 	"testing"
@@ -77,4 +78,49 @@ func TestSystemNoRowOvertakesAFailedOne(t *testing.T) {
 	jobs[2].Topic = "other"
 	checkWrite(sink.WithControl(t.Context(), &sink.Control{KeepsOrder: true}), t, target, jobs, "SFSF", "tsquery")
 	checkRows(t, db, "SELECT query FROM t", "'a'", "'b'")
+}
+
+func TestSystemSinkCreatesNoPublishedTable(t *testing.T) {
+	for scope, d := range map[string]groupinfo.Sink{
+		"ALL TABLES": {SQL: addPayment}, "TABLES IN SCHEMA public": {Table: "readings"}, "TABLES IN SCHEMA PUBLIC": {Table: "public.readings"},
+	} {
+		db := emptyDatabase(t)
+		db.Query(t, createAccount+"; ALTER TABLE account REPLICA IDENTITY FULL; CREATE PUBLICATION reports FOR "+scope)
+		target := openTarget(t, db, d)
+		checkWrite(t.Context(), t, target, newJobs("1"), "U", "the publication reports includes new tables")
+		checkRows(t, db, "SELECT tablename FROM pg_tables WHERE schemaname = 'public'", "account")
+		_, err := target.Test(t.Context())
+		_, advice, _ := strings.Cut(fmt.Sprint(err), ": run ")
+		db.Query(t, advice)
+		checkWrite(t.Context(), t, target, newJobs("1"), "S", "")
+		db.Query(t, "DROP PUBLICATION reports")
+	}
+}
+
+func TestSystemLedgerNeedsItsKey(t *testing.T) {
+	for _, key := range []string{"sink, id, stored_at", "id"} {
+		db := emptyDatabase(t)
+		db.Query(t, createAccount+"; CREATE TABLE mqadmin_sink_ids (sink text, id text, stored_at timestamptz DEFAULT now(), PRIMARY KEY ("+key+"))")
+		target := openTarget(t, db, groupinfo.Sink{SQL: addPayment})
+		checkWrite(t.Context(), t, target, newJobs("1"), "U", "no unique key on exactly (sink, id)")
+		checkTest(t, target, "error: no unique key")
+	}
+}
+
+func TestSystemPruningSparesOtherPartitionsAndShrinksAfterATimeout(t *testing.T) {
+	db := emptyDatabase(t)
+	db.Query(t, createAccount+`;
+		CREATE TABLE mqadmin_sink_ids (sink text, id text, stored_at timestamptz DEFAULT now(), PRIMARY KEY (sink, id)) PARTITION BY LIST (sink);
+		CREATE TABLE own PARTITION OF mqadmin_sink_ids FOR VALUES IN ('test');
+		CREATE TABLE others PARTITION OF mqadmin_sink_ids DEFAULT;
+		INSERT INTO mqadmin_sink_ids SELECT 'test', 'old' || n, now() - interval '2 hours' FROM generate_series(1, 2000) n;
+		INSERT INTO mqadmin_sink_ids SELECT 'other', 'old' || n FROM generate_series(1, 2000) n;
+		CREATE FUNCTION time_out() RETURNS trigger LANGUAGE plpgsql AS
+			'BEGIN IF (SELECT count(*) FROM gone) > 1000 THEN RAISE query_canceled; END IF; RETURN NULL; END';
+		CREATE TRIGGER slow AFTER DELETE ON mqadmin_sink_ids REFERENCING OLD TABLE AS gone FOR EACH STATEMENT EXECUTE FUNCTION time_out()`)
+	target := openTarget(t, db, groupinfo.Sink{SQL: addPayment})
+	for range 6 {
+		checkWrite(sink.WithControl(t.Context(), &sink.Control{MayForget: true}), t, target, newJobs("1"), "S", "")
+	}
+	checkRows(t, db, "SELECT sink || ' ' || count(*) FROM mqadmin_sink_ids GROUP BY sink ORDER BY sink", "other 2000", "test 1")
 }

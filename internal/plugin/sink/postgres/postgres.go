@@ -88,7 +88,7 @@ func (t *target) storeJobs(ctx context.Context, jobs []sink.Job, outcomes []sink
 	}
 	err = batch{t, c, q, control.KeepsOrder}.storeRows(ctx, rows)
 	if err == nil && t.ledger != nil && control.MayForget {
-		err = t.ledger.deleteOld(ctx, c)
+		err = t.ledger.deleteOld(ctx, c, control)
 	}
 	if err != nil {
 		c.close() // the next connection may reach another server, such as a standby that was promoted

@@ -40,7 +40,8 @@ func unquote(part string) string {
 
 // table is the table of a sink without a statement of its own.
 type table struct {
-	name string // quoted for SQL
+	name   string // quoted for SQL
+	schema string // without quotes; empty for the current one
 }
 
 func parseTable(name string) (*table, error) {
@@ -56,7 +57,11 @@ func parseTable(name string) (*table, error) {
 			parts[i] = `"` + strings.Map(lowerASCII, part) + `"`
 		}
 	}
-	return &table{name: strings.Join(parts, ".")}, nil
+	t := &table{name: strings.Join(parts, ".")}
+	if len(parts) > 1 {
+		t.schema = unquote(parts[0])
+	}
+	return t, nil
 }
 
 // lowerASCII folds a letter as PostgreSQL does in a name without quotes.
@@ -93,7 +98,7 @@ func (t *table) createIfMissing(ctx context.Context, c *connection) (isNew bool,
 	if err != nil || len(rows) > 0 {
 		return false, err
 	}
-	isNew, err = c.createTable(ctx, "CREATE TABLE IF NOT EXISTS "+t.name+` (
+	isNew, err = c.createTable(ctx, t.schema, "CREATE TABLE IF NOT EXISTS "+t.name+` (
 		id text COLLATE "C" PRIMARY KEY,
 		received_at timestamptz NOT NULL,
 		topic text NOT NULL,
