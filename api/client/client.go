@@ -51,13 +51,13 @@ type Config struct {
 	// Cert and Key are the PEM files of a client certificate.
 	Cert string `yaml:"cert,omitempty"`
 	Key  string `yaml:"key,omitempty"`
-	// TokenFile is a file that contains an API key, or a token of the identity provider.
+	// TokenFile is a file that contains an API key, or a token of the identity provider. It is read again for each call.
 	TokenFile string `yaml:"token-file,omitempty"`
 	// Token is such a key or token. It overrides TokenFile and is never saved in a context.
 	Token string `yaml:"-"`
 	// Tokens overrides Token and TokenFile. It is for the tokens of an identity provider, which have to be renewed.
 	Tokens TokenSource `yaml:"-"`
-	// ServerName is the name to expect in the broker's certificate. The default is the host of each address.
+	// ServerName is the name to expect in the broker's certificate, and the site to ask a proxy for. The default is the host of each address.
 	ServerName string `yaml:"server-name,omitempty"`
 }
 
@@ -106,13 +106,24 @@ func Dial(ctx context.Context, c Config) (*grpc.ClientConn, error) {
 	if err != nil {
 		return nil, err
 	}
-	config, options, err := c.loadCredentials()
+	config, tokens, err := c.loadCredentials()
 	if err != nil {
 		return nil, err
 	}
-	return connect(ctx, addresses, func(ctx context.Context, address string) (net.Conn, error) {
+	options := []grpc.DialOption{detectSilence()}
+	if tokens != nil {
+		options = append(options, grpc.WithPerRPCCredentials(bearer{tokens}))
+	}
+	if c.ServerName != "" { // a proxy chooses the site by it
+		options = append(options, grpc.WithAuthority(c.ServerName))
+	}
+	conn, err := connect(ctx, addresses, func(ctx context.Context, address string) (net.Conn, error) {
 		return dialTLS(ctx, address, config)
-	}, append(options, detectSilence())...)
+	}, options...)
+	if _, isFixed := tokens.(fixedToken); err == nil && tokens != nil && !isFixed {
+		go announceTokens(conn, tokens) //nolint:contextcheck // it lasts as long as the connection
+	}
+	return conn, err
 }
 
 // dialTLS gives up on a silent host after dialTimeout, and leaves the time for the handshake to ctx.

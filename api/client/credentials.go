@@ -5,10 +5,11 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"strings"
+	"sync/atomic"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -20,7 +21,8 @@ const maxToken = 16 << 10
 
 // TokenSource provides the token of each call.
 type TokenSource interface {
-	// Token returns a current token. It may be called concurrently.
+	// Token returns a current token. It may be called concurrently, and is also called between calls. A network error, or one with the
+	// status Unavailable, lets a worker or a producer wait. Any other error is final.
 	Token(ctx context.Context) (string, error)
 }
 
@@ -30,7 +32,7 @@ type fixedToken string
 func (t fixedToken) Token(context.Context) (string, error) { return string(t), nil }
 
 // loadCredentials reads the files of the configuration.
-func (c Config) loadCredentials() (*tls.Config, []grpc.DialOption, error) {
+func (c Config) loadCredentials() (*tls.Config, TokenSource, error) {
 	tokens, err := c.findTokens()
 	switch {
 	case err != nil:
@@ -57,10 +59,7 @@ func (c Config) loadCredentials() (*tls.Config, []grpc.DialOption, error) {
 			return nil, nil, fmt.Errorf("loading the CA certificate: %s contains no usable certificate: %w", c.CACert, err)
 		}
 	}
-	if tokens == nil {
-		return config, nil, nil
-	}
-	return config, []grpc.DialOption{grpc.WithPerRPCCredentials(bearer{tokens})}, nil
+	return config, tokens, nil
 }
 
 // findTokens returns nil if the configuration has no key or token.
@@ -71,15 +70,41 @@ func (c Config) findTokens() (TokenSource, error) {
 	case c.Token != "":
 		return fixedToken(c.Token), nil
 	}
-	b, err := os.ReadFile(c.TokenFile)
+	first, err := readToken(c.TokenFile)
 	if err != nil {
-		return nil, fmt.Errorf("reading the API key: %w", err)
+		return nil, err
+	}
+	file := &tokenFile{path: c.TokenFile}
+	file.last.Store(&first)
+	return file, nil
+}
+
+// tokenFile follows a file that another program replaces, as Kubernetes does.
+type tokenFile struct {
+	path string
+	last atomic.Pointer[string]
+}
+
+// Token implements TokenSource. The last token stays if the file is being written, or was a pipe.
+func (f *tokenFile) Token(context.Context) (string, error) {
+	if info, err := os.Stat(f.path); err == nil && info.Mode().IsRegular() {
+		if token, err := readToken(f.path); err == nil {
+			f.last.Store(&token)
+		}
+	}
+	return *f.last.Load(), nil
+}
+
+func readToken(path string) (string, error) {
+	b, err := os.ReadFile(path)
+	if err != nil {
+		return "", fmt.Errorf("reading the API key: %w", err)
 	}
 	token := strings.TrimSpace(string(textfile.Decode(b)))
 	if token == "" || len(b) > maxToken || strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
-		return nil, fmt.Errorf("%s must contain exactly one API key", c.TokenFile)
+		return "", fmt.Errorf("%s must contain exactly one API key", path)
 	}
-	return fixedToken(token), nil
+	return token, nil
 }
 
 // bearer sends an API key or a token with every call.
@@ -88,10 +113,16 @@ type bearer struct{ tokens TokenSource }
 // GetRequestMetadata implements credentials.PerRPCCredentials.
 func (b bearer) GetRequestMetadata(ctx context.Context, _ ...string) (map[string]string, error) {
 	token, err := b.tokens.Token(ctx)
-	if err != nil {
+	if _, isOutage := errors.AsType[net.Error](err); isOutage || status.Code(err) == codes.Unavailable {
+		return nil, status.Error(codes.Unavailable, status.Convert(err).Message())
+	} else if err != nil {
 		return nil, status.Error(codes.Unauthenticated, err.Error())
 	}
-	return map[string]string{"authorization": "Bearer " + token}, nil
+	headers := map[string]string{"authorization": "Bearer " + token}
+	if _, isFixed := b.tokens.(fixedToken); !isFixed {
+		headers["mqadmin-renewable"] = "true"
+	}
+	return headers, nil
 }
 
 // RequireTransportSecurity returns false, because gRPC does not know that Dial has set up TLS below it.

@@ -140,6 +140,9 @@ func (i identityService) ShowIdentity(ctx context.Context, _ *pb.ShowIdentityReq
 		return nil, err
 	}
 	resp := &pb.ShowIdentityResponse{Caller: id.Name, CallerRole: id.nameRole(), Node: i.s.cfg.Name}
+	if id.Account != nil { // clients announce a renewed token with this call
+		i.s.cfg.SignOn.ShareAccount(ctx, *id.Account)
+	}
 	if id.Key != nil {
 		resp.Key = keyService{s: i.s}.toProto(*id.Key)
 	}

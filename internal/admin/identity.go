@@ -162,6 +162,9 @@ func (s *Server) identity(ctx context.Context) (Identity, error) {
 	return Identity{}, s.newNobodyError()
 }
 
+// renewableKey is the header of a caller whose token comes from a file or a provider, and the metadata of the error that tells it to wait.
+const renewableKey = "mqadmin-renewable"
+
 // bearer returns the API key or the token that came with a call.
 func bearer(ctx context.Context) string {
 	scheme, token, _ := strings.Cut(incoming(ctx, "authorization"), " ")
@@ -174,7 +177,12 @@ func bearer(ctx context.Context) string {
 func (s *Server) tokenIdentity(ctx context.Context, remote net.Addr, token string) (Identity, error) {
 	if s.cfg.SignOn != nil && sso.IsToken(token) {
 		account, err := s.cfg.SignOn.Verify(ctx, token)
-		if err != nil {
+		switch {
+		case errors.Is(err, sso.ErrUnavailable):
+			return Identity{}, &apierror.Error{Reason: pb.ErrorReason_ERROR_REASON_NOT_READY, Err: err}
+		case errors.Is(err, sso.ErrExpired) && incoming(ctx, renewableKey) != "": // its next token may be valid
+			return Identity{}, apierror.New(pb.ErrorReason_ERROR_REASON_NOT_AUTHENTICATED, err.Error(), renewableKey, "true")
+		case err != nil:
 			return Identity{}, &apierror.Error{Reason: pb.ErrorReason_ERROR_REASON_NOT_AUTHENTICATED, Err: err}
 		}
 		return AccountIdentity(account), nil
@@ -205,4 +213,12 @@ func KeyIdentity(key apikey.Key) Identity {
 // AccountIdentity returns the identity of an account at the identity provider.
 func AccountIdentity(a sso.Account) Identity {
 	return Identity{Name: "account " + a.Name, Role: a.Role, Account: &a}
+}
+
+// explainRole continues a sentence about a caller without a role.
+func (i Identity) explainRole() string {
+	if i.Account == nil || i.Account.Refusal == "" {
+		return ""
+	}
+	return "; " + i.Account.Refusal
 }

@@ -62,7 +62,7 @@ func (s *Server) authorize(ctx context.Context, method string) (Identity, error)
 	}
 	if need == pb.Role_ROLE_UNSPECIFIED || id.Role < need {
 		return id, apierror.New(pb.ErrorReason_ERROR_REASON_ROLE_TOO_LOW,
-			fmt.Sprintf("%s has the role %s, but this call requires %s", id.Name, id.nameRole(), roleName(need)),
+			fmt.Sprintf("%s has the role %s, but this call requires %s", id.Name, id.nameRole(), roleName(need))+id.explainRole(),
 			"role", id.nameRole(), "required_role", roleName(need))
 	}
 	return id, nil

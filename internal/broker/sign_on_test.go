@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -28,6 +29,7 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/sso"
 	"github.com/mqadmin/mqadmin/internal/cli"
 	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
@@ -75,6 +77,7 @@ func TestEveryCallChecksTokens(t *testing.T) {
 		"expired":              idp.Sign(idptest.Claims{"exp": time.Now().Unix() - 1}),
 		"for another audience": idp.Sign(idptest.Claims{"aud": "shop"}),
 		"without an audience":  idp.Sign(idptest.Claims{"aud": nil}),
+		"of another client":    idp.Sign(idptest.Claims{"aud": "shop", "client_id": "mqadmin"}),
 		"of another issuer":    idp.Sign(idptest.Claims{"iss": other.URL}),
 		"unsigned":             base64.RawURLEncoding.EncodeToString([]byte(`{"alg":"none"}`)) + "." + claims + ".",
 	}
@@ -119,6 +122,28 @@ func TestEveryCallChecksTokens(t *testing.T) {
 	}
 }
 
+func TestRoleNeedsAVerifiedClaim(t *testing.T) {
+	idp := idptest.Start(t)
+	call := func(b *Broker, token string, status int, text string) {
+		t.Helper()
+		newHTTPCaller(t, b, token).expect("GET", "/api/v3/users", "", status, text)
+	}
+	b := serveBroker(t, "oidc.issuer = "+idp.URL, "oidc.role_claim = email", "oidc.admins = ann@example.org", everyModule)
+	call(b, idp.Sign(idptest.Claims{"email": "ann@example.org", "email_verified": true, "aud": nil, "client_id": "mqadmin"}), http.StatusOK, "")
+	call(b, idp.Sign(idptest.Claims{"email": "ann@example.org", "email_verified": "false"}), http.StatusForbidden, "has not verified its address")
+	call(b, idp.Sign(nil), http.StatusForbidden, "its token has no claim")
+
+	idp.Change(func(s *idptest.State) { s.HasThinTokens = true })
+	b = serveBroker(t, append(idp.Settings(), everyModule)...)
+	sum := sha256.Sum256([]byte(idptest.AccessToken))
+	hash := base64.RawURLEncoding.EncodeToString(sum[:len(sum)/2])
+	call(b, sso.AttachAccessToken(idp.Sign(idptest.Claims{"at_hash": hash}), idptest.AccessToken), http.StatusOK, "")
+	call(b, sso.AttachAccessToken(idp.Sign(idptest.Claims{"at_hash": hash, "sub": "2"}), idptest.AccessToken), http.StatusForbidden, "UserInfo refuses")
+	call(b, sso.AttachAccessToken(idp.Sign(nil), idptest.AccessToken), http.StatusForbidden, "oidc.trust_access_tokens")
+	elsewhere := idptest.Claims{"_claim_names": idptest.Claims{"groups": "src1"}, "_claim_sources": idptest.Claims{"src1": idptest.Claims{"endpoint": idp.URL}}}
+	call(b, idp.Sign(elsewhere), http.StatusForbidden, "too many groups")
+}
+
 func TestAuditLogNamesTheAccount(t *testing.T) {
 	idp := idptest.Start(t)
 	a, b, conn := serveTwoMembers(t, idp.Settings()...)
@@ -136,7 +161,7 @@ func TestKeysWorkWhileTheProviderIsDown(t *testing.T) {
 	idp := idptest.Start(t)
 	idp.Change(func(s *idptest.State) { s.IsDown = true })
 	b := serveBroker(t, append(idp.Settings(), everyModule)...)
-	newHTTPCaller(t, b, idp.Sign(nil)).expect("GET", "/api/v3/users", "", http.StatusUnauthorized, "cannot use its identity provider")
+	newHTTPCaller(t, b, idp.Sign(nil)).expect("GET", "/api/v3/users", "", http.StatusServiceUnavailable, "cannot use its identity provider")
 	newHTTPCaller(t, b, "").expect("GET", "/console/sso", "", http.StatusServiceUnavailable, "cannot use its identity provider")
 	secret := key(t, b, apikey.Management, "")
 	newHTTPCaller(t, b, secret).expect("GET", "/api/v3/users", "", http.StatusOK, "")
@@ -170,13 +195,25 @@ func TestConsoleLoginFollowsTheProvider(t *testing.T) {
 			t.Fatal("the other node does not renew the login")
 		}
 	}
-	idp.Change(func(s *idptest.State) { s.Groups = nil })
-	poll.Until(t, "the loss of the role", func() bool { return !isLoggedIn() })
-	signIn("Your account, ann, has no role here")
+	awaitReason := func(want string) {
+		t.Helper()
+		poll.Until(t, want, func() bool {
+			_, text := browse(t, browser, first+"/console/users")
+			return strings.Contains(text, want)
+		})
+	}
+	idp.Change(func(s *idptest.State) { s.LimitsRate = true })
+	awaitReason("cannot be renewed at the moment")
+	idp.Change(func(s *idptest.State) { s.LimitsRate, s.HasThinTokens = false, true })
+	poll.Until(t, "the login to continue", isLoggedIn)
+
+	idp.Change(func(s *idptest.State) { s.Groups = []string{"sales"} })
+	awaitReason("no longer has a role here")
+	signIn("has the values &#34;sales&#34;")
 
 	idp.Change(func(s *idptest.State) { s.Groups, s.RefusesRenewals = []string{"viewers"}, true })
 	signIn("You are logged in")
-	poll.Until(t, "the refusal of the renewal", func() bool { return !isLoggedIn() })
+	awaitReason("The identity provider has ended the login")
 
 	idp.Change(func(s *idptest.State) { s.Lifetime = time.Hour })
 	signIn("You are logged in")

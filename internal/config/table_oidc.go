@@ -16,7 +16,7 @@ func oidcSettings() []Setting {
 		{Key: "oidc.client_secret", Secret: true, Doc: "The secret of that client. Leave it empty for a public client."},
 		{
 			Key: "oidc.cli_client_id", Inherits: "oidc.client_id",
-			Doc: "The client that `mqadmin login` uses. It must be public, and allow the device flow. Tokens for this audience are accepted.",
+			Doc: "The client that `mqadmin login` uses. It must allow the device flow. Tokens for this audience are accepted.",
 		},
 		{Key: "oidc.audience", Form: list, Doc: "Further audiences (claim aud) whose tokens the APIs accept, such as that of a CI system."},
 		{
@@ -26,6 +26,11 @@ func oidcSettings() []Setting {
 		{Key: "oidc.name_claim", Default: "preferred_username", Doc: "The claim that names an account in the audit log. " +
 			"A token without it is named by the claim sub."},
 		{Key: "oidc.role_claim", Default: "groups", Doc: "The claim whose values grant roles. It may be a path, such as `realm_access.roles`."},
+		{
+			Key: "oidc.trust_access_tokens", Type: TypeFlag, Default: off,
+			Doc: "Let `mqadmin login` get its role from UserInfo even if the ID token does not name the access token (claim at_hash). A person could " +
+				"then use an access token for another application, so turn it on only if oidc.role_claim has the same values for all applications.",
+		},
 		{Key: "oidc.admins", Form: list, Doc: "The values of oidc.role_claim that grant the role admin."},
 		{Key: "oidc.operators", Form: list, Doc: "The values of oidc.role_claim that grant the role operator."},
 		{Key: "oidc.viewers", Form: list, Doc: "The values of oidc.role_claim that grant the role viewer. An account without any role is refused."},

@@ -192,7 +192,7 @@ func newInternalRequest(ctx context.Context, conn grpc.ClientConnInterface) *req
 // page shows a page to users who have logged in, and the login page to others.
 func (s *Console) page(show func(*request) error) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		id, ok := s.identify(w, r)
+		id, ok := s.identify(r)
 		if !ok {
 			if r.Method == http.MethodPost {
 				s.reportRefusal(r, id, errNoLogin)

@@ -110,7 +110,7 @@ func (t liveTable[Response, Row]) sendUpdates(s *Console, r *request, pending *p
 	var update liveUpdate
 	var sentAt time.Time
 	for {
-		if _, isLoggedIn := s.identify(r.w, r.Request); !isLoggedIn {
+		if _, isLoggedIn := s.identify(r.Request); !isLoggedIn {
 			return r.sendUpdate(liveUpdate{Error: "Your login has ended. Reload the page to log in again.", IsLast: true})
 		}
 		var rows strings.Builder

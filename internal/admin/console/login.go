@@ -28,7 +28,7 @@ var errWorkerKey = errors.New("a key with the role worker cannot log in to the c
 
 // identify returns the identity of a request: that of the API key, the link or the account of the login, or else of a client
 // certificate with a role.
-func (s *Console) identify(w http.ResponseWriter, r *http.Request) (admin.Identity, bool) {
+func (s *Console) identify(r *http.Request) (admin.Identity, bool) {
 	if s.IsOpen {
 		return admin.Identity{Name: "HTTP without an API key", Role: pb.Role_ROLE_ADMIN}, true
 	}
@@ -38,7 +38,7 @@ func (s *Console) identify(w http.ResponseWriter, r *http.Request) (admin.Identi
 	if id, ok := s.identifyByLink(r); ok {
 		return id, true
 	}
-	if id, ok := s.identifyByAccount(w, r); ok {
+	if id, err := s.identifyByAccount(r); err == nil {
 		return id, true
 	}
 	if r.TLS != nil && len(r.TLS.VerifiedChains) > 0 {
@@ -125,11 +125,15 @@ func ownPage(next string) string {
 
 func (s *Console) showLogin(w http.ResponseWriter, r *http.Request) {
 	next := ownPage(r.URL.Query().Get("next"))
-	if _, ok := s.identify(w, r); ok {
+	if _, ok := s.identify(r); ok {
 		http.Redirect(w, r, next, http.StatusSeeOther)
 		return
 	}
-	s.writeLogin(w, r, http.StatusOK, loginPage{Next: next})
+	page := loginPage{Next: next}
+	if _, err := s.identifyByAccount(r); err != nil && !errors.Is(err, errNoLogin) {
+		page.SignOnError = capitalize(err.Error()) + "."
+	}
+	s.writeLogin(w, r, http.StatusOK, page)
 }
 
 func (s *Console) writeLogin(w http.ResponseWriter, r *http.Request, status int, p loginPage) {
@@ -194,9 +198,8 @@ func (s *Console) logout(r *request) error {
 	s.setCookie(r.w, r.Request, "", -1)
 	s.endLinkLogin(r.Request)
 	login, ok := s.loginOf(r.Request)
-	if account, hasAccount := s.readAccountLogin(r.Request); hasAccount {
+	if account, err := s.readAccountLogin(r.Request); err == nil {
 		login, ok = describeLogout(account), true
-		http.SetCookie(r.w, newCookie(r.Request, accountCookie, "", -1))
 	}
 	if ok {
 		ctx, cancel := context.WithTimeout(r.Context(), fanout.NodeTimeout)

@@ -64,7 +64,7 @@ func TestLoginLink(t *testing.T) {
 				v.visitor = &visitor{t: t, h: v.console}
 				v.link, _, _ = v.console.Links.Create(admin.KeyIdentity(v.keys["guest"]), false)
 				tc.steps(v)
-				if id, ok := v.console.identify(httptest.NewRecorder(), v.newRequest()); ok != tc.isLoggedIn || ok && id.Role != pb.Role_ROLE_VIEWER {
+				if id, ok := v.console.identify(v.newRequest()); ok != tc.isLoggedIn || ok && id.Role != pb.Role_ROLE_VIEWER {
 					t.Errorf("logged in: %v, as %+v", ok, id)
 				}
 			})

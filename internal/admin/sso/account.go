@@ -2,6 +2,7 @@ package sso
 
 import (
 	"context"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"maps"
@@ -12,11 +13,11 @@ import (
 	"github.com/coreos/go-oidc/v3/oidc"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/plugin/jwt"
+	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 )
 
 var (
-	// ErrUnavailable is returned while this node does not know the provider's keys. The log has the cause.
+	// ErrUnavailable is returned while the provider does not answer a question that this node has to ask. The log has the cause.
 	ErrUnavailable = errors.New("the broker cannot use its identity provider; use an API key or the local socket, and run: mqadmin doctor")
 	// ErrExpired is returned for a token that has expired, unless it was renewed.
 	ErrExpired = errors.New("the token of the identity provider has expired, and was not renewed")
@@ -28,7 +29,9 @@ var (
 type Account struct {
 	Name string
 	// Role is unspecified if the token has no value that grants one.
-	Role            pb.Role
+	Role pb.Role
+	// Refusal says why there is no role.
+	Refusal         string
 	SignIn          signIn
 	Issued, Expires time.Time
 }
@@ -41,13 +44,23 @@ func IsToken(secret string) bool {
 	return strings.HasPrefix(secret, "eyJ") && strings.Count(secret, ".") == 2
 }
 
-// Verify returns the account of an ID token or an access token.
+// accessSeparator cannot occur in a JWT.
+const accessSeparator = "~"
+
+// AttachAccessToken returns the token with which a caller lets the broker ask UserInfo for a claim that its ID token lacks.
+func AttachAccessToken(idToken, accessToken string) string {
+	return idToken + accessSeparator + base64.RawURLEncoding.EncodeToString([]byte(accessToken))
+}
+
+// Verify returns the account of an ID token, an access token, or the result of AttachAccessToken.
 func (p *Provider) Verify(ctx context.Context, token string) (Account, error) {
-	a, _, err := p.verifyToken(ctx, token)
+	token, encoded, _ := strings.Cut(token, accessSeparator)
+	access, _ := base64.RawURLEncoding.DecodeString(encoded) // the provider refuses what is left of invalid text
+	a, _, err := p.verifyToken(ctx, token, accessToken{value: string(access), isTrusted: p.cfg.TrustsAccessTokens})
 	return a, err
 }
 
-func (p *Provider) verifyToken(ctx context.Context, token string) (_ Account, nonce string, _ error) {
+func (p *Provider) verifyToken(ctx context.Context, token string, access accessToken) (_ Account, nonce string, _ error) {
 	d, err := p.discover(ctx)
 	if err != nil {
 		return Account{}, "", err
@@ -60,19 +73,22 @@ func (p *Provider) verifyToken(ctx context.Context, token string) (_ Account, no
 	if err == nil {
 		err = t.Claims(&claims)
 	}
-	if err != nil {
+	if err != nil && strings.HasPrefix(err.Error(), "failed to verify signature") && p.keys.mayLackKeys() { // go-oidc has no type for it
+		return Account{}, "", ErrUnavailable
+	} else if err != nil {
 		return Account{}, "", fmt.Errorf("the token is not a valid one of %s: %.200s", p.cfg.Issuer, err.Error())
+	}
+	if claims["aud"] == nil { // an access token of Amazon Cognito
+		t.Audience = listValues(claims, "client_id")
 	}
 	if err := p.checkAudience(t); err != nil {
 		return Account{}, "", err
 	}
-	session, _ := claims["sid"].(string)
-	a := Account{Name: t.Subject, Role: p.findRole(claims), SignIn: signIn{t.Subject, session}, Issued: t.IssuedAt, Expires: t.Expiry}
-	if names := listValues(claims, p.cfg.NameClaim); len(names) > 0 {
-		a.Name = names[0]
+	a, err := p.readAccount(ctx, d.provider, t, claims, access)
+	if err == nil {
+		p.noteAccount(a)
 	}
-	p.noteAccount(a)
-	return a, t.Nonce, nil
+	return a, t.Nonce, err
 }
 
 // audienceError is the refusal of a token that the provider has made for another service.
@@ -101,32 +117,6 @@ func (p *Provider) checkAudience(t *oidc.IDToken) error {
 	return nil
 }
 
-// findRole returns the highest role that the claims grant.
-func (p *Provider) findRole(claims map[string]any) (highest pb.Role) {
-	values := listValues(claims, p.cfg.RoleClaim)
-	for role, granting := range p.cfg.Roles {
-		if slices.ContainsFunc(values, func(v string) bool { return slices.Contains(granting, v) }) {
-			highest = max(highest, role)
-		}
-	}
-	return highest
-}
-
-// listValues returns the texts of a claim that is a string or a list.
-func listValues(claims map[string]any, path string) (values []string) {
-	v, _ := jwt.FindClaim(claims, path)
-	list, isList := v.([]any)
-	if !isList {
-		list = []any{v}
-	}
-	for _, element := range list {
-		if text, _ := element.(string); text != "" {
-			values = append(values, text)
-		}
-	}
-	return values
-}
-
 // noteAccount lets a renewed token decide about the calls that began with its predecessors.
 func (p *Provider) noteAccount(a Account) {
 	p.mu.Lock()
@@ -139,14 +129,34 @@ func (p *Provider) noteAccount(a Account) {
 
 func (a Account) isExpired() bool { return !time.Now().Before(a.Expires) }
 
+func (s signIn) nameNote() string { return fmt.Sprintf("token %q %q", s.Subject, s.Session) }
+
+// ShareAccount tells all nodes about a token. Behind a load balancer, the stream that needs it may be on any of them.
+func (p *Provider) ShareAccount(ctx context.Context, a Account) {
+	name := a.SignIn.nameNote()
+	if known, _ := p.cfg.Notes.ReadNote(name); known >= a.Expires.Unix() {
+		return
+	}
+	if _, err := p.writeNote(ctx, apikey.Note{Name: name, Version: a.Expires.Unix(), Holder: "tokens of " + a.SignIn.Subject, Expires: a.Expires}, a); err != nil {
+		p.cfg.Logger.Debug("the other nodes were not told about a renewed token", "account", a.Name, "error", err)
+	}
+}
+
 // CheckAccount returns an error if a call that began with an account must end. A stream cannot send a new token. It
-// continues for as long as other calls bring renewed tokens with the same role to this node.
+// continues for as long as other calls bring renewed tokens with the same role.
 func (p *Provider) CheckAccount(a Account) error {
 	p.mu.Lock()
 	latest := p.latest[a.SignIn]
 	p.mu.Unlock()
 	if !latest.Issued.After(a.Issued) {
 		latest = a
+	}
+	if latest.isExpired() {
+		var shared Account
+		if _, isValid := p.readNote(a.SignIn.nameNote(), &shared); isValid {
+			latest = shared
+			p.noteAccount(shared)
+		}
 	}
 	switch {
 	case latest.isExpired():
@@ -159,8 +169,6 @@ func (p *Provider) CheckAccount(a Account) error {
 
 // DescribeSignIn returns the settings with which mqadmin signs in, as pairs of a name and a value. None is secret.
 func (p *Provider) DescribeSignIn() []string {
-	return []string{"issuer", p.cfg.Issuer, "client_id", p.cfg.CLIClientID, "scope", strings.Join(p.cfg.Scopes, " ")}
+	scopes, _ := p.cfg.askForAccess()
+	return []string{"issuer", p.cfg.Issuer, "client_id", p.cfg.CLIClientID, "scope", strings.Join(scopes, " "), "role_claim", p.cfg.RoleClaim}
 }
-
-// RoleClaim returns the claim that grants roles.
-func (p *Provider) RoleClaim() string { return p.cfg.RoleClaim }

@@ -36,6 +36,9 @@ func (p *Provider) Diagnose(ctx context.Context, redirectURL string) (faults []F
 	if err != nil {
 		return append(faults, p.explainFailure(err))
 	}
+	if found.Endpoint().AuthURL == "" { // an issuer for machines, such as Kubernetes
+		return faults
+	}
 	// The provider checks the client and its redirect address before it notices that nobody is signed in.
 	page := p.newOAuthConfig(found.Endpoint(), redirectURL).AuthCodeURL("doctor",
 		oauth2.SetAuthURLParam("prompt", "none"), oauth2.S256ChallengeOption(oauth2.GenerateVerifier()))

@@ -5,35 +5,57 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"maps"
-	"net/http"
-	"sync"
+	"net/url"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/coreos/go-oidc/v3/oidc"
 	"golang.org/x/oauth2"
 )
 
-// This file has the authorization code flow of the console, and renews the logins that it has made.
+// This file has the authorization code flow of the console.
 
 // Attempt is a sign-in that a browser has begun. It must stay secret until the provider has answered.
 type Attempt struct{ State, Nonce, Verifier, RedirectURL string }
 
-// Login is a completed sign-in. The browser keeps it, encrypted, so that it is valid on all nodes.
+// Login is a completed sign-in. The cluster keeps it, encrypted, so that all nodes have its newest refresh token.
 type Login struct {
 	ID           string
 	Account      Account
 	RefreshToken string
-	RenewAt      time.Time
+	// RenewAt is also moved by the node that begins a renewal, so that no other one does.
+	RenewAt    time.Time
+	IsRenewing bool
+	// Refusal is the provider's reason for ending the login.
+	Refusal string
 	// Ends is the time after which the login is not renewed.
 	Ends time.Time
+
+	version int64
+}
+
+// askForAccess returns the scopes and options of a sign-in. Providers differ in how they are asked for a refresh token.
+func (c Config) askForAccess() (scopes []string, options []oauth2.AuthCodeOption) {
+	issuer, _ := url.Parse(c.Issuer) // the settings have checked it
+	switch host := issuer.Hostname(); {
+	case !slices.Contains(c.Scopes, oidc.ScopeOfflineAccess):
+		return c.Scopes, nil
+	case host == "accounts.google.com": // it refuses the scope
+		scopes = slices.DeleteFunc(slices.Clone(c.Scopes), func(s string) bool { return s == oidc.ScopeOfflineAccess })
+		return scopes, []oauth2.AuthCodeOption{oauth2.AccessTypeOffline, oauth2.ApprovalForce}
+	case strings.HasPrefix(host, "login.microsoftonline."), host == "sts.windows.net": // a prompt could need an administrator each time
+		return c.Scopes, nil
+	}
+	return c.Scopes, []oauth2.AuthCodeOption{oauth2.ApprovalForce} // section 11 of OpenID Connect Core
 }
 
 func (p *Provider) newOAuthConfig(endpoint oauth2.Endpoint, redirectURL string) *oauth2.Config {
 	if p.cfg.ClientSecret == "" {
 		endpoint.AuthStyle = oauth2.AuthStyleInParams
 	}
-	return &oauth2.Config{ClientID: p.cfg.ClientID, ClientSecret: string(p.cfg.ClientSecret), Endpoint: endpoint, RedirectURL: redirectURL, Scopes: p.cfg.Scopes}
+	scopes, _ := p.cfg.askForAccess()
+	return &oauth2.Config{ClientID: p.cfg.ClientID, ClientSecret: string(p.cfg.ClientSecret), Endpoint: endpoint, RedirectURL: redirectURL, Scopes: scopes}
 }
 
 // BeginLogin returns the page of the provider at which a browser signs in. The provider then sends it to redirectURL.
@@ -43,7 +65,9 @@ func (p *Provider) BeginLogin(ctx context.Context, redirectURL string) (page str
 		return "", Attempt{}, err
 	}
 	a := Attempt{State: rand.Text(), Nonce: rand.Text(), Verifier: oauth2.GenerateVerifier(), RedirectURL: redirectURL}
-	return p.newOAuthConfig(d.provider.Endpoint(), redirectURL).AuthCodeURL(a.State, oidc.Nonce(a.Nonce), oauth2.S256ChallengeOption(a.Verifier)), a, nil
+	_, options := p.cfg.askForAccess()
+	options = append(options, oidc.Nonce(a.Nonce), oauth2.S256ChallengeOption(a.Verifier))
+	return p.newOAuthConfig(d.provider.Endpoint(), redirectURL).AuthCodeURL(a.State, options...), a, nil
 }
 
 // FinishLogin redeems the code that the provider has sent for an attempt.
@@ -58,8 +82,12 @@ func (p *Provider) FinishLogin(ctx context.Context, a Attempt, code string, life
 	}
 	l := Login{ID: rand.Text(), Ends: time.Now().Add(lifetime)}
 	nonce, err := p.applyToken(ctx, &l, t)
-	if err == nil && nonce != a.Nonce {
+	switch {
+	case err != nil:
+	case nonce != a.Nonce:
 		err = errors.New("the token belongs to another sign-in")
+	case l.Account.Refusal == "":
+		_, err = p.saveLogin(ctx, &l)
 	}
 	return l, err
 }
@@ -70,73 +98,9 @@ func (p *Provider) applyToken(ctx context.Context, l *Login, t *oauth2.Token) (n
 	if raw == "" {
 		return "", errors.New("the identity provider has sent no ID token; oidc.scopes must include openid")
 	}
-	account, nonce, err := p.verifyToken(ctx, raw)
+	account, nonce, err := p.verifyToken(ctx, raw, accessToken{value: t.AccessToken, isTrusted: true})
 	if err == nil {
 		l.Account, l.RefreshToken, l.RenewAt = account, t.RefreshToken, time.Now().Add(time.Until(account.Expires)*2/3)
 	}
 	return nonce, err
-}
-
-// renewal is the newest state of a login on this node. It lets concurrent requests share one renewal, because some
-// providers accept a refresh token only once.
-type renewal struct {
-	ends time.Time
-
-	mu    sync.Mutex // guards the fields below, and is locked during a renewal
-	login Login
-	// refusal is set once the provider has refused the refresh token of login.
-	refusal error
-}
-
-func (p *Provider) findRenewal(l Login) *renewal {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.logins[l.ID] == nil {
-		maps.DeleteFunc(p.logins, func(_ string, r *renewal) bool { return time.Now().After(r.ends) })
-		p.logins[l.ID] = &renewal{ends: l.Ends}
-	}
-	return p.logins[l.ID]
-}
-
-// ContinueLogin returns the current state of a login, which it renews if that is due. While the provider is down,
-// the login lasts until its token expires.
-func (p *Provider) ContinueLogin(ctx context.Context, l Login) (Login, error) {
-	if time.Now().After(l.Ends) {
-		return l, ErrExpired
-	}
-	r := p.findRenewal(l)
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if l.Account.Expires.After(r.login.Account.Expires) { // another node has made or renewed it
-		r.login, r.refusal = l, nil
-		p.noteAccount(l.Account)
-	}
-	if r.refusal == nil && r.login.RefreshToken != "" && time.Now().After(r.login.RenewAt) {
-		p.renewLogin(context.WithoutCancel(ctx), r) // an abandoned request would lose the new refresh token
-	}
-	if r.refusal == nil && r.login.Account.isExpired() {
-		return r.login, ErrExpired
-	}
-	return r.login, r.refusal
-}
-
-// renewLogin asks the provider for a new token. The caller has locked r.mu.
-func (p *Provider) renewLogin(ctx context.Context, r *renewal) {
-	d, err := p.discover(ctx)
-	if err == nil {
-		var t *oauth2.Token
-		source := p.newOAuthConfig(d.provider.Endpoint(), "").TokenSource(oidc.ClientContext(ctx, p.client), &oauth2.Token{RefreshToken: r.login.RefreshToken})
-		if t, err = source.Token(); err == nil {
-			_, err = p.applyToken(ctx, &r.login, t)
-		}
-	}
-	answer, isAnswered := errors.AsType[*oauth2.RetrieveError](err)
-	switch {
-	case err == nil:
-	case isAnswered && answer.ErrorCode != "" && answer.Response.StatusCode < http.StatusInternalServerError:
-		r.refusal = fmt.Errorf("the identity provider has ended the login: %w", err)
-	default:
-		r.login.RenewAt = time.Now().Add(retryInterval)
-		p.cfg.Logger.Debug("a login to the console could not be renewed", "account", r.login.Account.Name, "error", err)
-	}
 }

@@ -1,12 +1,13 @@
 // Package sso lets operators sign in with their accounts at an OpenID Connect provider.
 //
-// The broker stores nothing about an account. A token of the provider proves a name and a role until it expires, and each node
-// verifies it alone. Access therefore ends when the provider stops renewing the token. The libraries go-oidc and oauth2 do all
-// work on tokens.
+// A token of the provider proves a name and a role until it expires, and each node verifies it alone. Access therefore ends when the
+// provider stops renewing the token. The cluster stores only the logins to the console, and the renewals that a stream on another node
+// depends on. The libraries go-oidc and oauth2 do all work on tokens.
 package sso
 
 import (
 	"context"
+	"crypto/sha256"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -14,6 +15,7 @@ import (
 	"time"
 
 	"github.com/coreos/go-oidc/v3/oidc"
+	"golang.org/x/sync/singleflight"
 	"golang.org/x/time/rate"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
@@ -44,15 +46,23 @@ type Config struct {
 	// NameClaim and RoleClaim are names of claims, or paths such as realm_access.roles.
 	NameClaim, RoleClaim string
 	// Roles has the values of RoleClaim that grant each role.
-	Roles  map[pb.Role][]string
+	Roles map[pb.Role][]string
+	// TrustsAccessTokens lets a caller name any access token of its account for UserInfo.
+	TrustsAccessTokens bool
+	Notes              Notes
+	// Secret is the same on all members.
+	Secret func() [32]byte
 	Logger *slog.Logger
 }
 
 // Provider is the identity provider as one node sees it. It is first contacted when somebody signs in, so a node starts without it.
 type Provider struct {
 	cfg Config
-	// client is for requests on behalf of a known login, and keyClient for those that any caller can cause.
-	client, keyClient *http.Client
+	// client is for requests on behalf of a known account, and keys for those that any caller can cause.
+	client *http.Client
+	keys   *keyTransport
+	// renewals has the console logins that this node is renewing, by their ID.
+	renewals singleflight.Group
 
 	discovering sync.Mutex // guards discovery, and is locked during the request for it
 	discovery   discovery
@@ -60,8 +70,8 @@ type Provider struct {
 	mu sync.Mutex // guards the fields below
 	// latest has the newest token of each sign-in.
 	latest map[signIn]Account
-	// logins has the console logins that this node has seen, by their ID.
-	logins        map[string]*renewal
+	// completed has the accounts whose role has come from UserInfo, by the hash of their tokens.
+	completed     map[[sha256.Size]byte]Account
 	wrongAudience *audienceError
 }
 
@@ -81,27 +91,12 @@ func New(c Config) (*Provider, error) {
 		return nil, fmt.Errorf("oidc.cafile: %w", err)
 	}
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: secured, DisableKeepAlives: true}
-	newClient := func(t http.RoundTripper) *http.Client {
-		return &http.Client{Transport: t, Timeout: requestTimeout, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
-	}
+	noRedirect := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	return &Provider{
-		cfg: c, client: newClient(transport), keyClient: newClient(pacedTransport{transport, rate.NewLimiter(1, 10)}),
-		latest: map[signIn]Account{}, logins: map[string]*renewal{},
+		cfg: c, latest: map[signIn]Account{}, completed: map[[sha256.Size]byte]Account{},
+		client: &http.Client{Transport: transport, Timeout: requestTimeout, CheckRedirect: noRedirect},
+		keys:   &keyTransport{next: transport, limiter: rate.NewLimiter(1, 10)},
 	}, nil
-}
-
-// pacedTransport keeps forged tokens from flooding the provider, because each one makes the verifier ask for the current keys.
-type pacedTransport struct {
-	next    http.RoundTripper
-	limiter *rate.Limiter
-}
-
-// RoundTrip implements http.RoundTripper.
-func (t pacedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	if err := t.limiter.Wait(r.Context()); err != nil {
-		return nil, err
-	}
-	return t.next.RoundTrip(r)
 }
 
 // discover returns the provider's endpoints and keys. While the provider is down, the last ones remain in use.
@@ -116,7 +111,7 @@ func (p *Provider) discover(ctx context.Context) (discovery, error) {
 	found, err := oidc.NewProvider(oidc.ClientContext(ctx, p.client), p.cfg.Issuer)
 	switch {
 	case err == nil:
-		verifier := found.VerifierContext(oidc.ClientContext(ctx, p.keyClient), &oidc.Config{SkipClientIDCheck: true}) // see checkAudience
+		verifier := found.VerifierContext(oidc.ClientContext(ctx, &http.Client{Transport: p.keys}), &oidc.Config{SkipClientIDCheck: true}) // see checkAudience
 		*d = discovery{provider: found, verifier: verifier, dueAt: time.Now().Add(discoveryInterval)}
 		return *d, nil
 	case d.provider == nil:

@@ -171,6 +171,8 @@ func (h *handler) withKey(scope string, next http.Handler) http.Handler {
 		case errors.Is(err, ErrLimited):
 			w.Header().Set("Retry-After", "60")
 			http.Error(w, ErrLimited.Error(), http.StatusTooManyRequests)
+		case errors.Is(err, sso.ErrUnavailable):
+			http.Error(w, sso.ErrUnavailable.Error(), http.StatusServiceUnavailable)
 		case errors.Is(err, ErrToken):
 			w.Header().Set("WWW-Authenticate", `Bearer error="invalid_token"`)
 			http.Error(w, err.Error(), http.StatusUnauthorized)

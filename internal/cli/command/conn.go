@@ -31,8 +31,7 @@ const (
 func Connect(f *Factory) {
 	var mu sync.Mutex
 	var conn *grpc.ClientConn
-	var renewing sync.WaitGroup
-	open, stopRenewing := context.WithCancel(context.Background())
+	var login *signin.Login
 	f.Dial = func(ctx context.Context) (grpc.ClientConnInterface, error) {
 		mu.Lock()
 		defer mu.Unlock()
@@ -46,16 +45,15 @@ func Connect(f *Factory) {
 		if conn, err = DialBroker(ctx, config); err != nil {
 			return nil, err
 		}
-		if login, ok := config.Tokens.(*signin.Login); ok {
-			renewing.Go(func() { keepLoginRenewed(open, login, conn) })
-		}
+		login, _ = config.Tokens.(*signin.Login)
 		return conn, nil
 	}
 	f.Close = func() {
 		mu.Lock()
 		defer mu.Unlock()
-		stopRenewing()
-		renewing.Wait()
+		if login != nil {
+			login.StopRenewing()
+		}
 		if conn != nil {
 			_ = conn.Close()
 		}

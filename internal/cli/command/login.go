@@ -1,13 +1,9 @@
 package command
 
 import (
-	"context"
 	"path/filepath"
 
-	"google.golang.org/grpc"
-
 	"github.com/mqadmin/mqadmin/api/client"
-	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/cli/signin"
 )
 
@@ -41,11 +37,4 @@ func (f *Factory) findLogin(c client.Config) (*signin.Login, error) {
 		return nil, nil //nolint:nilerr,nilnil // such a call has no login, and Dial reports the address
 	}
 	return store.Find(addresses)
-}
-
-// keepLoginRenewed keeps the streams of a connection open until ctx ends, or the provider refuses a renewal.
-func keepLoginRenewed(ctx context.Context, login *signin.Login, conn grpc.ClientConnInterface) {
-	login.KeepRenewed(ctx, func(ctx context.Context) {
-		_, _ = pb.NewIdentityServiceClient(conn).ShowIdentity(ctx, &pb.ShowIdentityRequest{}) // the stream itself reports a failure
-	})
 }

@@ -4,6 +4,7 @@ package logincmd
 import (
 	"context"
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 
@@ -14,6 +15,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/api/client"
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/textfile"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 	"github.com/mqadmin/mqadmin/internal/cli/signin"
@@ -21,7 +23,7 @@ import (
 
 // New returns the commands "login" and "logout".
 func New(f *command.Factory) []*cobra.Command {
-	var providerCA string
+	var providerCA, secretFile string
 	login := &cobra.Command{
 		Use:   "login",
 		Short: "Sign in with your account at the identity provider",
@@ -32,9 +34,10 @@ func New(f *command.Factory) []*cobra.Command {
 			"that only you can read.",
 		Example: "  mqadmin login --address mqtt-1:8889,mqtt-2:8889 --cacert ca.crt",
 		Args:    kv.NoWords,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return logIn(cmd.Context(), f, providerCA) },
+		RunE:    func(cmd *cobra.Command, _ []string) error { return logIn(cmd.Context(), f, providerCA, secretFile) },
 	}
 	login.Flags().StringVar(&providerCA, "provider-cacert", "", "PEM file with the CA of the identity provider, if the system does not trust it")
+	login.Flags().StringVar(&secretFile, "client-secret-file", "", "file with the secret of the client, if the identity provider requires one")
 	logout := &cobra.Command{
 		Use:     "logout",
 		Short:   "End the login for a broker",
@@ -47,7 +50,7 @@ func New(f *command.Factory) []*cobra.Command {
 	return []*cobra.Command{login, logout}
 }
 
-func logIn(ctx context.Context, f *command.Factory, providerCA string) error {
+func logIn(ctx context.Context, f *command.Factory, providerCA, secretFile string) error {
 	config, addresses, err := f.ResolveAddress()
 	if err != nil {
 		return err
@@ -59,6 +62,11 @@ func logIn(ctx context.Context, f *command.Factory, providerCA string) error {
 	provider, err := findProvider(ctx, f, config)
 	if err == nil && providerCA != "" {
 		provider.CAFile, err = filepath.Abs(providerCA) // later commands run elsewhere
+	}
+	if err == nil && secretFile != "" {
+		var secret []byte
+		secret, err = os.ReadFile(secretFile)
+		provider.ClientSecret = strings.TrimSpace(string(textfile.Decode(secret)))
 	}
 	if err != nil {
 		return err
@@ -96,7 +104,7 @@ func findProvider(ctx context.Context, f *command.Factory, config client.Config)
 	for _, detail := range status.Convert(err).Details() {
 		if info, ok := detail.(*errdetails.ErrorInfo); ok && info.GetMetadata()["issuer"] != "" {
 			m := info.GetMetadata()
-			return signin.Provider{Issuer: m["issuer"], ClientID: m["client_id"], Scopes: strings.Fields(m["scope"])}, nil
+			return signin.Provider{Issuer: m["issuer"], ClientID: m["client_id"], Scopes: strings.Fields(m["scope"]), RoleClaim: m["role_claim"]}, nil
 		}
 	}
 	return signin.Provider{}, &command.Failure{

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net/http"
 	"net/url"
 	"path/filepath"
@@ -15,9 +16,12 @@ import (
 
 	"github.com/coreos/go-oidc/v3/oidc"
 	"golang.org/x/oauth2"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
-	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/admin/sso"
 	"github.com/mqadmin/mqadmin/internal/base/clienttls"
+	"github.com/mqadmin/mqadmin/internal/plugin/jwt"
 )
 
 const (
@@ -29,7 +33,9 @@ const (
 // Provider describes an identity provider, as the broker names it.
 type Provider struct {
 	Issuer, ClientID string
-	Scopes           []string
+	// ClientSecret is empty for a public client. RoleClaim is empty if the broker cannot ask UserInfo.
+	ClientSecret, RoleClaim string
+	Scopes                  []string
 	// CAFile verifies the provider. Without it, the CAs of the system do.
 	CAFile string
 }
@@ -40,7 +46,8 @@ type record struct {
 	// Addresses are the only brokers that may see the token.
 	Addresses               []string
 	TokenURL, RevocationURL string
-	IDToken, RefreshToken   string
+	// IDToken has the access token attached if it lacks the RoleClaim.
+	IDToken, RefreshToken string
 	// RenewAt and Expires follow the clock of this host, which may differ from that of the provider.
 	RenewAt, Expires time.Time
 }
@@ -63,8 +70,10 @@ func (p Provider) newClient() (*http.Client, error) {
 }
 
 func (p Provider) newOAuthConfig(endpoint oauth2.Endpoint) *oauth2.Config {
-	endpoint.AuthStyle = oauth2.AuthStyleInParams // a public client has no secret
-	return &oauth2.Config{ClientID: p.ClientID, Endpoint: endpoint, Scopes: p.Scopes}
+	if p.ClientSecret == "" {
+		endpoint.AuthStyle = oauth2.AuthStyleInParams
+	}
+	return &oauth2.Config{ClientID: p.ClientID, ClientSecret: p.ClientSecret, Endpoint: endpoint, Scopes: p.Scopes}
 }
 
 // SignIn runs the device flow. It passes the page and the code for the person to ask, and waits until that person has confirmed them.
@@ -85,9 +94,13 @@ func SignIn(ctx context.Context, p Provider, ask func(page, code string)) (*Logi
 		return nil, err
 	}
 	config, verifier := p.newOAuthConfig(found.Endpoint()), oauth2.GenerateVerifier()
-	device, err := config.DeviceAuth(ctx, oauth2.S256ChallengeOption(verifier))
+	options := []oauth2.AuthCodeOption{oauth2.S256ChallengeOption(verifier)}
+	if p.ClientSecret != "" { // the library sends it only with the later requests
+		options = append(options, oauth2.SetAuthURLParam("client_secret", p.ClientSecret))
+	}
+	device, err := config.DeviceAuth(ctx, options...)
 	if err != nil {
-		return nil, fmt.Errorf("beginning the device flow as the client %q, which must be public and allow that flow: %w", p.ClientID, err)
+		return nil, fmt.Errorf("beginning the device flow as the client %q, which must allow that flow, and may need --client-secret-file: %w", p.ClientID, err)
 	}
 	ask(cmp.Or(device.VerificationURIComplete, device.VerificationURI), device.UserCode)
 	t, err := config.DeviceAccessToken(ctx, device, oauth2.VerifierOption(verifier))
@@ -111,6 +124,11 @@ func (r *record) applyToken(ctx context.Context, t *oauth2.Token) error {
 	if err != nil {
 		return fmt.Errorf("the identity provider has sent no usable ID token: %w", err)
 	}
+	var claims map[string]any
+	_ = id.Claims(&claims) // the verifier has parsed them
+	if _, hasRole := jwt.FindClaim(claims, r.RoleClaim); !hasRole && r.RoleClaim != "" {
+		raw = sso.AttachAccessToken(raw, t.AccessToken)
+	}
 	lifetime := id.Expiry.Sub(id.IssuedAt)
 	r.IDToken, r.RefreshToken, r.RenewAt, r.Expires = raw, t.RefreshToken, time.Now().Add(lifetime*2/3), time.Now().Add(lifetime)
 	return nil
@@ -124,10 +142,11 @@ func (l *Login) Token(ctx context.Context) (string, error) {
 		return l.IDToken, nil
 	}
 	if err := l.renewToken(context.WithoutCancel(ctx)); err != nil { // an abandoned request would lose the new refresh token
-		answer, isAnswered := errors.AsType[*oauth2.RetrieveError](err)
-		isRefused := isAnswered && answer.ErrorCode != "" && answer.Response.StatusCode < http.StatusInternalServerError
-		if isRefused || time.Now().After(l.Expires) {
+		if sso.IsRefusal(err) || errors.Is(err, fs.ErrNotExist) || l.RefreshToken == "" && time.Now().After(l.Expires) {
 			return "", fmt.Errorf("your login has ended, because the identity provider did not renew it: %w", err)
+		}
+		if time.Now().After(l.Expires) {
+			return "", status.Errorf(codes.Unavailable, "your login cannot be renewed at the moment, because the identity provider is unavailable: %v", err)
 		}
 		l.RenewAt = time.Now().Add(min(retryInterval, time.Until(l.Expires)))
 	}
@@ -163,18 +182,11 @@ func (l *Login) renewToken(ctx context.Context) error {
 	return writeRecord(l.path, l.record)
 }
 
-// KeepRenewed calls announce whenever a renewal is due, until ctx ends. announce must make a call with the login. The broker then
-// sees the new token, and continues the streams that began with the old one.
-func (l *Login) KeepRenewed(ctx context.Context, announce func(context.Context)) {
-	for {
-		l.mu.Lock()
-		pause := time.Until(l.RenewAt)
-		l.mu.Unlock()
-		if !cadence.Sleep(ctx, max(pause, time.Second)) {
-			return
-		}
-		announce(ctx)
-	}
+// StopRenewing waits for a renewal that is in progress. If the process ended during one, the new refresh token would be lost.
+func (l *Login) StopRenewing() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.RenewAt = time.Now().AddDate(1, 0, 0)
 }
 
 // Revoke asks the provider to end the login, so that a copy of its file is of no use.
@@ -187,6 +199,9 @@ func (l *Login) Revoke(ctx context.Context) error {
 		return err
 	}
 	form := url.Values{"client_id": {l.ClientID}, "token": {l.RefreshToken}, "token_type_hint": {"refresh_token"}}
+	if l.ClientSecret != "" {
+		form.Set("client_secret", l.ClientSecret)
+	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, l.RevocationURL, strings.NewReader(form.Encode()))
 	if err != nil {
 		return err

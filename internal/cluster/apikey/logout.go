@@ -16,7 +16,7 @@ const (
 	maxLogouts = 100
 )
 
-// IsLogout reports whether k is the record of a logout instead of a key.
+// IsLogout reports whether k is the record of a logout, or a Note, instead of a key.
 func (k Key) IsLogout() bool { return k.Scope == logoutScope }
 
 // Login is a login to the console with an API key.
@@ -40,12 +40,8 @@ func (r *Keyring) LogOut(ctx context.Context, l Login) error {
 			obsolete = append(obsolete, k)
 		}
 	}
-	for _, k := range obsolete {
-		if _, err := r.cfg.Store.Drop(ctx, k.Hash, logoutScope); err != nil {
-			break // the login has ended, and the next logout deletes the rest
-		}
-	}
-	return nil //nolint:nilerr // the logout itself has succeeded
+	r.dropRecords(ctx, obsolete)
+	return nil
 }
 
 // IsLoggedOut reports whether a login was ended. If its key has maxLogouts records, older ones may have

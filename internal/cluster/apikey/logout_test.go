@@ -50,3 +50,28 @@ func TestAddingAKeyAgain(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyOneWriterOfAVersionSucceeds(t *testing.T) {
+	r, store, now := ring(func(*Config) {})
+	for _, step := range []struct {
+		version int64
+		text    string
+		want    bool
+	}{{1, "a", true}, {2, "b", true}, {2, "c", false}, {3, "d", true}, {2, "late", false}} {
+		got, err := r.WriteNote(t.Context(), Note{Name: "n", Version: step.version, Text: step.text, Expires: now.Add(time.Hour)})
+		if got != step.want || err != nil {
+			t.Errorf("%+v: %v, %v", step, got, err)
+		}
+	}
+	if version, text := r.ReadNote("n"); version != 3 || text != "d" {
+		t.Errorf("read %d %q", version, text)
+	}
+	for i := range 2 * maxLogouts {
+		if _, err := r.WriteNote(t.Context(), Note{Name: strconv.Itoa(i), Version: 1, Expires: now.Add(time.Hour)}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if len(store) != maxLogouts {
+		t.Errorf("one holder has %d records", len(store))
+	}
+}

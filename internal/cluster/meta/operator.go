@@ -18,9 +18,14 @@ func (s *Store) PutKey(ctx context.Context, k *state.Key) (existed bool, err err
 	return s.proposeForOne(ctx, &metapb.PutKey{Key: k}, false)
 }
 
-// PutLogout is PutKey for a record that ends a login to the console. It needs no quorum.
+// PutLogout is PutKey for a record about a login to the console. It needs no quorum, and waits until the other nodes have the record,
+// because the browser's next request may go to one of them.
 func (s *Store) PutLogout(ctx context.Context, k *state.Key) (existed bool, err error) {
-	return s.revokeOne(ctx, &metapb.PutKey{Key: k}, false)
+	res, err := s.proposeOp(ctx, newRevocation(&metapb.PutKey{Key: k}))
+	if err != nil {
+		return false, err
+	}
+	return padAnswers(res.Existed, 1, false)[0], s.WaitVisible(ctx, res.Index)
 }
 
 // DropKey removes an API key; existed reports whether there was one. It needs no quorum.

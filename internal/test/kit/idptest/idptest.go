@@ -21,6 +21,9 @@ import (
 	"golang.org/x/oauth2"
 )
 
+// AccessToken opens UserInfo.
+const AccessToken = "opaque"
+
 // Claims are added to those of a valid token for the person ann, or replace them.
 type Claims map[string]any
 
@@ -30,7 +33,9 @@ type State struct {
 	Lifetime time.Duration
 	// IsDown fails all requests, RefusesRenewals ends all logins, and RefusesRedirects stands for an unregistered address.
 	IsDown, RefusesRenewals, RefusesRedirects bool
-	ClockOffset                               time.Duration
+	// LimitsRate refuses renewals for the moment. HasThinTokens gives the groups only through UserInfo.
+	LimitsRate, HasThinTokens bool
+	ClockOffset               time.Duration
 	// Issuer is the name that the provider gives itself.
 	Issuer string
 }
@@ -89,6 +94,9 @@ func (p *Provider) signToken(c Claims) string {
 		"iss": p.state.Issuer, "aud": "mqadmin", "sub": "1", "sid": rand.Text(), "preferred_username": "ann", "groups": p.state.Groups,
 		"iat": time.Now().Unix(), "exp": time.Now().Add(p.state.Lifetime).Unix(),
 	}
+	if p.state.HasThinTokens {
+		delete(all, "groups")
+	}
 	maps.Copy(all, c)
 	text, _ := json.Marshal(all)
 	return oidctest.SignIDToken(p.key, p.keyID, oidc.ES256, string(text))
@@ -109,7 +117,7 @@ func (p *Provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "/.well-known/openid-configuration":
 		answer = Claims{
 			"issuer": p.state.Issuer, "jwks_uri": p.URL + "/keys", "authorization_endpoint": p.URL + "/auth", "token_endpoint": p.URL + "/token",
-			"device_authorization_endpoint": p.URL + "/device", "id_token_signing_alg_values_supported": []string{oidc.ES256},
+			"device_authorization_endpoint": p.URL + "/device", "userinfo_endpoint": p.URL + "/userinfo", "id_token_signing_alg_values_supported": []string{oidc.ES256},
 		}
 	case "/keys":
 		answer = jose.JSONWebKeySet{Keys: []jose.JSONWebKey{{Key: p.key.Public(), KeyID: p.keyID, Algorithm: oidc.ES256}}}
@@ -121,7 +129,16 @@ func (p *Provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 	case "/device":
 		answer = Claims{"device_code": p.addGrant(r.Form), "user_code": "ABCD", "verification_uri": p.URL + "/confirm", "interval": 1, "expires_in": 60}
+	case "/userinfo":
+		if r.Header.Get("Authorization") == "Bearer "+AccessToken {
+			answer = Claims{"sub": "1", "groups": p.state.Groups}
+		}
 	case "/token":
+		if p.state.LimitsRate {
+			w.WriteHeader(http.StatusTooManyRequests)
+			answer = Claims{"error": "too_many_requests"}
+			break
+		}
 		answer = p.redeemGrant(r.Form)
 	}
 	if answer == nil {
@@ -150,5 +167,5 @@ func (p *Provider) redeemGrant(form url.Values) any {
 		return nil
 	}
 	id := p.signToken(Claims{"nonce": first.Get("nonce"), "sid": first.Get("code_challenge")})
-	return Claims{"access_token": "opaque", "token_type": "Bearer", "id_token": id, "refresh_token": p.addGrant(first)}
+	return Claims{"access_token": AccessToken, "token_type": "Bearer", "id_token": id, "refresh_token": p.addGrant(first)}
 }
