@@ -18,6 +18,7 @@ type link struct {
 	// stream is nil until the broker has opened the session.
 	stream pb.WorkService_ProduceJobsClient
 	cancel context.CancelFunc
+	watch  *nodelist.Watch
 	// events has room for all answers, so the broker never waits for a loop that waits for the broker. It is closed after an error.
 	events chan event
 
@@ -35,17 +36,17 @@ type event struct {
 
 // openLink connects in the background, because that can take many seconds.
 func openLink(ctx context.Context, dial nodelist.DialFunc, first *pb.ProduceJobsRequest) *link {
-	ctx, cancel := context.WithCancel(ctx)
-	l := &link{cancel: cancel, events: make(chan event, 2*window), next: &pb.ProduceJobsRequest{}}
+	ctx, watch, cancel := nodelist.StartWatch(ctx)
+	l := &link{cancel: cancel, watch: watch, events: make(chan event, 2*window), next: &pb.ProduceJobsRequest{}}
 	go func() { // close waits for it
 		defer close(l.events)
-		l.events <- event{err: forwardEvents(ctx, dial, first, l.events)}
+		l.events <- event{err: watch.Explain(forwardEvents(ctx, dial, watch, first, l.events))}
 	}()
 	return l
 }
 
 // forwardEvents returns the error with which the call has ended.
-func forwardEvents(ctx context.Context, dial nodelist.DialFunc, first *pb.ProduceJobsRequest, events chan<- event) error {
+func forwardEvents(ctx context.Context, dial nodelist.DialFunc, watch *nodelist.Watch, first *pb.ProduceJobsRequest, events chan<- event) error {
 	conn, release, err := dial(ctx)
 	if err != nil {
 		return err
@@ -60,6 +61,7 @@ func forwardEvents(ctx context.Context, dial nodelist.DialFunc, first *pb.Produc
 		if e.response, err = stream.Recv(); err != nil {
 			return err
 		}
+		watch.RecordProgress()
 		events <- e
 	}
 }
@@ -90,6 +92,7 @@ func (l *link) addJob(job *pb.NewJob) {
 	}
 	for part := range slices.Chunk(job.GetPayload()[first:], partBytes) {
 		l.send(&pb.ProduceJobsRequest{PayloadPart: part})
+		l.watch.RecordProgress() // on a slow line, the heartbeats wait behind the job
 	}
 }
 

@@ -28,8 +28,8 @@ const (
 	laneJobs, laneBytes = 2048, 4 << 20
 	// The pauses before another link.
 	firstPause, longestPause = 100 * time.Millisecond, 2 * time.Second
-	// heartbeatInterval is well below the minute after which proxies usually end a silent call.
-	heartbeatInterval = 15 * time.Second
+	// A job of at least minSuspectBytes fails if a proxy has cut maxCuts calls while it was the largest one without an answer.
+	minSuspectBytes, maxCuts = 16 << 10, 3
 )
 
 var errSessionLost = errors.New("the broker no longer has the producer's session")
@@ -38,6 +38,7 @@ var errSessionLost = errors.New("the broker no longer has the producer's session
 type exchange struct {
 	call  *call
 	index int
+	cuts  int // see maxCuts
 }
 
 func (e exchange) job() *pb.NewJob { return e.call.jobs[e.index] }
@@ -85,7 +86,7 @@ func (l *loop) hasJobs() bool { return l.waiting.Len() > 0 || len(l.lanes) > 0 }
 
 // run returns when closing is closed and all jobs have their results, or when ctx ends.
 func (l *loop) run(ctx context.Context, calls <-chan *call, closing <-chan struct{}) {
-	heartbeats := time.NewTicker(heartbeatInterval)
+	heartbeats := time.NewTicker(nodelist.HeartbeatInterval)
 	defer heartbeats.Stop()
 	for ctx.Err() == nil && (calls != nil || l.hasJobs()) {
 		if l.link == nil && l.reconnect == nil && l.hasJobs() {
@@ -163,7 +164,7 @@ func (l *loop) sendBlocked(topic string, n *lane) {
 		}
 		c := n.blocked.Front()
 		if c.markSent(c.next) {
-			l.beginExchange(exchange{c, c.next}, n)
+			l.beginExchange(exchange{call: c, index: c.next}, n)
 		}
 		if c.next++; c.next == len(c.jobs) {
 			n.blocked.PopFront()
@@ -256,6 +257,9 @@ func (l *loop) resume(first *pb.ProduceJobsResponse) {
 }
 
 func (l *loop) onLinkLost(err error) {
+	if l.link.isOpen() && nodelist.IsCutByProxy(err) {
+		l.blameLargestJob(err)
+	}
 	l.link.close()
 	l.link = nil
 	l.nodes.RecordFailure(err)
@@ -270,6 +274,24 @@ func (l *loop) onLinkLost(err error) {
 	}
 	l.pause = backoff.Next(l.pause, firstPause, longestPause)
 	l.reconnect = time.After(backoff.Jitter(l.pause))
+}
+
+// blameLargestJob keeps a job that never passes a proxy from blocking the others.
+func (l *loop) blameLargestJob(cut error) {
+	var suspect uint32
+	size := minSuspectBytes - 1
+	for slot, e := range l.open {
+		if e.call != nil && len(e.job().GetPayload()) > size {
+			suspect, size = slot, len(e.job().GetPayload())
+		}
+	}
+	if e, isFound := l.open[suspect]; isFound && e.cuts+1 < maxCuts {
+		e.cuts++
+		l.open[suspect] = e
+	} else if isFound {
+		l.answerJob(suspect, Result{Err: fmt.Errorf("%w: a proxy has ended %d calls at this job of %d bytes, probably because of a limit "+
+			"such as client_max_body_size in nginx: %w", ErrUnconfirmed, maxCuts, size, cut)})
+	}
 }
 
 // failJobs ends all calls. The slots of their jobs are released on the next link.

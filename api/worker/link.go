@@ -36,17 +36,17 @@ type event struct {
 
 // openLink connects in the background, because that can take many seconds.
 func openLink(ctx context.Context, dial nodelist.DialFunc) *link {
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, watch, cancel := nodelist.StartWatch(ctx)
 	l := &link{cancel: cancel, events: make(chan event, eventBuffer)}
 	go func() { // close waits for it
 		defer close(l.events)
-		l.events <- event{err: forwardEvents(ctx, dial, l.events)}
+		l.events <- event{err: watch.Explain(forwardEvents(ctx, dial, watch, l.events))}
 	}()
 	return l
 }
 
 // forwardEvents returns the error with which the call has ended.
-func forwardEvents(ctx context.Context, dial nodelist.DialFunc, events chan<- event) error {
+func forwardEvents(ctx context.Context, dial nodelist.DialFunc, watch *nodelist.Watch, events chan<- event) error {
 	conn, release, err := dial(ctx)
 	if err != nil {
 		return err
@@ -57,14 +57,15 @@ func forwardEvents(ctx context.Context, dial nodelist.DialFunc, events chan<- ev
 		return err
 	}
 	e := event{stream: stream}
-	for ; e.err == nil; e = receiveEvent(stream) {
+	for ; e.err == nil; e = receiveEvent(stream, watch) {
 		events <- e
 	}
 	return e.err
 }
 
-func receiveEvent(stream pb.WorkService_TakeJobsClient) event {
+func receiveEvent(stream pb.WorkService_TakeJobsClient, watch *nodelist.Watch) event {
 	resp, err := stream.Recv()
+	watch.RecordProgress()
 	job := resp.GetJob()
 	if job == nil {
 		return event{clientID: resp.GetClientId(), overdue: resp.GetOverdueNumber(), isRecall: resp.GetRecall(), err: err}
@@ -73,6 +74,7 @@ func receiveEvent(stream pb.WorkService_TakeJobsClient) event {
 		if resp, err = stream.Recv(); err != nil {
 			return event{err: err}
 		}
+		watch.RecordProgress()
 		job.Payload = append(slices.Grow(job.Payload, int(job.GetPayloadSize())-len(job.Payload)), resp.GetPayloadPart()...)
 	}
 	return event{job: job}

@@ -16,9 +16,6 @@ import (
 // The pauses before another link.
 const firstPause, longestPause = 100 * time.Millisecond, 2 * time.Second
 
-// heartbeatInterval is well below the minute after which proxies usually end a silent call.
-const heartbeatInterval = 15 * time.Second
-
 // loop is the state of one call of Run, and belongs to its goroutine. This file follows the links, and attempts.go the jobs.
 type loop struct {
 	Config
@@ -58,7 +55,7 @@ func newLoop(cfg Config, nodes *nodelist.List, handle Handler) *loop {
 func (l *loop) run(ctx context.Context) error {
 	interrupted, lasting := ctx.Done(), context.WithoutCancel(ctx)
 	l.link = openLink(lasting, l.nodes.ChooseDialer())
-	heartbeats := time.NewTicker(heartbeatInterval)
+	heartbeats := time.NewTicker(nodelist.HeartbeatInterval)
 	defer heartbeats.Stop()
 	for !l.isStopping || len(l.running) > 0 {
 		select {

@@ -30,6 +30,8 @@ type List struct {
 	// hasJoined says that a node has accepted a call, and refusals counts the lasting errors since the last one did.
 	hasJoined bool
 	refusals  int
+	// isJoined says that the node has accepted the current call.
+	isJoined bool
 }
 
 // New needs either a connection or the configuration of a client.
@@ -61,13 +63,15 @@ func (n *List) ChooseDialer() DialFunc {
 }
 
 // RecordJoin says that a node has accepted the call.
-func (n *List) RecordJoin() { n.hasJoined, n.refusals = true, 0 }
+func (n *List) RecordJoin() { n.hasJoined, n.isJoined, n.refusals = true, true, 0 }
 
 // RecordFailure moves on to the next address, unless the operator or the ack timeout has ended the membership.
 func (n *List) RecordFailure(err error) {
-	if n.isLasting(err) {
+	mayHaveNewToken := n.isJoined && status.Code(err) == codes.Unauthenticated // the call has outlived the token with which it began
+	if n.isLasting(err) && !mayHaveNewToken {
 		n.refusals++
 	}
+	n.isJoined = false
 	if len(n.addresses) > 1 && status.Code(err) != codes.Aborted {
 		n.addresses = slices.Concat(n.addresses[1:], n.addresses[:1])
 	}
@@ -79,17 +83,23 @@ func (n *List) IsExhausted() bool { return n.refusals >= max(len(n.addresses), 1
 // isLasting reports whether the node would probably answer the same again. At the start, most errors are mistakes in the Config.
 func (n *List) isLasting(err error) bool {
 	if !n.hasJoined {
-		return !isNotReady(err)
+		return findInfo(err).GetReason() != "NOT_READY"
+	}
+	if awaitsToken := findInfo(err).GetMetadata()["mqadmin-renewable"] != ""; awaitsToken {
+		return false
 	}
 	lasting := []codes.Code{codes.Unauthenticated, codes.PermissionDenied, codes.NotFound, codes.InvalidArgument}
 	return slices.Contains(lasting, status.Code(err)) || n.conn != nil && errors.Is(err, net.ErrClosed)
 }
 
-func isNotReady(err error) bool {
-	return slices.ContainsFunc(status.Convert(err).Details(), func(detail any) bool {
-		info, ok := detail.(*errdetails.ErrorInfo)
-		return ok && info.GetReason() == "NOT_READY"
-	})
+// findInfo returns nil for an error that is not the broker's.
+func findInfo(err error) *errdetails.ErrorInfo {
+	for _, detail := range status.Convert(err).Details() {
+		if info, ok := detail.(*errdetails.ErrorInfo); ok {
+			return info
+		}
+	}
+	return nil
 }
 
 // Reset gives each address another try after IsExhausted.

@@ -40,6 +40,8 @@ type WorkServiceClient interface {
 	//
 	// A proxy may end a call that is silent during a long job. The caller prevents that with a
 	// heartbeat, which is a request without any field. The broker answers it with such a response.
+	// If the call has the header `mqadmin-heartbeat` with an interval such as `15s`, the broker ends it
+	// after four intervals without a request.
 	//
 	// An API key with the role worker may make this call too, for the groups that the key names.
 	//
@@ -59,7 +61,7 @@ type WorkServiceClient interface {
 	// second copy. The caller then releases the slot, and may use it again when the broker has freed
 	// it. After a broken call, the caller sends the unanswered jobs again as repeats, and releases
 	// the answered ones again. Closing its side of the stream ends the session. Otherwise the session
-	// lasts for another hour. Heartbeats are those of TakeJobs.
+	// lasts for another hour. The broker answers heartbeats as in TakeJobs.
 	//
 	// An API key with the role worker may make this call too, for the topics that the key names.
 	//
@@ -122,6 +124,8 @@ type WorkServiceServer interface {
 	//
 	// A proxy may end a call that is silent during a long job. The caller prevents that with a
 	// heartbeat, which is a request without any field. The broker answers it with such a response.
+	// If the call has the header `mqadmin-heartbeat` with an interval such as `15s`, the broker ends it
+	// after four intervals without a request.
 	//
 	// An API key with the role worker may make this call too, for the groups that the key names.
 	//
@@ -141,7 +145,7 @@ type WorkServiceServer interface {
 	// second copy. The caller then releases the slot, and may use it again when the broker has freed
 	// it. After a broken call, the caller sends the unanswered jobs again as repeats, and releases
 	// the answered ones again. Closing its side of the stream ends the session. Otherwise the session
-	// lasts for another hour. Heartbeats are those of TakeJobs.
+	// lasts for another hour. The broker answers heartbeats as in TakeJobs.
 	//
 	// An API key with the role worker may make this call too, for the topics that the key names.
 	//
