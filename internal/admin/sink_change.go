@@ -13,6 +13,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
 	"github.com/mqadmin/mqadmin/internal/admin/sinkspec"
 	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/base/textfile"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
@@ -78,7 +79,7 @@ func (v sinkService) addSink(ctx context.Context, req *pb.AddSinkRequest) (*pb.E
 		return nil, err
 	}
 	addJobLoss(effect, v.groups().PreviewChange(ctx, former, &d))
-	warnOfFilters(effect, d.Filter)
+	warnOfFilters(effect, append(textfile.SplitList(d.Sink.Skip), d.Filter)...)
 	return v.s.warnInEffect(effect), explainFieldError(v.s.cfg.Declarations.Put(ctx, former, &d, req.GetDryRun()))
 }
 
@@ -115,6 +116,9 @@ func (v sinkService) SetSink(ctx context.Context, req *pb.SetSinkRequest) (*pb.S
 			return nil, err
 		}
 		effect := addJobLoss(newEffect(req, counts{"sinks_changed": oneIf(d != *former)}), v.groups().PreviewChange(ctx, former, &d))
+		if d.Sink.Skip != former.Sink.Skip {
+			warnOfFilters(effect, textfile.SplitList(d.Sink.Skip)...)
+		}
 		// An equal declaration is stored too. It must prevail over an earlier change on a node that is cut off.
 		return v.s.warnInEffect(effect), v.s.cfg.Declarations.Put(ctx, former, &d, req.GetDryRun())
 	})

@@ -1,14 +1,26 @@
 package config
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/mqadmin/mqadmin/internal/base/spelling"
+	"github.com/mqadmin/mqadmin/internal/base/textfile"
+)
 
 // maxMonths is the largest number of minutes in a lifetime that its author may have meant as months.
 const maxMonths = 12
 
-// DescribeAmbiguity returns a warning if a value has the unit m where it is easily misread, and otherwise "". As in VerneMQ,
+// DescribeAmbiguity returns a warning if a value has the unit m where it is easily misread, or a mistyped topic filter, and otherwise "". As in VerneMQ,
 // m is four weeks in the settings of TypePeriod. It is a minute everywhere else, also in the lifetimes next to them.
 func DescribeAmbiguity(key, value string) string {
 	s, isKnown := Lookup(key)
+	if isKnown && (s.Form == fixedPatterns || s.Form == topicPatterns) {
+		for _, filter := range textfile.SplitList(value) {
+			if text := spelling.DescribeFilterMistake(filter); text != "" {
+				return key + ": " + text
+			}
+		}
+	}
 	n, unit, rest, ok := splitAmount(value)
 	switch {
 	case !isKnown || !ok || unit != "m" || rest != "" || n == 0:

@@ -26,7 +26,7 @@
 
     - name: Name the deleted entries
       ansible.builtin.debug:
-        msg: "deleted {{ item.kind }} {{ item.name }}"
+        msg: "{{ 'would delete' if ansible_check_mode else 'deleted' }} {{ item.kind }} {{ item.name }}"
       loop: "{{ (result.stdout | from_json).differences | default([]) | selectattr('action', 'eq', 'delete') }}"
 
     - name: Install the configuration

@@ -33,7 +33,8 @@ func (s *Service) ExportManifest(ctx context.Context, r *pb.ExportManifestReques
 	case r.GetOwner() != "" && !slices.Contains(owners, r.GetOwner()):
 		return nil, invalidArgument(blame("owner", "no entry has the owner %.100q; the owners are: %s", r.GetOwner(), cmp.Or(strings.Join(owners, ", "), "none")))
 	case r.GetOwner() == "" && len(owners) > 0:
-		resp.Warnings = append(resp.Warnings, "the file does not record the owners of its entries; to keep them, export each with --owner: "+strings.Join(owners, ", "))
+		resp.Warnings = append(resp.Warnings,
+			"the file does not record the owners of its entries; to keep them, export each with --owner: "+strings.Join(owners, ", "))
 	}
 	return resp, err
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/mqadmin/mqadmin/internal/admin/manifest"
+	"github.com/mqadmin/mqadmin/internal/base/spelling"
+	"github.com/mqadmin/mqadmin/internal/base/textfile"
 	"github.com/mqadmin/mqadmin/internal/cluster/account"
 	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
 	"github.com/mqadmin/mqadmin/internal/plugin/users"
@@ -15,7 +17,7 @@ import (
 type mistakes struct{ authfile.Warnings }
 
 func (d *mistakes) addUser(file string, line int, name, hash string) {
-	d.Add(file, line, authfile.DescribeNameMistake(name))
+	d.Add(file, line, spelling.DescribeNameMistake(name))
 	if authfile.IsHashShort(hash) {
 		d.Add(file, line, "the password hash is shorter than usual; the file may be truncated")
 	}
@@ -50,18 +52,20 @@ func findManifestMistakes(m *manifest.Manifest) []string {
 		d.Add(manifestFile, m.Rules[i].Line, mistakes...)
 	}
 	for _, b := range m.Bans {
-		d.Add(manifestFile, b.Line, authfile.DescribeNameMistake(b.ClientID+b.User), authfile.DescribeNameMistake(b.Mountpoint))
+		d.Add(manifestFile, b.Line, spelling.DescribeNameMistake(b.ClientID+b.User), spelling.DescribeNameMistake(b.Mountpoint))
 	}
 	for _, k := range m.APIKeys {
 		for _, filter := range k.Topics {
-			d.Add(manifestFile, k.Line, authfile.DescribeFilterMistake(filter))
+			d.Add(manifestFile, k.Line, spelling.DescribeFilterMistake(filter))
 		}
 	}
 	for _, g := range m.Groups {
-		d.Add(manifestFile, g.Line, authfile.DescribeFilterMistake(g.Topic))
+		d.Add(manifestFile, g.Line, spelling.DescribeFilterMistake(g.Topic))
 	}
 	for _, s := range m.Sinks {
-		d.Add(manifestFile, s.Line, authfile.DescribeFilterMistake(s.Topic))
+		for _, filter := range append(textfile.SplitList(s.Target.Skip), s.Topic) {
+			d.Add(manifestFile, s.Line, spelling.DescribeFilterMistake(filter))
+		}
 	}
 	return d.List()
 }

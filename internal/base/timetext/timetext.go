@@ -92,12 +92,18 @@ func ParseMoment(text string) (Moment, error) {
 		return Moment{}, fmt.Errorf("%.80q is not a duration such as 2h, a date such as 2026-05-17, a time such as 2026-05-17T08:00:00Z, "+
 			"or a Unix time such as @1779004800", text)
 	}
+	if whole, _, _ := strings.Cut(text, "."); len(whole) >= unixDigits { // as a duration it would select everything
+		return Moment{}, fmt.Errorf("%s %w; write @%s for a Unix time in seconds", text, ErrNoUnit, whole[:unixDigits])
+	}
 	other := "@" + text + " for a Unix time"
 	if date, err := time.Parse("20060102", text); err == nil {
 		other = date.Format(time.DateOnly) + " for a date"
 	}
 	return Moment{}, fmt.Errorf("%s %w; write %[1]ss for seconds, or %[3]s", text, ErrNoUnit, other)
 }
+
+// unixDigits is the length of the Unix times in seconds from 2001 to 2286.
+const unixDigits = 10
 
 // lastUnixTime is in the year 9999. A larger number is probably in milliseconds.
 const lastUnixTime = 253402300799

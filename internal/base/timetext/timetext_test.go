@@ -51,7 +51,7 @@ func TestBareNumberIsRefusedWithBothSpellings(t *testing.T) {
 	_, ofUnixTime := ParseMoment("1799148998")
 	_, ofDate := ParseMoment("20270106")
 	for err, spellings := range map[error][]string{
-		ofDuration: {"3s", "3d"}, ofUnixTime: {"1799148998s", "@1799148998"}, ofDate: {"20270106s", "2027-01-06"},
+		ofDuration: {"3s", "3d"}, ofUnixTime: {"write @1799148998", "a Unix time"}, ofDate: {"20270106s", "2027-01-06"},
 	} {
 		if !errors.Is(err, ErrNoUnit) || !strings.Contains(err.Error(), spellings[0]) || !strings.Contains(err.Error(), spellings[1]) {
 			t.Errorf("the error %v does not offer %q", err, spellings)

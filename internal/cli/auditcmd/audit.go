@@ -2,6 +2,7 @@
 package auditcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -103,11 +104,12 @@ func show(ctx context.Context, f *command.Factory, o showOptions) error {
 			if len(entries) == maxLimit && o.limit == maxLimit { // the broker cannot send one more
 				f.SetField("truncated", true)
 			}
-			if len(entries) >= int(o.limit) && f.IO.ErrTTY {
+			isFull := len(entries) >= int(o.limit)
+			if isFull && !f.IsAPIFormat() {
 				oldest := entries[0].Message.(*pb.AuditEntry).GetTime().AsTime()
 				defer f.Note("note: there may be earlier entries; to see them, add --until=%s", oldest.Format(time.RFC3339Nano))
 			}
-			return f.CloseTable(t, "no audit log entries match")
+			return cmp.Or(f.CloseTable(t, "no audit log entries match"), f.MarkShortened(isFull))
 		}
 		for _, e := range resp.GetEntries() {
 			entries = append(entries, command.Message{Message: e})

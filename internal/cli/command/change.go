@@ -1,6 +1,12 @@
 package command
 
 import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"google.golang.org/grpc/status"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
@@ -123,4 +129,25 @@ func (f *Factory) ConfirmEffect(question string, preview *pb.Effect) error {
 func IsGoalReached(err error) bool {
 	e := apierror.FromStatus(status.Convert(err))
 	return e != nil && e.Metadata[apierror.GoalReached] != ""
+}
+
+// mistakenValue matches a list, a pattern of the shell, or a value that ends with white space.
+var mistakenValue = regexp.MustCompile(`[,*]|\s$`)
+
+// explainEmptySelection names a condition that may be why a command has changed nothing. It is no error, because a topic or a client id
+// can have such characters, and a repeated command has to succeed.
+func (f *Factory) explainEmptySelection(cmd *cobra.Command, words []string) {
+	if cmd.Annotations[changing] == "" || slices.Contains([]string{"add", "set", "create"}, cmd.Name()) {
+		return
+	}
+	words = slices.Clone(words)
+	cmd.Flags().Visit(func(flag *pflag.Flag) { words = append(words, flag.Name+"="+flag.Value.String()) })
+	for _, word := range words {
+		key, value, _ := strings.Cut(word, "=")
+		isCondition := slices.Contains([]string{"topic", "message-topic", "id", "user", "client_id", "client-id"}, key) && !strings.HasPrefix(value, "~")
+		if isCondition && mistakenValue.MatchString(value) {
+			f.Note("warning: nothing was selected, and %q is compared as one text; it is no list, and * is no wildcard", value)
+			return
+		}
+	}
 }

@@ -181,12 +181,12 @@ func (f *Factory) CloseTable(t *output.Table, none string) error {
 	return nil
 }
 
-// MarkShortened returns an error if a list has a next page, and the caller uses HTTP. That caller sees no notes, and gets the error as a header.
-func (f *Factory) MarkShortened(nextPageToken string) error {
-	if !f.HTTP || nextPageToken == "" {
+// MarkShortened returns an error if a list has more rows, and the caller uses HTTP. That caller sees no notes, and gets the error as a header.
+func (f *Factory) MarkShortened(isShortened bool) error {
+	if !f.HTTP || !isShortened {
 		return nil
 	}
-	return &Failure{Code: ExitPartial, Message: "the list is truncated; raise --limit, or for the next page add --page-token=" + nextPageToken}
+	return &Failure{Code: ExitPartial, Message: "the list is truncated; raise --limit, or select fewer rows"}
 }
 
 // HideColumns adds to the columns that the human format shows only with --wide, for one table.

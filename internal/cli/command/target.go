@@ -181,10 +181,14 @@ func (f *Factory) wrapRun(cmd *cobra.Command) {
 			defer cancel()
 			return f.watch(ctx, once)
 		}
-		if err := once(); err != nil || !f.MustChange || f.hasChanged {
+		if err := once(); err != nil || f.hasChanged {
 			return err
 		}
-		return newUnchangedError("")
+		f.explainEmptySelection(cmd, words)
+		if f.MustChange {
+			return newUnchangedError("")
+		}
+		return nil
 	}
 }
 

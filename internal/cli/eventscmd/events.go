@@ -2,6 +2,7 @@
 package eventscmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -161,7 +162,7 @@ func watch(ctx context.Context, f *command.Factory, req *pb.WatchEventsRequest, 
 	receive := followEvents(ctx, f, pb.NewEventServiceClient(conn), req)
 	var t *output.Table // begun with the first answer, so that an error leaves stdout empty
 	var missing command.Missing
-	isEmpty := true
+	count := uint32(0)
 	for {
 		r, err := receive()
 		ended := errors.Is(err, io.EOF) || ctx.Err() != nil && (status.Code(err) == codes.Canceled || errors.Is(err, context.Canceled))
@@ -185,7 +186,7 @@ func watch(ctx context.Context, f *command.Factory, req *pb.WatchEventsRequest, 
 		case r.GetMissingNode() != "":
 			missing.Add(r.GetMissingNode(), r.GetOutdated())
 		case r.GetEvent() != nil:
-			isEmpty = false
+			count++
 			err = write(f, t, r.GetEvent())
 		}
 		if err != nil {
@@ -195,10 +196,13 @@ func watch(ctx context.Context, f *command.Factory, req *pb.WatchEventsRequest, 
 			break
 		}
 	}
-	if isEmpty && !req.GetFollow() {
+	isFull := !req.GetFollow() && count > 0 && count == req.GetLimit()
+	if isFull {
+		f.Note("note: there may be earlier events; to see them, raise --limit")
+	} else if count == 0 && !req.GetFollow() {
 		f.Note("no events match")
 	}
-	return command.PartialFailures(missing)
+	return cmp.Or(command.PartialFailures(missing), f.MarkShortened(isFull))
 }
 
 // followEvents returns the Recv function of a stream that continues after its newest event if the node fails.

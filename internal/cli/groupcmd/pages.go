@@ -101,7 +101,7 @@ func (l listing[Resp, Row]) printPages(cmd *cobra.Command, f *command.Factory, p
 	if p.token != "" {
 		f.Note("there are more rows; add --no-limit, or for the next page --page-token=%s", p.token)
 	}
-	return cmp.Or(err, command.PartialFailures(failures), f.MarkShortened(p.token))
+	return cmp.Or(err, command.PartialFailures(failures), f.MarkShortened(p.token != ""))
 }
 
 func (l listing[Resp, Row]) listUnneeded(rows []Row) (columns []string) {

@@ -391,7 +391,7 @@ func (t *listSummary) report(f *command.Factory) error {
 	if t.expired > 0 {
 		f.Note("%d expired messages are not shown; to delete them, run: %s retain delete-expired", t.expired, f.Name)
 	}
-	return cmp.Or(command.PartialFailures(t.failures), f.MarkShortened(t.next))
+	return cmp.Or(command.PartialFailures(t.failures), f.MarkShortened(t.next != ""))
 }
 
 func (t *listSummary) reportRange(f *command.Factory) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -101,6 +102,13 @@ func (o *batchOptions) run(ctx context.Context, f *command.Factory) error {
 	req, err := o.request()
 	if err != nil {
 		return err
+	}
+	for _, id := range slices.DeleteFunc(slices.Clone(o.exclude), func(id string) bool { return !looksMistaken.MatchString(id) }) {
+		if exists, err := hasSessionWith(command.Unrecorded(ctx), f, "client_id", pb.Filter_OPERATOR_EQUAL, id); err != nil {
+			return err
+		} else if !exists {
+			return command.Usage("-f %q spares no client, because it takes exact client ids that commas separate; nothing was changed", id)
+		}
 	}
 	if err := f.Confirm(question(req)); err != nil {
 		return err

@@ -2,6 +2,7 @@
 package unmatchedcmd
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -78,12 +79,12 @@ func show(ctx context.Context, f *command.Factory, req *pb.ShowUnmatchedRequest)
 	if err := f.CloseTable(t, "all messages have had a subscriber since "+since); err != nil {
 		return err
 	}
-	if f.OutputFormat() == output.Human && resp.GetTotal() > 0 {
+	if f.OutputFormat() == output.Human && resp.GetTotal() > 0 || resp.GetTruncated() && !f.IsAPIFormat() {
 		f.Note("messages without a subscriber since %s: %d%s", since, resp.GetTotal(), describeGaps(resp.GetTruncated(), isApproximate))
 	}
 	var missing command.Missing
 	missing.AddAll(resp.GetMissingNodes(), resp.GetOutdatedNodes())
-	return command.PartialFailures(missing)
+	return cmp.Or(command.PartialFailures(missing), f.MarkShortened(resp.GetTruncated()))
 }
 
 // formatFilter returns a filter as its subscribers write it, and "" for nil.

@@ -63,7 +63,9 @@ func importDevices(ctx context.Context, f *command.Factory, path, out string) er
 	if err != nil {
 		return err
 	}
-	resp.Report.Users.Unchanged += plan.kept
+	if count := resp.GetReport().GetUsers(); count != nil {
+		count.Unchanged += plan.kept
+	}
 	return printReport(f, resp.GetReport())
 }
 
@@ -106,6 +108,8 @@ func planDevices(devices []device, existing map[string]*pb.MqttUser, mayGenerate
 			MaxConnections: former.GetMaxConnections(), MaxSessions: former.GetMaxSessions(), MaxMessageRate: former.GetMaxMessageRate(),
 		}
 		switch {
+		case former.GetOwner() != "" && d.password != "":
+			return p, fmt.Errorf("line %d: the user %.100q belongs to the owner %s; delete the row, or change that owner's file", d.line, d.name, former.GetOwner())
 		case d.password != "":
 			p.passwords[d.name] = d.password
 		case former != nil && cmp.Or(u.ClientID, "*") != cmp.Or(former.GetClientId(), "*"):
