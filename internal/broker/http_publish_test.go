@@ -79,7 +79,7 @@ func TestSystemPublishOverHTTP(t *testing.T) {
 		{own, "403 not allowed to publish to this topic: other/t", append(who, "-H", "topic: other/t", "-d", "x"), nil},
 		{own + "?topic=lab/t", "400 the topic is in both the header and the URL", append(who, "-H", "topic: lab/t", "-d", "x"), nil},
 		{own + "?topic=lab/%23", "400 topic: topic name contains a wildcard", append(who, "-d", "x"), nil},
-		{own + "?topic=%24SYS/x", "400 topic: topics that start with $", append(who, "-d", "x"), nil},
+		{own + "?topic=%24SYS/x", "400 topic: the topics below $SYS", append(who, "-d", "x"), nil},
 		{own + "?topic=lab/t&qos=3", `400 invalid qos "3": valid values are {0|1|2}`, append(who, "-d", "x"), nil},
 		{own, "400 the body is not a JSON object", []string{"-d", `{"topic":`}, nil},
 		{own, "400 payload is missing or is not a string", []string{"-d", `{"topic":"lab/t","payload":{"a":1}}`}, nil},

@@ -177,7 +177,7 @@ func TestConsoleLoginFollowsTheProvider(t *testing.T) {
 	}
 	idp := idptest.Start(t)
 	idp.Change(func(s *idptest.State) { s.Lifetime = 3 * time.Second })
-	a, b, _ := serveTwoMembers(t, idp.Settings()...)
+	a, b, _ := serveTwoMembers(t, append(idp.Settings(), "distributed_cookie = short")...)
 	first, second := newHTTPCaller(t, a, "").url, newHTTPCaller(t, b, "").url
 	jar, _ := cookiejar.New(nil)
 	browser := &http.Client{Jar: jar, Transport: &http.Transport{DisableKeepAlives: true}}
@@ -220,7 +220,7 @@ func TestConsoleLoginFollowsTheProvider(t *testing.T) {
 	_, page := browse(t, browser, first+"/console/users")
 	address, _ := url.Parse(first + "/console/")
 	copied := jar.Cookies(address)
-	resp, err := browser.PostForm(first+"/console/logout", url.Values{"token": regexp.MustCompile(`name="token" value="(\w+)"`).FindStringSubmatch(page)[1:]})
+	resp, err := browser.PostForm(second+"/console/logout", url.Values{"token": regexp.MustCompile(`name="token" value="(\w+)"`).FindStringSubmatch(page)[1:]})
 	if err != nil {
 		t.Fatal(err)
 	}

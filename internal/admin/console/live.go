@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"net/http"
@@ -111,7 +112,8 @@ func (t liveTable[Response, Row]) sendUpdates(s *Console, r *request, pending *p
 	var sentAt time.Time
 	for {
 		if _, isLoggedIn := s.identify(r.Request); !isLoggedIn {
-			return r.sendUpdate(liveUpdate{Error: "Your login has ended. Reload the page to log in again.", IsLast: true})
+			text := cmp.Or(s.explainAccountLogin(r.Request), "Your login has ended. Reload the page to log in again.")
+			return r.sendUpdate(liveUpdate{Error: text, IsLast: true})
 		}
 		var rows strings.Builder
 		if err := pages[t.page]().ExecuteTemplate(&rows, "rows", pending.take()); err != nil {

@@ -94,6 +94,9 @@ func (s *Console) formToken(r *http.Request, id admin.Identity) string {
 	if c, err := r.Cookie(cookieName); err == nil {
 		login = c.Value
 	}
+	if id.Account != nil && strings.HasPrefix(login, accountPrefix) { // that cookie is a secret of all nodes, also with a short distributed_cookie
+		return fmt.Sprintf("%x", sha256.Sum256([]byte("form "+login)))
+	}
 	return s.sign("form", id.Name, login)
 }
 
@@ -129,11 +132,7 @@ func (s *Console) showLogin(w http.ResponseWriter, r *http.Request) {
 		http.Redirect(w, r, next, http.StatusSeeOther)
 		return
 	}
-	page := loginPage{Next: next}
-	if _, err := s.identifyByAccount(r); err != nil && !errors.Is(err, errNoLogin) {
-		page.SignOnError = capitalize(err.Error()) + "."
-	}
-	s.writeLogin(w, r, http.StatusOK, page)
+	s.writeLogin(w, r, http.StatusOK, loginPage{Next: next, SignOnError: s.explainAccountLogin(r)})
 }
 
 func (s *Console) writeLogin(w http.ResponseWriter, r *http.Request, status int, p loginPage) {

@@ -130,3 +130,11 @@ func (s *Console) identifyByAccount(r *http.Request) (admin.Identity, error) {
 	account, err := s.SignOn.ContinueLogin(r.Context(), login.ID)
 	return admin.AccountIdentity(account), err
 }
+
+// explainAccountLogin says why the login of an account does not work. It returns "" if the request has none.
+func (s *Console) explainAccountLogin(r *http.Request) string {
+	if _, err := s.identifyByAccount(r); err != nil && !errors.Is(err, errNoLogin) {
+		return capitalize(err.Error()) + "."
+	}
+	return ""
+}

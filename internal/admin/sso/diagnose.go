@@ -24,8 +24,11 @@ type Fault struct{ Text, Help string }
 // Diagnose asks the provider whether it agrees with the settings. redirectURL is empty if this node has no console.
 func (p *Provider) Diagnose(ctx context.Context, redirectURL string) (faults []Fault) {
 	p.mu.Lock()
-	refusal := p.wrongAudience
+	refusal, failure := p.wrongAudience, p.userInfoFailure
 	p.mu.Unlock()
+	if failure != nil {
+		faults = append(faults, p.explainFailure(failure))
+	}
 	if refusal != nil && time.Since(refusal.at) < refusalMemory {
 		faults = append(faults, Fault{
 			"A caller was refused, because " + refusal.Error(),

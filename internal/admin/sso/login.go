@@ -61,6 +61,9 @@ func (p *Provider) newOAuthConfig(endpoint oauth2.Endpoint, redirectURL string) 
 // BeginLogin returns the page of the provider at which a browser signs in. The provider then sends it to redirectURL.
 func (p *Provider) BeginLogin(ctx context.Context, redirectURL string) (page string, _ Attempt, _ error) {
 	d, err := p.discover(ctx)
+	if err == nil {
+		err = p.ensureSalt(ctx)
+	}
 	if err != nil {
 		return "", Attempt{}, err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/aes"
 	"crypto/cipher"
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
@@ -23,9 +24,24 @@ type Notes interface {
 // noteTimeout lets the survivor of a pair notice that it is alone.
 const noteTimeout = 10 * time.Second
 
+// saltNote has a random part of the key. Without it, anybody could use a sealed text to guess a short distributed_cookie.
+const saltNote = "salt"
+
+// ensureSalt precedes the first Seal.
+func (p *Provider) ensureSalt(ctx context.Context) error {
+	if version, _ := p.cfg.Notes.ReadNote(saltNote); version > 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, noteTimeout)
+	defer cancel()
+	_, err := p.cfg.Notes.WriteNote(ctx, apikey.Note{Name: saltNote, Version: 1, Text: rand.Text()}) // that of a faster node is as good
+	return err
+}
+
 func (p *Provider) newCipher() cipher.AEAD {
 	secret := p.cfg.Secret()
-	key := sha256.Sum256(append(secret[:], "sign-on"...))
+	_, salt := p.cfg.Notes.ReadNote(saltNote)
+	key := sha256.Sum256(append(secret[:], salt...))
 	block, _ := aes.NewCipher(key[:])              // never fails with a key of this size
 	aead, _ := cipher.NewGCMWithRandomNonce(block) // never fails with AES
 	return aead
@@ -53,6 +69,9 @@ func (p *Provider) readNote(name string, value any) (version int64, isValid bool
 func (p *Provider) writeNote(ctx context.Context, n apikey.Note, value any) (isNewest bool, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, noteTimeout)
 	defer cancel()
+	if err := p.ensureSalt(ctx); err != nil {
+		return false, err
+	}
 	n.Text = p.Seal(n.Name, value)
 	return p.cfg.Notes.WriteNote(ctx, n)
 }

@@ -20,8 +20,10 @@ import (
 // writes the next version of the login, which only one node can do.
 
 const (
-	// renewalTime is the time after which another node may repeat a renewal. It covers the requests of one, and its note.
-	renewalTime = 4*requestTimeout + noteTimeout
+	// renewalTime is the time after which another node may repeat a renewal. The renewing node extends it while it waits.
+	renewalTime = 3 * noteTimeout
+	// refreshTimeout is long, because a provider that hangs may still use up the refresh token, and would end the login at a repeat.
+	refreshTimeout = 5 * time.Minute
 	// renewalPoll is how often a request looks for the result of another node's renewal.
 	renewalPoll = 50 * time.Millisecond
 )
@@ -54,17 +56,20 @@ func (l Login) isRenewable() bool { return l.RefreshToken != "" && l.Refusal == 
 // ContinueLogin returns the account of a login, which it renews if that is due. While the provider is down, the login works until its
 // token expires, and again when the provider is back. The error tells the person why the login does not work.
 func (p *Provider) ContinueLogin(ctx context.Context, id string) (Account, error) {
+	waiting, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
 	l, exists := p.FindLogin(id)
 	if l.isRenewable() && time.Now().After(l.RenewAt) {
 		renewed := p.renewals.DoChan(id, func() (any, error) {
 			return nil, p.renewLogin(context.WithoutCancel(ctx), id) // an abandoned request would lose the new refresh token
 		})
 		if l.Account.isExpired() {
-			<-renewed
+			select {
+			case <-renewed:
+			case <-waiting.Done():
+			}
 		}
 	}
-	waiting, cancel := context.WithTimeout(ctx, 2*requestTimeout)
-	defer cancel()
 	cadence.Await(waiting, renewalPoll, func() bool {
 		l, exists = p.FindLogin(id)
 		return !l.IsRenewing || !l.Account.isExpired()
@@ -95,8 +100,7 @@ func (p *Provider) renewLogin(ctx context.Context, id string) error {
 	if isOwn, err := p.saveLogin(ctx, &l); !isOwn {
 		return err
 	}
-	l.IsRenewing, l.RenewAt = false, time.Now().Add(retryInterval)
-	err := p.redeemRefreshToken(ctx, &l)
+	l, err := p.redeemWhileClaimed(ctx, l)
 	if answer, _ := errors.AsType[*oauth2.RetrieveError](err); IsRefusal(err) {
 		l.Refusal = fmt.Sprintf("%.200s", cmp.Or(answer.ErrorDescription, answer.ErrorCode))
 	} else if err != nil {
@@ -106,12 +110,32 @@ func (p *Provider) renewLogin(ctx context.Context, id string) error {
 	return err
 }
 
+// redeemWhileClaimed returns the next state of a login that this node has claimed, also after an error.
+func (p *Provider) redeemWhileClaimed(ctx context.Context, claimed Login) (Login, error) {
+	next, result := claimed, make(chan error, 1)
+	go func() { result <- p.redeemRefreshToken(ctx, &next) }()
+	for {
+		select {
+		case err := <-result:
+			if next.IsRenewing, next.version = false, claimed.version; err != nil {
+				next.RenewAt = time.Now().Add(retryInterval)
+			}
+			return next, err
+		case <-time.After(noteTimeout):
+			claimed.RenewAt = time.Now().Add(renewalTime)
+			_, _ = p.saveLogin(ctx, &claimed) // the request cannot be taken back
+		}
+	}
+}
+
 func (p *Provider) redeemRefreshToken(ctx context.Context, l *Login) error {
+	patient := *p.client
+	patient.Timeout = refreshTimeout
 	d, err := p.discover(ctx)
 	if err != nil {
 		return err
 	}
-	t, err := p.newOAuthConfig(d.provider.Endpoint(), "").TokenSource(oidc.ClientContext(ctx, p.client), &oauth2.Token{RefreshToken: l.RefreshToken}).Token()
+	t, err := p.newOAuthConfig(d.provider.Endpoint(), "").TokenSource(oidc.ClientContext(ctx, &patient), &oauth2.Token{RefreshToken: l.RefreshToken}).Token()
 	if err != nil {
 		return err
 	}

@@ -46,8 +46,12 @@ func (p *Provider) readAccount(ctx context.Context, from *oidc.Provider, t *oidc
 	if err == nil {
 		err = info.Claims(&more)
 	}
-	switch {
-	case err != nil && !isRefusedByUserInfo(err):
+	isFailure := err != nil && !isRefusedByUserInfo(err)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch p.userInfoFailure = nil; {
+	case isFailure:
+		p.userInfoFailure = fmt.Errorf("its UserInfo has failed: %w", err)
 		p.cfg.Logger.Warn("the UserInfo of the identity provider cannot be used", "issuer", p.cfg.Issuer, "error", fmt.Sprintf("%.200s", err))
 		return Account{}, ErrUnavailable
 	case err != nil || info.Subject != t.Subject:
@@ -59,8 +63,6 @@ func (p *Provider) readAccount(ctx context.Context, from *oidc.Provider, t *oidc
 		maps.Copy(more, claims)
 		a = p.newAccount(t, more, "its token and UserInfo have")
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
 	maps.DeleteFunc(p.completed, func(_ [sha256.Size]byte, known Account) bool { return known.isExpired() })
 	if len(p.completed) < maxCompleted {
 		p.completed[key] = a

@@ -73,6 +73,8 @@ type Provider struct {
 	// completed has the accounts whose role has come from UserInfo, by the hash of their tokens.
 	completed     map[[sha256.Size]byte]Account
 	wrongAudience *audienceError
+	// userInfoFailure is the error of the last request to UserInfo, if that was no answer.
+	userInfoFailure error
 }
 
 // discovery is the provider's description of itself.

@@ -146,7 +146,8 @@ func (l *Login) Token(ctx context.Context) (string, error) {
 			return "", fmt.Errorf("your login has ended, because the identity provider did not renew it: %w", err)
 		}
 		if time.Now().After(l.Expires) {
-			return "", status.Errorf(codes.Unavailable, "your login cannot be renewed at the moment, because the identity provider is unavailable: %v", err)
+			return "", status.Errorf(codes.Unavailable, "your login cannot be renewed at the moment, because the identity provider is unavailable: %s",
+				strings.Join(strings.Fields(err.Error()), " "))
 		}
 		l.RenewAt = time.Now().Add(min(retryInterval, time.Until(l.Expires)))
 	}

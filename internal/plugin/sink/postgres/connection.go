@@ -49,7 +49,8 @@ func (c *connection) createTable(ctx context.Context, schema, sql string) (isNew
 	case err != nil:
 		return false, err
 	case len(publications) > 0:
-		return false, fmt.Errorf("the publication %s includes new tables, and %w, so first on each subscriber and then on this server: run %s",
+		return false, fmt.Errorf("the publication %s includes new tables, and %w; create the table first on each subscriber and then on this server, "+
+			"grant its use to the sink's user, and refresh each subscription if it is to copy the table: run %s",
 			publications[0][0], errPublished, sql)
 	}
 	err = c.exec(ctx, sql)
