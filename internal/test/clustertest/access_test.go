@@ -102,7 +102,7 @@ func checkAccessLimits(t *testing.T, name string, a, b *clustertest.Node) {
 	for _, n := range []*clustertest.Node{a, b} {
 		expectRefusedID(t, n, "ann", "other")
 		expectRefusedID(t, n, "eve", ann.ID)
-		expectRefusedID(t, n, "", eve.ID)
+		expectRefusedID(t, n, "", ann.ID)
 	}
 	publish(false, "secret", "live")
 	ann.expect(t, "live")
