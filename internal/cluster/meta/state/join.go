@@ -19,6 +19,7 @@ var ErrObjectsChanged = errors.New("another request changed the objects of the c
 func ViewOf(p *metapb.Provision) *View {
 	s := New(nil)
 	s.storeObjects(NewCommand(p), p)
+	s.putOwners(p)
 	return &s.View
 }
 

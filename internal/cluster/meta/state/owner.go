@@ -53,12 +53,14 @@ func (v *View) ListOwners() []string {
 // CountManifests returns the value for the condition of a manifest that is planned with this view.
 func (v *View) CountManifests() uint64 { return v.manifests }
 
-// putOwner ignores an entry that does not exist, because a later one of that name must not inherit the owner.
-func (s *State) putOwner(o *metapb.Ownership) {
-	if e := Entry(o.GetEntry()); o.GetOwner() != "" && s.hasEntry(e) {
-		s.owners.Set(e, o.GetOwner())
-	} else {
-		s.owners.Delete(e)
+// putOwners ignores an entry that does not exist, because a later one of that name must not inherit the owner.
+func (s *State) putOwners(p *metapb.Provision) {
+	for _, o := range p.GetPutOwners() {
+		if e := Entry(o.GetEntry()); o.GetOwner() != "" && s.hasEntry(e) {
+			s.owners.Set(e, o.GetOwner())
+		} else {
+			s.owners.Delete(e)
+		}
 	}
 }
 

@@ -19,6 +19,10 @@ func TestOwnershipEndsWithItsEntry(t *testing.T) {
 	for _, e := range append(entries, UserEntry("nobody"), "") {
 		p.PutOwners = append(p.PutOwners, &metapb.Ownership{Entry: []byte(e), Owner: "team"})
 	}
+	if s.provision(NewCommand(p)); s.owners.Len() > 0 {
+		t.Fatal("a cluster that is not finalized stores owners")
+	}
+	s.level = LevelV10
 	s.provision(NewCommand(p))
 	if s.owners.Len() != len(entries) {
 		t.Fatalf("%d entries have an owner, want %d", s.owners.Len(), len(entries))
