@@ -105,6 +105,9 @@ func TestChangedFilesReachConnectedClients(t *testing.T) {
 		replaceFile(t, acl, rules+"user bob\ntopic read news\n")
 		replaceFile(t, passwd, "bob:"+hash+"\n")
 		time.Sleep(21 * time.Second) // the files are read every 10 seconds, and the first reading may be too early to take access away
+		for _, c := range clients {
+			c.nc.SetDeadline(time.Now().Add(time.Minute))
+		}
 		if d, ok := clients["eve"].read().(*packet.Disconnect); !ok || d.Reason != packet.AdministrativeAction {
 			t.Errorf("eve got %v", d)
 		}
