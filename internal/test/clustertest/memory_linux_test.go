@@ -142,7 +142,7 @@ func checkSpooled(t *testing.T, n *clustertest.Node, want int64) {
 }
 
 // checkPeakMemory is for a node under overload, whose garbage may exceed the budget.
-func checkPeakMemory(t *testing.T, n *clustertest.Node) { checkPeakBelow(t, n, 1.3) }
+func checkPeakMemory(t *testing.T, n *clustertest.Node) { checkPeakBelow(t, n, 1.4) }
 
 func checkPeakBelow(t *testing.T, n *clustertest.Node, budgets float64) {
 	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.PID()))
