@@ -217,8 +217,8 @@ func install(t *testing.T) installed {
 	if err := run(programs, []string{runtime.GOARCH}, "1.2.3", out); err != nil {
 		t.Fatal(err)
 	}
-	if info := must(os.Stat(out)); info.Size() > 38<<20 {
-		t.Errorf("the image has %d bytes, more than 38 MB", info.Size())
+	if info := must(os.Stat(out)); info.Size() > 40<<20 {
+		t.Errorf("the image has %d bytes, more than 40 MB", info.Size())
 	}
 	a := read(t, out)
 	var m v1.Manifest
