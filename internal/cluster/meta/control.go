@@ -66,12 +66,17 @@ func (s *Store) RemoveMember(ctx context.Context, id message.NodeID) error {
 func (s *Store) sendControl(ctx context.Context, r *metapb.ControlRequest) (*metapb.ControlResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, controlLimit)
 	defer cancel()
+	pausing, wake := context.WithCancel(ctx) // a node that removes itself stops while it waits here
+	defer wake()
+	defer context.AfterFunc(s.ctx, wake)()
 	for {
 		resp, err := s.trySendControl(ctx, r)
 		if err == nil || r.GetProbe() != nil || !isRetryable(err) {
 			return resp, err
 		}
-		if !cadence.Sleep(ctx, sessionRetry) || s.isNetsplit() {
+		if hasSlept := cadence.Sleep(pausing, sessionRetry); s.ctx.Err() != nil {
+			return nil, ErrClosed
+		} else if !hasSlept || s.isNetsplit() {
 			return nil, fmt.Errorf("%w: %w", ErrNoQuorum, err)
 		}
 	}
