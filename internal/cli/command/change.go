@@ -144,7 +144,7 @@ func (f *Factory) explainEmptySelection(cmd *cobra.Command, words []string) {
 	cmd.Flags().Visit(func(flag *pflag.Flag) { words = append(words, flag.Name+"="+flag.Value.String()) })
 	for _, word := range words {
 		key, value, _ := strings.Cut(word, "=")
-		isCondition := slices.Contains([]string{"topic", "message-topic", "id", "user", "client_id", "client-id"}, key) && !strings.HasPrefix(value, "~")
+		isCondition := slices.Contains([]string{"topic", "message-topic", "id", "user", "client_id"}, key) && !strings.HasPrefix(value, "~")
 		if isCondition && mistakenValue.MatchString(value) {
 			f.Note("warning: nothing was selected, and %q is compared as one text; it is no list, and * is no wildcard", value)
 			return
