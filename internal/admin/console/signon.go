@@ -39,10 +39,16 @@ type signOnAttempt struct {
 	Next string
 }
 
+// newSignOnCookie also requires HTTPS if the console's URL does, because a proxy may pass the request on without TLS.
+func (s *Console) newSignOnCookie(r *http.Request, name, value string, lifetime time.Duration) *http.Cookie {
+	c := newCookie(r, name, value, int(lifetime/time.Second))
+	c.Secure = c.Secure || strings.HasPrefix(s.URL, "https://")
+	return c
+}
+
 // setAttemptCookie stores an attempt so that the browser can neither read nor change it.
 func (s *Console) setAttemptCookie(w http.ResponseWriter, r *http.Request, attempt signOnAttempt) {
-	c := newCookie(r, attemptCookie, s.SignOn.Seal(attemptCookie, attempt), int(attemptLifetime/time.Second))
-	c.Secure = c.Secure || strings.HasPrefix(s.URL, "https://")
+	c := s.newSignOnCookie(r, attemptCookie, s.SignOn.Seal(attemptCookie, attempt), attemptLifetime)
 	c.SameSite = http.SameSiteLaxMode // it has to come back from the provider's site
 	http.SetCookie(w, c)
 }
@@ -93,9 +99,7 @@ func (s *Console) finishSignOn(w http.ResponseWriter, r *http.Request) {
 		page.SignOnError = fmt.Sprintf("Your account, %s, has no role here: %s.", login.Account.Name, login.Account.Refusal)
 		s.writeLogin(w, r, http.StatusForbidden, page)
 	default:
-		c := newCookie(r, cookieName, accountPrefix+login.ID, int(s.MaxAge/time.Second))
-		c.Secure = c.Secure || strings.HasPrefix(s.URL, "https://")
-		http.SetCookie(w, c)
+		http.SetCookie(w, s.newSignOnCookie(r, cookieName, accountPrefix+login.ID, s.MaxAge))
 		continueFromOtherSite(w, page.Next)
 	}
 }
