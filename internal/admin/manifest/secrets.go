@@ -98,7 +98,7 @@ type piece struct {
 	text string
 }
 
-// MarshalInLines returns a file in which each entry stands in its Line. That is JSON, which allows any number of line breaks.
+// MarshalInLines writes each entry at the line number in its Line field. It uses JSON, which allows line breaks between entries.
 func (m *Manifest) MarshalInLines() []byte {
 	sections := [][]piece{
 		encodeList("users", m.Users), encodeList("rules", m.Rules), encodeList("bans", m.Bans), encodeList("api_keys", m.APIKeys),
