@@ -96,7 +96,7 @@ func (f *flusher) finishFlush(began ticket.Time, result outcome) (isClosed bool)
 	f.failingSince = time.Time{}
 	f.mu.Lock()
 	f.gap.FinishFlush(began, result != partlyFlushed)
-	f.isSkipped = result == skipped
+	f.isSkipped, f.isWhole = result == skipped, result == flushed
 	isClosed = !f.gap.IsOpen()
 	waiting := f.waiting
 	f.waiting = map[message.SessionID]struct{}{}

@@ -59,6 +59,8 @@ type upstream struct {
 	// urged ends the pause of the flusher.
 	urged     chan struct{}
 	isSkipped bool
+	// isWhole says that the last flush has brought all entries.
+	isWhole bool
 }
 
 // New returns a Tracker without open gaps.
@@ -90,6 +92,10 @@ func (t *Tracker) OpenAll() {
 // OnArrival has all nodes flushed for a queue that has come from another node, whose gaps this one does not know.
 func (t *Tracker) OnArrival(q *queue.Queue) {
 	q.SetArrival(t.advanceClock())
+	t.flushAll()
+}
+
+func (t *Tracker) flushAll() {
 	for _, m := range t.cfg.Meta.DataNodes() {
 		t.openGap(m.ID, ticket.NoConnection)
 		t.urge(m.ID)
