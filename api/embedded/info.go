@@ -54,7 +54,7 @@ func (s *Server) updateInfo() {
 	stats, info, now := r.broker.Inline().ReadStatistics(), s.Info, time.Now().Unix()
 	injected, inline := s.injected.Load(), int64(s.subscriptions.count())
 	connected := atomic.LoadInt64(&info.ClientsConnected)
-	sessions := max(stats.Sessions-inline, connected)
+	sessions := max(stats.Sessions-s.countSessions(), connected)
 	for field, value := range map[*int64]int64{
 		&info.Time: now, &info.Uptime: now - atomic.LoadInt64(&info.Started),
 		&info.MemoryAlloc: stats.HeapBytes, &info.Threads: int64(runtime.NumGoroutine()),
@@ -68,4 +68,14 @@ func (s *Server) updateInfo() {
 		atomic.StoreInt64(field, value)
 	}
 	_ = s.guard("OnSysInfoTick", func() { s.hooks.OnSysInfoTick(info.Clone()) })
+}
+
+// countSessions returns the number of sessions that the subscriptions of the program use.
+func (s *Server) countSessions() int64 {
+	sharing, isRunning := s.common.count()
+	n := int64(s.subscriptions.count() - sharing)
+	if isRunning {
+		n++
+	}
+	return n
 }

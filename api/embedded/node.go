@@ -213,7 +213,10 @@ func (x extension) OnServing(b *broker.Broker) error {
 	return nil
 }
 
-func (x extension) HasSubscriptions() bool { return x.s.subscriptions.count() > 0 }
+func (x extension) HasSubscriptions() bool {
+	_, isRunning := x.s.common.count()
+	return isRunning || x.s.subscriptions.count() > 0
+}
 
 func (x extension) CloseSubscriptions(ctx context.Context) {
 	x.s.subscriptions.closeAll()

@@ -49,6 +49,7 @@ type Server struct {
 	node          *node
 	external      externalListeners
 	subscriptions subscriptionSet
+	common        commonSession
 	inline        *mqtt.Client
 	injected      atomic.Int64 // calls of InjectPacket
 	tasks         taskCounter

@@ -26,9 +26,11 @@ const (
 	maxReconnectPause = time.Second
 )
 
-// Subscribe calls handler with the matching messages of all nodes, in order, on a goroutine of its own. A second call with
-// the same filter and id replaces the handler. With a filter that begins with $share/, each message reaches one member of
-// that group in the cluster.
+// Subscribe calls handler with the matching messages of all nodes. The handlers of a Server run in turn, and get the messages
+// of one publisher in their order. A second call with the same filter and id replaces the handler.
+//
+// With a filter that begins with $share/, each message reaches one member of that group in the cluster. Such a handler runs
+// concurrently with the others. So does that of a further id for the same filter.
 //
 // The subscription lasts until Unsubscribe. If the node has a data_dir, it keeps its messages while the program does not run,
 // and continues at the next call with the same filter and id.
@@ -51,11 +53,13 @@ func (s *Server) Subscribe(filter string, id int, handler mqtt.InlineSubFn) erro
 	if err := s.guard("OnSubscribe", func() { pk = s.hooks.OnSubscribe(s.inline, pk) }); err != nil {
 		return err
 	}
-	sub, isNew := s.subscriptions.add(key, handler, r.broker.Inline().Has)
+	in := r.broker.Inline()
+	in.AwaitCurrent(r.ctx)
+	sub, isNew := s.subscriptions.add(key, handler, in.Has)
 	if sub == nil {
 		return ErrClosed
 	}
-	if isNew {
+	if isNew && !s.joinCommon(in, sub) {
 		s.tasks.spawn(func() { s.runSubscription(sub) })
 	}
 	<-sub.decided
@@ -78,6 +82,7 @@ func (s *Server) Unsubscribe(filter string, id int) error {
 		return err
 	}
 	if sub := s.subscriptions.end(key); sub != nil {
+		s.common.noticeEnd(sub)
 		<-sub.removed.Done()
 	} else if err := s.deleteStored(key); err != nil {
 		return fmt.Errorf("unsubscribing from %s: %w", filter, err)
@@ -95,10 +100,11 @@ func (s *Server) deleteStored(key subscriptionKey) error {
 	if err != nil {
 		return err
 	}
-	if name := s.subscriptions.findStored(key, r.broker.Inline().Has); name != "" {
-		return r.broker.Inline().Delete(r.ctx, name)
+	in := r.broker.Inline()
+	if name := s.subscriptions.findStored(key, in.Has); name != "" {
+		err = in.Delete(r.ctx, name)
 	}
-	return nil
+	return errors.Join(err, s.common.deleteStored(r.ctx, in, key))
 }
 
 type subscriptionKey struct {
@@ -115,11 +121,14 @@ func (k subscriptionKey) describe(packetType byte) packets.Packet {
 // subscription is one call of Subscribe.
 type subscription struct {
 	key     subscriptionKey
-	name    string // of its session
+	name    string // of the session that it has to itself, or would have
 	handler atomic.Pointer[mqtt.InlineSubFn]
 	ending  chan struct{} // see broker.InlineSubscription
 	// removed is closed when no new message matches, or when the node cannot remove the subscription at the moment.
 	removed latch.Latch
+	// route is nil unless the common session has the subscription. It is guarded by commonSession.mu, and isSubscribed by its changing.
+	route        *route
+	isSubscribed bool
 
 	decision sync.Once
 	decided  chan struct{} // closed when Subscribe may return
@@ -144,52 +153,76 @@ func (sub *subscription) isEnding() bool {
 	}
 }
 
-// runSubscription connects the subscription again whenever the node ends its connection. Its session keeps the messages meanwhile.
+// runSubscription serves a subscription that has a session to itself.
 func (s *Server) runSubscription(sub *subscription) {
-	defer s.subscriptions.remove(sub)
-	defer sub.decide(ErrClosed)
-	defer sub.removed.Close()
+	defer s.finishSubscription(sub)
+	session := broker.InlineSubscription{Filter: readFilter(sub.key.filter), IsNew: true, Ending: sub.ending, OnUnsubscribed: sub.removed.Close}
+	session.Name, session.Closing = sub.name, s.subscriptions.closing.Done()
+	session.Handle = func(m broker.InlineMessage) broker.InlineOutcome { return s.callHandler(sub, m) }
+	s.keepConnected(func(r *run, onConnected func()) (isFinal bool) {
+		session.OnSubscribed = func() {
+			session.IsNew = false
+			onConnected()
+			sub.decide(nil)
+		}
+		err := r.broker.Inline().Run(r.ctx, session)
+		if err == nil || errors.Is(err, broker.ErrSuspended) && (sub.isEnding() || s.subscriptions.closing.IsClosed()) {
+			return true
+		}
+		s.Log.Debug("a subscription of the program is not connected", "filter", sub.key.filter, "error", err)
+		return s.reportFailure(r, sub, err)
+	})
+}
+
+// keepConnected calls connect again whenever the node has ended its connection. The session keeps the messages meanwhile.
+func (s *Server) keepConnected(connect func(r *run, onConnected func()) (isFinal bool)) {
 	pause := minReconnectPause
-	session := broker.InlineSubscription{Name: sub.name, Filter: readFilter(sub.key.filter), IsNew: true}
-	session.Ending, session.Closing, session.OnUnsubscribed = sub.ending, s.subscriptions.closing.Done(), sub.removed.Close
-	session.Handle = func(p *packet.Publish, publisher string) bool { return s.callHandler(sub, p, publisher) }
-	session.OnSubscribed = func() {
-		session.IsNew, pause = false, minReconnectPause
-		sub.decide(nil)
-	}
 	for {
 		r, err := s.awaitRun(context.Background())
-		if err != nil {
+		if err != nil || connect(r, func() { pause = minReconnectPause }) {
 			return
 		}
-		switch err = r.broker.Inline().Run(r.ctx, session); {
-		case err == nil, errors.Is(err, broker.ErrSuspended) && (sub.isEnding() || s.subscriptions.closing.IsClosed()):
-			return
-		case errors.Is(err, broker.ErrSuspended):
-			if sub.decide(nil) {
-				s.Log.Warn("a subscription of the program begins when the node accepts clients again", "filter", sub.key.filter, "reason", err)
-			}
-		case r.ctx.Err() == nil && sub.decide(err):
-			return
-		}
-		if sub.isEnding() {
-			sub.removed.Close()
-		}
-		s.Log.Debug("a subscription of the program is not connected; trying again", "filter", sub.key.filter, "error", err)
 		cadence.Pause(s.node.alive, pause)
 		pause = backoff.Next(pause, minReconnectPause, maxReconnectPause)
 	}
 }
 
-func (s *Server) callHandler(sub *subscription, p *packet.Publish, publisher string) (isHandled bool) {
+// reportFailure lets the calls return that wait for a subscription without a connection. It reports whether Subscribe has failed.
+func (s *Server) reportFailure(r *run, sub *subscription, err error) (hasFailed bool) {
+	if sub.isEnding() {
+		sub.removed.Close()
+	}
+	if !errors.Is(err, broker.ErrSuspended) {
+		return r.ctx.Err() == nil && sub.decide(err)
+	}
+	if sub.decide(nil) {
+		s.Log.Warn("a subscription of the program begins when the node accepts clients again", "filter", sub.key.filter, "reason", err)
+	}
+	return false
+}
+
+// finishSubscription is called when a handler gets no further message.
+func (s *Server) finishSubscription(sub *subscription) {
+	sub.removed.Close()
+	sub.decide(ErrClosed)
+	s.subscriptions.remove(sub)
+}
+
+func (s *Server) callHandler(sub *subscription, in broker.InlineMessage) broker.InlineOutcome {
 	if s.node.isAborted.Load() {
-		return false
+		return broker.InlineRefused
 	}
 	var pk packets.Packet
-	m := hook.Publish{Topic: p.Topic, QoS: p.QoS, Retain: p.Retain, Properties: p.Properties, Expiry: p.Expiry, HasExpiry: p.HasExpiry}
-	m.Client.ID.ClientID, m.Client.Version = publisher, packet.V5
-	convertPublish(&pk, &m, p.Payload[:len(p.Payload):len(p.Payload)]) // an append must not overwrite the next packet
-	return s.guard("the handler of "+sub.key.filter, func() {
+	p := in.Packet
+	m := hook.Publish{Topic: p.Topic, QoS: in.Original.QoS, Retain: p.Retain, Properties: p.Properties, Expiry: p.Expiry, HasExpiry: p.HasExpiry}
+	m.Client.ID.ClientID, m.Client.Version = in.Original.Publisher, packet.V5
+	m.Payload = p.Payload[:len(p.Payload):len(p.Payload)] // an append must not overwrite the next packet
+	convertPublish(&pk, &m, m.Payload)
+	err := s.guard("the handler of "+sub.key.filter, func() {
 		(*sub.handler.Load())(s.inline, packets.Subscription{Filter: sub.key.filter, Identifier: sub.key.id}, pk)
-	}) == nil
+	})
+	if err != nil {
+		return broker.InlineRefused
+	}
+	return broker.InlineHandled
 }

@@ -24,7 +24,7 @@ func (k subscriptionKey) nameSessions(yield func(number int, name string) bool) 
 	}
 }
 
-// subscriptionSet has the subscriptions that have a goroutine.
+// subscriptionSet has the subscriptions of this run of the program.
 type subscriptionSet struct {
 	// isTemporary says that the data of the node ends with it, so that no later run can continue a subscription.
 	isTemporary bool

@@ -47,7 +47,17 @@ func describeUnusedSubscription(row *pb.SessionRow) *pb.Problem {
 	return &pb.Problem{
 		Kind: string(finding.SubscriptionUnused), Manual: remedy.Subscriptions, Check: "programs", Command: command,
 		Text: fmt.Sprintf("%s keeps messages for a subscription to %.200q that its program does not make any more; queued: %d",
-			row.GetNode(), row.GetTopic(), row.GetQueueSize()),
-		Help: "Have the program call Subscribe or Unsubscribe with that filter and its former id. To delete the subscription and its messages, run: " + command,
+			row.GetNode(), readProgramFilter(row), row.GetQueueSize()),
+		Help: "Have the program call Subscribe or Unsubscribe with that filter and its former id. To delete its session with all messages, run: " + command,
 	}
+}
+
+// readProgramFilter also knows the sessions that only keep messages, which have the filter in their client id.
+func readProgramFilter(row *pb.SessionRow) string {
+	_, name, _ := strings.Cut(strings.TrimPrefix(row.GetClientId(), message.InlinePrefix), "/")
+	if rest, isKept := strings.CutPrefix(name, message.InlineKept); isKept {
+		_, filter, _ := strings.Cut(rest, "/")
+		return filter
+	}
+	return row.GetTopic()
 }

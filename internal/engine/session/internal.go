@@ -33,9 +33,9 @@ type Internal struct {
 	IsObserver bool
 	// IsProbe marks a subscriber of a health check. Its connects and disconnects are neither events nor logged.
 	IsProbe bool
-	// IsInline marks a subscription of a program that embeds the broker. Only the limits in bytes apply to its queue, and its
-	// messages have the property of message.Properties.WithPublisher.
-	IsInline bool
+	// OnInline is nil unless the connection belongs to a program that embeds the broker. It is called before each PUBLISH is sent, may keep
+	// its message, and must not wait. Only the limits in bytes apply to the queue of such a connection.
+	OnInline func(m *message.Message)
 	// Worker is nil unless the connection belongs to a built-in member of a group.
 	Worker Worker
 	// FindJobID is nil unless the connection belongs to a producer. It returns the ID for the PUBLISH with a packet identifier.
@@ -71,7 +71,7 @@ func (i *Internal) adjustSettings(s *Settings) *Settings {
 	own.MaxMessageRate, own.MaxUserMessageRate = 0, 0
 	own.ReceiveMaxBroker, own.ReceiveMaxClient = 0, 0
 	own.IsObserver, own.LIFO = i.IsObserver, own.LIFO && !i.IsObserver
-	if i.IsInline {
+	if i.OnInline != nil {
 		own.FixLimits(new(-1), new(-1))
 		own.LIFO = false
 	}

@@ -319,9 +319,6 @@ func (c *conn) encodeMessage(s *scratch, o *queue.Out, att *queue.Attachment, is
 	if o.Attempt > 0 && c.version == packet.V5 {
 		p.Properties = addAttempt(m.Properties, o)
 	}
-	if i := c.listener.Internal; i != nil && i.IsInline {
-		p.Properties = p.Properties.WithPublisher(m.Publisher, m.QoS)
-	}
 	if m.Expires != 0 { // the remaining time [MQTT-3.3.2-6]
 		now := c.m.cfg.Clock.Millis()
 		if expires := m.AnnouncedExpiry(p.Retain); expires != 0 {
@@ -361,7 +358,9 @@ func (c *conn) encodeMessage(s *scratch, o *queue.Out, att *queue.Attachment, is
 		c.outboundAliases.confirm(p)
 	}
 	s.sent++
-	if !hooked {
+	if i := c.listener.Internal; i != nil && i.OnInline != nil {
+		i.OnInline(m)
+	} else if !hooked {
 		o.Release()
 	}
 }

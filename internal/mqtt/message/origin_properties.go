@@ -70,21 +70,3 @@ func toPropertyValue(name string) string {
 	}
 	return name
 }
-
-// WithPublisher returns a copy of p with a last user property that has what a PUBLISH does not tell its receiver. It is for the
-// subscriptions of a program that embeds the broker. p may be nil.
-func (p *Properties) WithPublisher(clientID string, qos byte) *Properties {
-	var all Properties
-	if p != nil {
-		all = *p
-	}
-	all.User = append(slices.Clip(all.User), UserProperty{string('0' + rune(qos)), toPropertyValue(clientID)})
-	return &all
-}
-
-// CutPublisher reverses WithPublisher. It changes p.
-func (p *Properties) CutPublisher() (rest *Properties, clientID string, qos byte) {
-	last := p.User[len(p.User)-1]
-	p.User = p.User[:len(p.User)-1]
-	return p, last.Value, last.Name[0] - '0'
-}

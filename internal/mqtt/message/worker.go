@@ -16,3 +16,7 @@ func (s SessionID) IsProducer() bool { return strings.HasPrefix(s.ClientID, Prod
 
 // InlinePrefix begins the client ids of the subscriptions of a program that embeds the broker. The name of its node follows.
 const InlinePrefix = WorkerPrefix + "inline/"
+
+// InlineKept follows the name of the node in the client id of a session that keeps the messages of a subscription which the program
+// has not made yet. A number, a slash and the filter follow.
+const InlineKept = "kept/"

@@ -38,7 +38,7 @@ func listFilterRows() []row {
 		{kind: finding.SubscriptionUnused, runReal: func(h *host) {
 			closing := make(chan struct{})
 			h.check(h.broker.Inline().Run(h.t.Context(), broker.InlineSubscription{
-				Name: "former", Filter: "orders/#", OnSubscribed: func() { close(closing) }, Closing: closing,
+				InlineSession: broker.InlineSession{Name: "former", Closing: closing}, Filter: "orders/#", OnSubscribed: func() { close(closing) },
 			}))
 			a := h.find()
 			a.expectWords("orders/#")

@@ -1,0 +1,231 @@
+package embedded
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/broker"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
+)
+
+// This file has the routes of the common session, whose single queue gives the handlers their order. See DESIGN.md.
+
+const (
+	commonName = "common"
+	// claimPatience is the time for which the messages of earlier runs wait for the next Subscribe of a stored subscription.
+	claimPatience = 3 * time.Second
+)
+
+// commonSession has the subscriptions whose handlers run in turn.
+type commonSession struct {
+	// turn is locked while a handler runs, and while a message is passed to the session that keeps it. changing is locked while the
+	// subscriptions of the node's session change. Both come before mu.
+	turn, changing sync.Mutex
+
+	mu       sync.Mutex // guards the fields below
+	changed  latch.Broadcast
+	routes   map[uint32]*route // by identifier
+	byFilter map[string]*route // the newest route of each filter
+	// due are the routes that the program has changed, and ending those that are unsubscribed and may still have messages.
+	due, ending []*route
+	handled     int       // messages that have left the queue
+	lastClaim   time.Time // of a stored route
+	isRunning   bool      // runCommon has its goroutine
+}
+
+// loadRoutes adds the subscriptions that earlier runs have left. The caller has locked mu.
+func (c *commonSession) loadRoutes(in *broker.Inline) {
+	if c.routes == nil {
+		c.routes, c.byFilter = map[uint32]*route{}, map[string]*route{}
+	}
+	for _, stored := range in.ListSubscriptions(commonName) {
+		if c.byFilter[stored.Filter] == nil && c.routes[stored.Identifier] == nil {
+			c.addRoute(stored.Filter, stored.Identifier)
+		}
+	}
+}
+
+// addRoute requires that the caller has locked mu. So do removeRoute, markDue and findRoute.
+func (c *commonSession) addRoute(filter string, identifier uint32) *route {
+	r := &route{filter: filter, identifier: identifier}
+	c.routes[identifier], c.byFilter[filter] = r, r
+	return r
+}
+
+func (c *commonSession) removeRoute(r *route) {
+	delete(c.routes, r.identifier)
+	if c.byFilter[r.filter] == r {
+		delete(c.byFilter, r.filter)
+	}
+	c.changed.Wake()
+}
+
+func (c *commonSession) markDue(r *route) {
+	c.due = append(c.due, r)
+	c.changed.Wake()
+}
+
+// findRoute returns the stored route of a key, or a new one. It returns nil if another id has the filter, because a session has only
+// one subscription for each filter.
+func (c *commonSession) findRoute(key subscriptionKey) *route {
+	if r := c.byFilter[key.filter]; r != nil && !r.isEnding() {
+		if r.sub != nil || !key.owns(r) {
+			return nil
+		}
+		c.lastClaim = time.Now()
+		return r
+	}
+	first := key.firstIdentifier()
+	for identifier := first; identifier < first+identifiersPerKey; identifier++ {
+		if c.routes[identifier] == nil {
+			return c.addRoute(key.filter, identifier)
+		}
+	}
+	return nil
+}
+
+// joinCommon gives a new subscription its route. It returns false if the subscription needs a session of its own.
+func (s *Server) joinCommon(in *broker.Inline, sub *subscription) bool {
+	isShared := topic.IsShared(topic.ExpandQueue(readFilter(sub.key.filter)))
+	if isShared || !in.MayShareSession() && !in.Has(commonName) {
+		return false
+	}
+	c := &s.common
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.isRunning {
+		c.loadRoutes(in)
+	}
+	r := c.findRoute(sub.key)
+	if r == nil {
+		s.Log.Warn("another id has a subscription with this filter, so this handler runs concurrently with the others, and not in their order",
+			"filter", sub.key.filter, "id", sub.key.id)
+		return false
+	}
+	r.sub, r.state, sub.route = sub, claimed, r
+	c.markDue(r)
+	if !c.isRunning {
+		c.isRunning = true
+		s.tasks.spawn(s.runCommon)
+	}
+	return true
+}
+
+// noticeEnd is called when a subscription has begun to end.
+func (c *commonSession) noticeEnd(sub *subscription) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if sub.route != nil {
+		c.markDue(sub.route)
+	}
+}
+
+// deleteStored deletes the route that an earlier run has left for a key, if there is one.
+func (c *commonSession) deleteStored(ctx context.Context, in *broker.Inline, key subscriptionKey) error {
+	c.changing.Lock()
+	defer c.changing.Unlock()
+	c.mu.Lock()
+	c.loadRoutes(in)
+	r := c.byFilter[key.filter]
+	isStored := r != nil && r.sub == nil && key.owns(r)
+	c.mu.Unlock()
+	if !isStored {
+		return nil
+	}
+	if err := c.discardRoute(ctx, in, r); err != nil {
+		return err
+	}
+	c.mu.Lock()
+	isUnused := !c.isRunning && len(c.routes) == 0
+	c.mu.Unlock()
+	if isUnused {
+		return in.Delete(ctx, commonName)
+	}
+	return nil
+}
+
+// discardRoute deletes a route that has no handler, with its messages. The caller has locked changing.
+func (c *commonSession) discardRoute(ctx context.Context, in *broker.Inline, r *route) error {
+	if err := in.Unsubscribe(ctx, commonName, r.filter); err != nil {
+		return err
+	}
+	c.mu.Lock()
+	if r.sub == nil { // otherwise the program has subscribed meanwhile, and the route is due
+		c.removeRoute(r)
+	}
+	c.mu.Unlock()
+	if !in.Has(r.nameKept()) {
+		return nil
+	}
+	return in.Delete(ctx, r.nameKept())
+}
+
+// isSpent reports whether no later run can continue a route.
+func (c *commonSession) isSpent() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, r := range c.routes {
+		if !r.isEnding() {
+			return false
+		}
+	}
+	return true
+}
+
+// count returns the number of routes that have a subscription of the program, and whether the session is in use.
+func (c *commonSession) count() (subscriptions int, isRunning bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, r := range c.routes {
+		if r.sub != nil {
+			subscriptions++
+		}
+	}
+	return subscriptions, c.isRunning
+}
+
+// runCommon connects the common session again whenever the node ends its connection, until the program stops.
+func (s *Server) runCommon() {
+	defer s.endCommon()
+	s.keepConnected(func(r *run, onConnected func()) (isFinal bool) {
+		err := newCommonRun(s, r).serve(onConnected)
+		if err == nil || s.subscriptions.closing.IsClosed() {
+			return true
+		}
+		s.Log.Debug("the subscriptions of the program are not connected; trying again", "error", err)
+		c := &s.common
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		for _, due := range c.due {
+			if due.sub != nil && s.reportFailure(r, due.sub, err) {
+				s.withdrawClaim(r.broker.Inline(), due)
+			}
+		}
+		return false
+	})
+}
+
+// withdrawClaim undoes a Subscribe that has failed. The caller has locked common.mu.
+func (s *Server) withdrawClaim(in *broker.Inline, r *route) {
+	s.finishSubscription(r.sub)
+	r.sub.route = nil
+	r.sub, r.state = nil, awaited
+	if in.FindIdentifier(commonName, r.filter) != r.identifier {
+		s.common.removeRoute(r)
+	}
+}
+
+func (s *Server) endCommon() {
+	c := &s.common
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, r := range c.routes {
+		if r.sub != nil {
+			s.finishSubscription(r.sub)
+		}
+	}
+	c.routes, c.byFilter = nil, nil
+	c.due, c.ending, c.isRunning = nil, nil, false
+}
