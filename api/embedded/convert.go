@@ -57,9 +57,10 @@ func measurePublish(m *hook.Publish) int {
 	return readRemaining(head)
 }
 
-// convertPublish fills an empty packet. That type is large, and this function runs for each message.
-func convertPublish(pk *packets.Packet, m *hook.Publish, payload []byte) {
-	pk.FixedHeader = packets.FixedHeader{Type: packets.Publish, Qos: m.QoS, Retain: m.Retain, Dup: m.Dup, Remaining: measurePublish(m)}
+// convertPublish fills an empty packet. That type is large, and this function runs for each message. remaining is
+// the result of measurePublish.
+func convertPublish(pk *packets.Packet, m *hook.Publish, payload []byte, remaining int) {
+	pk.FixedHeader = packets.FixedHeader{Type: packets.Publish, Qos: m.QoS, Retain: m.Retain, Dup: m.Dup, Remaining: remaining}
 	pk.TopicName, pk.Payload, pk.PacketID = m.Topic, payload, m.PacketID
 	pk.Origin, pk.ProtocolVersion, pk.Created = m.Client.ID.ClientID, m.Client.Version, time.Now().Unix()
 	convertProperties(&pk.Properties, m.Properties)

@@ -123,7 +123,7 @@ func (p *plugin) OnWillSent(c *hook.Client, will *message.Message) {
 	}
 	var pk packets.Packet
 	m := hook.Publish{Client: *c, Topic: will.Topic, QoS: will.QoS, Retain: will.Retain, Properties: will.Properties}
-	convertPublish(&pk, &m, slices.Clone(will.Payload))
+	convertPublish(&pk, &m, slices.Clone(will.Payload), measurePublish(&m))
 	cl.Properties.Will = mqtt.Will{TopicName: pk.TopicName, Payload: pk.Payload, Qos: will.QoS, Retain: will.Retain, User: pk.Properties.User}
 	p.notify("OnWillSent", func() { p.hooks.OnWillSent(cl, pk) })
 }

@@ -17,7 +17,7 @@ func (p *plugin) ChangePublish(m *hook.Publish) hook.Result {
 	if p.hooks.has(mqtt.OnPublish) {
 		payload := slices.Clone(m.Payload) // hooks keep and change it, and the original is part of a read buffer
 		var pk packets.Packet
-		convertPublish(&pk, m, payload)
+		convertPublish(&pk, m, payload, measurePublish(m))
 		before, ownEnd := readEnvelope(&pk), pk.Expiry
 		p.showExpiryLimit(&pk)
 		shownEnd := pk.Expiry
@@ -120,10 +120,13 @@ func (p *plugin) TrackPublish(m *hook.Publish, isConsumed bool) hook.Receipt {
 	}
 	c.payloadCopy = nil
 	r := p.receipts.Get().(*receipt)
-	convertPublish(&r.packet, m, payload)
-	if c.sent.remaining > 0 {
-		r.packet.FixedHeader.Remaining, r.packet.Properties.MessageExpiryInterval, c.sent = c.sent.remaining, c.sent.interval, sentFields{}
+	sent := c.sent
+	c.sent = sentFields{}
+	if sent.remaining == 0 { // ChangePublish has not seen the message
+		sent = sentFields{measurePublish(m), m.Expiry}
 	}
+	convertPublish(&r.packet, m, payload, sent.remaining)
+	r.packet.Properties.MessageExpiryInterval = sent.interval
 	r.packet.Ignore = isConsumed
 	c.reports.add(r)
 	return r

@@ -217,7 +217,7 @@ func (s *Server) callHandler(sub *subscription, in broker.InlineMessage) broker.
 	m := hook.Publish{Topic: p.Topic, QoS: in.Original.QoS, Retain: p.Retain, Properties: p.Properties, Expiry: p.Expiry, HasExpiry: p.HasExpiry}
 	m.Client.ID.ClientID, m.Client.Version = in.Original.Publisher, packet.V5
 	m.Payload = p.Payload[:len(p.Payload):len(p.Payload)] // an append must not overwrite the next packet
-	convertPublish(&pk, &m, m.Payload)
+	convertPublish(&pk, &m, m.Payload, measurePublish(&m))
 	err := s.guard("the handler of "+sub.key.filter, func() {
 		(*sub.handler.Load())(s.inline, packets.Subscription{Filter: sub.key.filter, Identifier: sub.key.id}, pk)
 	})
