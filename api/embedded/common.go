@@ -189,8 +189,8 @@ func (c *commonSession) count() (subscriptions int, isRunning bool) {
 // runCommon connects the common session again whenever the node ends its connection, until the program stops.
 func (s *Server) runCommon() {
 	defer s.endCommon()
-	s.keepConnected(func(r *run, onConnected func()) (isFinal bool) {
-		err := newCommonRun(s, r).serve(onConnected)
+	s.keepConnected(func(r *run) (isFinal bool) {
+		err := newCommonRun(s, r).serve()
 		if err == nil || s.subscriptions.closing.IsClosed() {
 			return true
 		}

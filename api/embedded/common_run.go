@@ -42,13 +42,12 @@ func (c *commonRun) describe(name string, handle func(broker.InlineMessage) brok
 }
 
 // serve returns nil if the connection has ended because the program stops.
-func (c *commonRun) serve(onConnected func()) error {
+func (c *commonRun) serve() error {
 	defer c.fail(nil)
 	following, stop := context.WithCancel(c.ctx)
 	var follower sync.WaitGroup
 	err := c.in.RunCommon(c.ctx, c.describe(commonName, c.dispatch), func(countQueued func() int) {
 		c.countQueued = countQueued
-		onConnected()
 		c.resumeRoutes()
 		follower.Go(func() { c.followRoutes(following) })
 	}, c.isSpent)
@@ -73,10 +72,13 @@ func (c *commonRun) resumeRoutes() {
 	c.loadRoutes(c.in)
 	c.due = nil
 	for _, r := range c.routes {
-		if r.sub != nil {
+		switch {
+		case r.sub != nil:
 			c.markDue(r)
-		} else if c.in.FindIdentifier(commonName, r.filter) != r.identifier {
+		case c.in.FindIdentifier(commonName, r.filter) != r.identifier:
 			c.removeRoute(r)
+		default: // the session that keeps its messages may have left the node
+			r.state = awaited
 		}
 	}
 	if c.handled == 0 {

@@ -68,14 +68,15 @@ func awaitOneSession(t *testing.T, s *embedded.Server) {
 }
 
 func TestHandlersGetTheMessagesOfAPublisherInOrder(t *testing.T) {
-	for qos := range byte(2) {
+	t.Parallel()
+	for _, levels := range [][2]byte{{0, 0}, {1, 1}, {1, 0}} {
 		onBothBrokers(t, func(t *testing.T, s server) {
 			c := join(t, serve(t, s, allow()), hello(packet.V311, "sensor"))
 			var got journal
 			must(t, errors.Join(s.Subscribe("config/#", 1, got.handle), s.Subscribe("state/#", 2, got.handle)))
 			var want []string
 			for i := range uint16(200) {
-				name := fmt.Sprint([]string{"config/", "state/"}[i%2], i/2)
+				name, qos := fmt.Sprint([]string{"config/", "state/"}[i%2], i/2), levels[i%2]
 				must(t, c.Send(pub(name, qos, uint16(qos)*(i+1))))
 				want = append(want, name+"=x")
 			}
@@ -85,6 +86,7 @@ func TestHandlersGetTheMessagesOfAPublisherInOrder(t *testing.T) {
 }
 
 func TestEachHandlerGetsAMessageOnce(t *testing.T) {
+	t.Parallel()
 	s := newServer(t, quiet())
 	var wide, narrow, second journal
 	must(t, errors.Join(s.Publish("a/b", []byte("retained"), true, 1), s.Subscribe("a/#", 1, wide.handle)))
@@ -99,6 +101,7 @@ func TestEachHandlerGetsAMessageOnce(t *testing.T) {
 }
 
 func TestSlowHandlerDoesNotDelayTheJobsOfAGroup(t *testing.T) {
+	t.Parallel()
 	s := newServer(t, quiet())
 	release := make(chan struct{})
 	defer close(release)
@@ -121,6 +124,7 @@ func storeSubscriptions(t *testing.T, filters ...string) string {
 }
 
 func TestStoredMessagesKeepTheirOrderAcrossSubscriptions(t *testing.T) {
+	t.Parallel()
 	s := newServer(t, quiet(), storeSubscriptions(t, "a", "b"))
 	want := publishInTurn(t, s, 1, 0, 20, "a", "b")
 	var got journal
@@ -173,6 +177,7 @@ func asPreviousRelease() mqtt.Hook {
 }
 
 func TestSubscriptionsMoveToOneSessionOnlyAfterFinalize(t *testing.T) {
+	t.Parallel()
 	setting := "data_dir = " + t.TempDir()
 	var a, b journal
 	var wantA, wantB []string
@@ -206,6 +211,7 @@ func TestSubscriptionMovesInAPairWithoutLossOrRepeat(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow; not with -short")
 	}
+	t.Parallel()
 	nodes := embeddedtest.Cluster(t, 2, nil)
 	var got journal
 	// The second id of a filter has a session like those of the previous release, and moves when the filter is free.

@@ -159,12 +159,11 @@ func (s *Server) runSubscription(sub *subscription) {
 	session := broker.InlineSubscription{Filter: readFilter(sub.key.filter), IsNew: true, Ending: sub.ending, OnUnsubscribed: sub.removed.Close}
 	session.Name, session.Closing = sub.name, s.subscriptions.closing.Done()
 	session.Handle = func(m broker.InlineMessage) broker.InlineOutcome { return s.callHandler(sub, m) }
-	s.keepConnected(func(r *run, onConnected func()) (isFinal bool) {
-		session.OnSubscribed = func() {
-			session.IsNew = false
-			onConnected()
-			sub.decide(nil)
-		}
+	session.OnSubscribed = func() {
+		session.IsNew = false
+		sub.decide(nil)
+	}
+	s.keepConnected(func(r *run) (isFinal bool) {
 		err := r.broker.Inline().Run(r.ctx, session)
 		if err == nil || errors.Is(err, broker.ErrSuspended) && (sub.isEnding() || s.subscriptions.closing.IsClosed()) {
 			return true
@@ -175,12 +174,16 @@ func (s *Server) runSubscription(sub *subscription) {
 }
 
 // keepConnected calls connect again whenever the node has ended its connection. The session keeps the messages meanwhile.
-func (s *Server) keepConnected(connect func(r *run, onConnected func()) (isFinal bool)) {
+func (s *Server) keepConnected(connect func(r *run) (isFinal bool)) {
 	pause := minReconnectPause
 	for {
 		r, err := s.awaitRun(context.Background())
-		if err != nil || connect(r, func() { pause = minReconnectPause }) {
+		began := time.Now()
+		if err != nil || connect(r) {
 			return
+		}
+		if time.Since(began) > maxReconnectPause {
+			pause = minReconnectPause
 		}
 		cadence.Pause(s.node.alive, pause)
 		pause = backoff.Next(pause, minReconnectPause, maxReconnectPause)

@@ -65,7 +65,8 @@ func (in *Inline) nameSession(name string) message.SessionID {
 func (in *Inline) Has(name string) bool {
 	id := in.nameSession(name)
 	_, isRegistered := in.local.meta.Session(id)
-	return isRegistered || in.router.CountSubscriptions(id) > 0
+	_, hasQueue := in.queues.Info(id)
+	return isRegistered || hasQueue || in.router.CountSubscriptions(id) > 0
 }
 
 // Delete deletes a session that is not connected, with its messages.
