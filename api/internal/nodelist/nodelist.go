@@ -83,7 +83,7 @@ func (n *List) IsExhausted() bool { return n.refusals >= max(len(n.addresses), 1
 // isLasting reports whether the node would probably answer the same again. At the start, most errors are mistakes in the Config.
 func (n *List) isLasting(err error) bool {
 	if !n.hasJoined {
-		return findInfo(err).GetReason() != "NOT_READY"
+		return !slices.Contains([]string{"NOT_READY", "PROVIDER_UNAVAILABLE"}, findInfo(err).GetReason())
 	}
 	if awaitsToken := findInfo(err).GetMetadata()["mqadmin-renewable"] != ""; awaitsToken {
 		return false
