@@ -101,6 +101,8 @@ var reasonCodes = map[pb.ErrorReason]codes.Code{
 	pb.ErrorReason_ERROR_REASON_SCRIPT_UNKNOWN:        codes.NotFound,
 	pb.ErrorReason_ERROR_REASON_SCRIPT_FAILED:         codes.FailedPrecondition,
 
+	pb.ErrorReason_ERROR_REASON_PROVIDER_UNAVAILABLE: codes.Unavailable,
+
 	pb.ErrorReason_ERROR_REASON_SUBSCRIPTION_UNKNOWN: codes.NotFound,
 	pb.ErrorReason_ERROR_REASON_USER_EXISTS:          codes.AlreadyExists,
 	pb.ErrorReason_ERROR_REASON_USER_UNKNOWN:         codes.NotFound,

@@ -179,7 +179,7 @@ func (s *Server) tokenIdentity(ctx context.Context, remote net.Addr, token strin
 		account, err := s.cfg.SignOn.Verify(ctx, token)
 		switch {
 		case errors.Is(err, sso.ErrUnavailable):
-			return Identity{}, apierror.New(pb.ErrorReason_ERROR_REASON_NOT_READY, err.Error(), "cause", "identity_provider")
+			return Identity{}, apierror.New(pb.ErrorReason_ERROR_REASON_PROVIDER_UNAVAILABLE, err.Error())
 		case errors.Is(err, sso.ErrExpired) && incoming(ctx, renewableKey) != "": // its next token may be valid
 			return Identity{}, apierror.New(pb.ErrorReason_ERROR_REASON_NOT_AUTHENTICATED, err.Error(), renewableKey, "true")
 		case err != nil:

@@ -58,6 +58,9 @@ const (
 	ErrorReason_ERROR_REASON_API_KEY_EXISTS ErrorReason = 14
 	// The audit log is disabled on the node. Metadata: setting. Status: FAILED_PRECONDITION.
 	ErrorReason_ERROR_REASON_AUDIT_OFF ErrorReason = 15
+	// The node cannot verify the caller's token, because it cannot use its identity provider at
+	// present. Status: UNAVAILABLE.
+	ErrorReason_ERROR_REASON_PROVIDER_UNAVAILABLE ErrorReason = 16
 	// The node cannot reach a majority of the cluster. Status: UNAVAILABLE.
 	ErrorReason_ERROR_REASON_NO_QUORUM ErrorReason = 20
 	// There is no leader at present; an election may be running. Status: UNAVAILABLE.
@@ -200,6 +203,7 @@ var (
 		13:  "ERROR_REASON_API_KEY_UNKNOWN",
 		14:  "ERROR_REASON_API_KEY_EXISTS",
 		15:  "ERROR_REASON_AUDIT_OFF",
+		16:  "ERROR_REASON_PROVIDER_UNAVAILABLE",
 		20:  "ERROR_REASON_NO_QUORUM",
 		21:  "ERROR_REASON_NO_LEADER",
 		22:  "ERROR_REASON_NOT_READY",
@@ -266,6 +270,7 @@ var (
 		"ERROR_REASON_API_KEY_UNKNOWN":       13,
 		"ERROR_REASON_API_KEY_EXISTS":        14,
 		"ERROR_REASON_AUDIT_OFF":             15,
+		"ERROR_REASON_PROVIDER_UNAVAILABLE":  16,
 		"ERROR_REASON_NO_QUORUM":             20,
 		"ERROR_REASON_NO_LEADER":             21,
 		"ERROR_REASON_NOT_READY":             22,
@@ -352,7 +357,7 @@ var File_mqadmin_v1_error_reason_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_error_reason_proto_rawDesc = "" +
 	"\n" +
 	"\x1dmqadmin/v1/error_reason.proto\x12\n" +
-	"mqadmin.v1*\x9b\x10\n" +
+	"mqadmin.v1*\xc2\x10\n" +
 	"\vErrorReason\x12\x1c\n" +
 	"\x18ERROR_REASON_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15ERROR_REASON_INTERNAL\x10\x01\x12!\n" +
@@ -367,7 +372,8 @@ const file_mqadmin_v1_error_reason_proto_rawDesc = "" +
 	"\x1aERROR_REASON_LOGIN_LIMITED\x10\f\x12 \n" +
 	"\x1cERROR_REASON_API_KEY_UNKNOWN\x10\r\x12\x1f\n" +
 	"\x1bERROR_REASON_API_KEY_EXISTS\x10\x0e\x12\x1a\n" +
-	"\x16ERROR_REASON_AUDIT_OFF\x10\x0f\x12\x1a\n" +
+	"\x16ERROR_REASON_AUDIT_OFF\x10\x0f\x12%\n" +
+	"!ERROR_REASON_PROVIDER_UNAVAILABLE\x10\x10\x12\x1a\n" +
 	"\x16ERROR_REASON_NO_QUORUM\x10\x14\x12\x1a\n" +
 	"\x16ERROR_REASON_NO_LEADER\x10\x15\x12\x1a\n" +
 	"\x16ERROR_REASON_NOT_READY\x10\x16\x12\x1e\n" +

@@ -73,9 +73,6 @@ var hints = map[string]string{
 }
 
 func hint(info *errdetails.ErrorInfo, program string) string {
-	if info.GetMetadata()["cause"] == "identity_provider" { // the message has the advice, and the nodes are fine
-		return ""
-	}
 	h := strings.ReplaceAll(hints[info.GetReason()], "{mqadmin}", program)
 	for k, v := range info.GetMetadata() {
 		h = strings.ReplaceAll(h, "{"+k+"}", v)
