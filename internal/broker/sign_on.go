@@ -17,7 +17,7 @@ func (b *Broker) openSignOn() (err error) {
 		Issuer: c.String("oidc.issuer"), CAFile: c.String("oidc.cafile"), Logger: b.log.With("part", "oidc"),
 		ClientID: c.String("oidc.client_id"), ClientSecret: c.Secret("oidc.client_secret"), CLIClientID: c.String("oidc.cli_client_id"),
 		Audiences: list("oidc.audience"), Scopes: list("oidc.scopes"), NameClaim: c.String("oidc.name_claim"), RoleClaim: c.String("oidc.role_claim"),
-		TrustsAccessTokens: c.Flag("oidc.trust_access_tokens"), Notes: b.keys,
+		TrustsAccessTokens: c.Flag("oidc.trust_access_tokens"), Notes: b.keys, Dial: b.sys.DialProvider,
 		Secret: func() [32]byte { return b.port.Secret().Derive("sign-on") },
 		Roles: map[pb.Role][]string{
 			pb.Role_ROLE_ADMIN: list("oidc.admins"), pb.Role_ROLE_OPERATOR: list("oidc.operators"), pb.Role_ROLE_VIEWER: list("oidc.viewers"),

@@ -120,6 +120,12 @@ func TestEveryCallChecksTokens(t *testing.T) {
 	if out, _ := runAdmin(t, a, "", "doctor"); !strings.Contains(out, "audience") {
 		t.Errorf("doctor does not name the audience:\n%s", out)
 	}
+	idp.RotateKey()
+	idp.Change(func(s *idptest.State) { s.IsDown = true })
+	_, err := pb.NewNodeServiceClient(conn).PingNode(withKey(t, idp.Sign(nil)), &pb.PingNodeRequest{})
+	if s := status.Convert(err); s.Code() != codes.Unavailable || !strings.Contains(fmt.Sprint(s.Details()), "PROVIDER_UNAVAILABLE") {
+		t.Errorf("a token that the node cannot verify: %v, %v", err, s.Details())
+	}
 }
 
 func TestRoleNeedsAVerifiedClaim(t *testing.T) {
@@ -171,16 +177,18 @@ func TestKeysWorkWhileTheProviderIsDown(t *testing.T) {
 	}
 }
 
-func TestConsoleLoginFollowsTheProvider(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow; not with -short")
-	}
-	idp := idptest.Start(t)
-	idp.Change(func(s *idptest.State) { s.Lifetime = 3 * time.Second })
+func TestConsoleLoginFollowsTheProvider(t *testing.T) { inVirtualTime(t, followProviderInConsole) }
+
+func followProviderInConsole(t *testing.T) {
+	const lifetime = 30 * time.Second
+	system := chooseSystem(t)
+	l, _ := system.Listen("tcp", "127.0.0.1:0") // never fails in memory
+	idp := idptest.StartOn(t, l)
+	idp.Change(func(s *idptest.State) { s.Lifetime = lifetime })
 	a, b, _ := serveTwoMembers(t, append(idp.Settings(), "distributed_cookie = short")...)
 	first, second := newHTTPCaller(t, a, "").url, newHTTPCaller(t, b, "").url
 	jar, _ := cookiejar.New(nil)
-	browser := &http.Client{Jar: jar, Transport: &http.Transport{DisableKeepAlives: true}}
+	browser := &http.Client{Jar: jar, Transport: &http.Transport{DisableKeepAlives: true, DialContext: system.Dial}}
 	signIn := func(want string) {
 		t.Helper()
 		if _, text := browse(t, browser, first+"/console/sso"); !strings.Contains(text, want) {
@@ -190,22 +198,24 @@ func TestConsoleLoginFollowsTheProvider(t *testing.T) {
 	isLoggedIn := func() bool { path, _ := browse(t, browser, second+"/console/users"); return path == "/console/users" }
 
 	signIn("You are logged in")
-	for end := time.Now().Add(4 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
-		if !isLoggedIn() {
+	for range 12 {
+		if time.Sleep(lifetime / 4); !isLoggedIn() {
 			t.Fatal("the other node does not renew the login")
 		}
 	}
 	awaitReason := func(want string) {
 		t.Helper()
-		poll.Until(t, want, func() bool {
-			_, text := browse(t, browser, first+"/console/users")
-			return strings.Contains(text, want)
-		})
+		time.Sleep(lifetime + time.Second)
+		if _, text := browse(t, browser, first+"/console/users"); !strings.Contains(text, want) {
+			t.Fatalf("after the end of its token, the login page lacks %q:\n%s", want, text)
+		}
 	}
 	idp.Change(func(s *idptest.State) { s.LimitsRate = true })
 	awaitReason("cannot be renewed at the moment")
 	idp.Change(func(s *idptest.State) { s.LimitsRate, s.HasThinTokens = false, true })
-	poll.Until(t, "the login to continue", isLoggedIn)
+	if time.Sleep(lifetime); !isLoggedIn() {
+		t.Fatal("the login does not continue after the rate limit")
+	}
 
 	idp.Change(func(s *idptest.State) { s.Groups = []string{"sales"} })
 	awaitReason("no longer has a role here")
@@ -226,7 +236,9 @@ func TestConsoleLoginFollowsTheProvider(t *testing.T) {
 	}
 	resp.Body.Close()
 	jar.SetCookies(address, copied)
-	poll.Until(t, "the logout of a copy of the cookies", func() bool { return !isLoggedIn() })
+	if isLoggedIn() {
+		t.Error("a copy of the cookies outlasts the logout")
+	}
 	if _, text := browse(t, browser, first+"/console/sso/callback?code=1&state="); !strings.Contains(text, "was begun in another browser") {
 		t.Errorf("an answer without a question:\n%s", text)
 	}
@@ -268,10 +280,12 @@ func TestCommandLineLoginFollowsTheProvider(t *testing.T) {
 	for range cap(ended) {
 		go func() { ended <- run("events --follow") }()
 	}
-	select {
-	case out := <-ended:
-		t.Fatalf("a stream has ended although its token was renewed:\n%s", out)
-	case <-time.After(8 * time.Second):
+	poll.Until(t, "the second renewal, which follows the end of the first token", func() (isDone bool) {
+		idp.Change(func(s *idptest.State) { isDone = s.Renewals >= 2 })
+		return isDone || len(ended) > 0
+	})
+	if len(ended) > 0 {
+		t.Fatalf("a stream has ended although its token was renewed:\n%s", <-ended)
 	}
 	idp.Change(func(s *idptest.State) { s.Groups = []string{"sales"} })
 	for range cap(ended) {

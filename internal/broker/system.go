@@ -57,6 +57,8 @@ type System struct {
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 	// DialBridge reaches the remote broker of a bridge, without the time limit of Dial; nil to use Dial.
 	DialBridge func(ctx context.Context, network, address string) (net.Conn, error)
+	// DialProvider reaches the identity provider; nil to use the operating system.
+	DialProvider func(ctx context.Context, network, address string) (net.Conn, error)
 	// Addresses lists those of this machine; nil if it has none for other machines.
 	Addresses func() ([]net.Addr, error)
 	// Secret stretches the cookie, which is slow on purpose.

@@ -37,7 +37,7 @@ func chooseSystem(t testing.TB) *System {
 		return nil
 	}
 	n, s := found.(*network), GuestSystem()
-	s.Listen, s.Dial, s.DialBridge = n.listen, n.dial, nil
+	s.Listen, s.Dial, s.DialBridge, s.DialProvider = n.listen, n.dial, nil, n.dial
 	s.ListenAdmin = func(path, _ string) (net.Listener, error) { return n.listen("unix", path) }
 	s.AcceptDelay, s.Heap, s.Watch = 0, nil, false
 	return s

@@ -8,6 +8,7 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"maps"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -35,9 +36,13 @@ type State struct {
 	IsDown, RefusesRenewals, RefusesRedirects bool
 	// LimitsRate refuses renewals for the moment. HasThinTokens gives the groups only through UserInfo.
 	LimitsRate, HasThinTokens bool
-	ClockOffset               time.Duration
+	// HasNoUserInfo makes UserInfo answer null.
+	HasNoUserInfo bool
+	ClockOffset   time.Duration
 	// Issuer is the name that the provider gives itself.
 	Issuer string
+	// Renewals counts the refresh tokens that were redeemed.
+	Renewals int
 }
 
 // Provider is a running provider.
@@ -54,8 +59,18 @@ type Provider struct {
 
 // Start runs a provider until the test ends. Its person is in the group admins.
 func Start(t testing.TB) *Provider {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return StartOn(t, l)
+}
+
+// StartOn is Start with a listener, which may belong to a network in memory.
+func StartOn(t testing.TB, l net.Listener) *Provider {
 	p := &Provider{grants: map[string]url.Values{}}
-	server := httptest.NewServer(p)
+	server := &httptest.Server{Listener: l, Config: &http.Server{Handler: p, ReadHeaderTimeout: time.Minute}}
+	server.Start()
 	t.Cleanup(server.Close)
 	p.URL, p.state = server.URL, State{Groups: []string{"admins"}, Lifetime: time.Hour, Issuer: server.URL}
 	p.RotateKey()
@@ -130,7 +145,9 @@ func (p *Provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "/device":
 		answer = Claims{"device_code": p.addGrant(r.Form), "user_code": "ABCD", "verification_uri": p.URL + "/confirm", "interval": 1, "expires_in": 60}
 	case "/userinfo":
-		if r.Header.Get("Authorization") == "Bearer "+AccessToken {
+		if p.state.HasNoUserInfo {
+			answer = json.RawMessage("null")
+		} else if r.Header.Get("Authorization") == "Bearer "+AccessToken {
 			answer = Claims{"sub": "1", "groups": p.state.Groups}
 		}
 	case "/token":
@@ -165,6 +182,9 @@ func (p *Provider) redeemGrant(form url.Values) any {
 	}
 	if !isKnown || !isProved {
 		return nil
+	}
+	if form.Has("refresh_token") {
+		p.state.Renewals++
 	}
 	id := p.signToken(Claims{"nonce": first.Get("nonce"), "sid": first.Get("code_challenge")})
 	return Claims{"access_token": AccessToken, "token_type": "Bearer", "id_token": id, "refresh_token": p.addGrant(first)}
