@@ -26,13 +26,13 @@ type accessToken struct {
 
 // readAccount returns the account of a valid token.
 func (p *Provider) readAccount(ctx context.Context, from *oidc.Provider, t *oidc.IDToken, claims map[string]any, access accessToken) (Account, error) {
+	missing := fmt.Sprintf("no claim %q", p.cfg.RoleClaim)
 	if _, hasClaim := jwt.FindClaim(claims, p.cfg.RoleClaim); hasClaim || access.value == "" || from.UserInfoEndpoint() == "" {
-		return p.newAccount(t, claims, "its token has"), nil
+		return p.newAccount(t, claims, "its token has "+missing), nil
 	}
 	if !access.isTrusted && t.VerifyAccessToken(access.value) != nil {
-		a := p.newAccount(t, claims, "its token has")
-		a.Refusal += "; if the provider gives that claim only through UserInfo, turn on oidc.trust_access_tokens"
-		return a, nil
+		const advice = "; if the provider gives that claim only through UserInfo, turn on oidc.trust_access_tokens"
+		return p.newAccount(t, claims, "its token has "+missing+advice), nil
 	}
 	key := sha256.Sum256(fmt.Appendf(nil, "%q %q", claims, access.value))
 	p.mu.Lock()
@@ -54,14 +54,14 @@ func (p *Provider) readAccount(ctx context.Context, from *oidc.Provider, t *oidc
 		p.userInfoFailure = fmt.Errorf("its UserInfo has failed: %w", err)
 		p.cfg.Logger.Warn("the UserInfo of the identity provider cannot be used", "issuer", p.cfg.Issuer, "error", fmt.Sprintf("%.200s", err))
 		return Account{}, ErrUnavailable
-	case err != nil || info.Subject != t.Subject:
-		a = p.newAccount(t, claims, "UserInfo refuses its access token, and its ID token has")
+	case err != nil || info.Subject == "" || info.Subject != t.Subject: // the answer null has no subject either
+		a = p.newAccount(t, claims, "UserInfo refuses its access token, and its ID token has "+missing)
 	default:
 		if _, hasAddress := claims["email"]; hasAddress { // the verification of another address says nothing about this one
 			delete(more, "email_verified")
 		}
 		maps.Copy(more, claims)
-		a = p.newAccount(t, more, "its token and UserInfo have")
+		a = p.newAccount(t, more, "its token and UserInfo have "+missing)
 	}
 	maps.DeleteFunc(p.completed, func(_ [sha256.Size]byte, known Account) bool { return known.isExpired() })
 	if len(p.completed) < maxCompleted {
@@ -78,8 +78,8 @@ func isRefusedByUserInfo(err error) bool {
 	return slices.ContainsFunc([]string{"400", "401", "403"}, func(status string) bool { return strings.HasPrefix(err.Error(), status) })
 }
 
-// newAccount needs source for the sentence that says that the role claim is missing.
-func (p *Provider) newAccount(t *oidc.IDToken, claims map[string]any, source string) Account {
+// newAccount uses ifMissing as the refusal if the role claim is missing for no known reason.
+func (p *Provider) newAccount(t *oidc.IDToken, claims map[string]any, ifMissing string) Account {
 	session, _ := claims["sid"].(string)
 	a := Account{Name: t.Subject, SignIn: signIn{t.Subject, session}, Issued: t.IssuedAt, Expires: t.Expiry}
 	if names := listValues(claims, p.cfg.NameClaim); len(names) > 0 && !isUnverified(claims, p.cfg.NameClaim) {
@@ -97,7 +97,7 @@ func (p *Provider) newAccount(t *oidc.IDToken, claims map[string]any, source str
 		a.Refusal = fmt.Sprintf("the identity provider has left out the claim %q, because the account has too many groups; "+
 			"let it send only the groups that are assigned to the application", claim)
 	case len(values) == 0:
-		a.Refusal = fmt.Sprintf("%s no claim %q", source, claim)
+		a.Refusal = ifMissing
 	default:
 		a.Refusal = fmt.Sprintf("its claim %q has the values %.300q, and none is in oidc.admins, oidc.operators or oidc.viewers", claim, strings.Join(values, ", "))
 	}

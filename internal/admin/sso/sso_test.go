@@ -3,6 +3,7 @@ package sso
 import (
 	"errors"
 	"log/slog"
+	"strings"
 	"testing"
 	"time"
 
@@ -41,6 +42,43 @@ func TestEachProviderIsAskedForOfflineAccessInItsWay(t *testing.T) {
 		scopes, options := Config{Issuer: issuer, Scopes: []string{"openid", "offline_access"}}.askForAccess()
 		if got := (&oauth2.Config{Scopes: scopes}).AuthCodeURL("", options...); got != want {
 			t.Errorf("%s: %s", issuer, got)
+		}
+	}
+}
+
+func startProvider(t *testing.T, c Config) (*idptest.Provider, *Provider) {
+	t.Helper()
+	idp := idptest.Start(t)
+	c.Issuer, c.ClientID, c.RoleClaim, c.Logger = idp.URL, "mqadmin", "groups", slog.New(slog.DiscardHandler)
+	p, err := New(c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	idp.Change(func(s *idptest.State) { s.HasThinTokens = true })
+	return idp, p
+}
+
+func TestTrustIsSuggestedOnlyForAMissingClaim(t *testing.T) {
+	idp, p := startProvider(t, Config{})
+	for cause, claims := range map[string]idptest.Claims{
+		"no claim":        nil,
+		"not verified":    {"groups_verified": false},
+		"too many groups": {"_claim_names": idptest.Claims{"groups": "a"}, "_claim_sources": idptest.Claims{"a": idptest.Claims{"endpoint": idp.URL}}},
+	} {
+		a, err := p.Verify(t.Context(), AttachAccessToken(idp.Sign(claims), idptest.AccessToken))
+		if err != nil || !strings.Contains(a.Refusal, cause) || strings.Contains(a.Refusal, "trust_access_tokens") != (claims == nil) {
+			t.Errorf("%s: the refusal is %q, and the error %v", cause, a.Refusal, err)
+		}
+	}
+}
+
+func TestUserInfoWithoutASubjectGrantsNothing(t *testing.T) {
+	idp, p := startProvider(t, Config{TrustsAccessTokens: true})
+	idp.Change(func(s *idptest.State) { s.HasNoUserInfo = true })
+	for _, subject := range []string{"1", ""} {
+		a, err := p.Verify(t.Context(), AttachAccessToken(idp.Sign(idptest.Claims{"sub": subject}), idptest.AccessToken))
+		if err != nil || !strings.Contains(a.Refusal, "UserInfo refuses") {
+			t.Errorf("the subject %q gives the refusal %q, and the error %v", subject, a.Refusal, err)
 		}
 	}
 }
