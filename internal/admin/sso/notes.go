@@ -32,10 +32,14 @@ func (p *Provider) ensureSalt(ctx context.Context) error {
 	if version, _ := p.cfg.Notes.ReadNote(saltNote); version > 0 {
 		return nil
 	}
+	_, err := p.storeNote(ctx, apikey.Note{Name: saltNote, Version: 1, Text: rand.Text()}) // that of a faster node is as good
+	return err
+}
+
+func (p *Provider) storeNote(ctx context.Context, n apikey.Note) (isNewest bool, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, noteTimeout)
 	defer cancel()
-	_, err := p.cfg.Notes.WriteNote(ctx, apikey.Note{Name: saltNote, Version: 1, Text: rand.Text()}) // that of a faster node is as good
-	return err
+	return p.cfg.Notes.WriteNote(ctx, n)
 }
 
 func (p *Provider) newCipher() cipher.AEAD {
@@ -67,11 +71,9 @@ func (p *Provider) readNote(name string, value any) (version int64, isValid bool
 
 // writeNote fills the Text of n.
 func (p *Provider) writeNote(ctx context.Context, n apikey.Note, value any) (isNewest bool, _ error) {
-	ctx, cancel := context.WithTimeout(ctx, noteTimeout)
-	defer cancel()
 	if err := p.ensureSalt(ctx); err != nil {
 		return false, err
 	}
 	n.Text = p.Seal(n.Name, value)
-	return p.cfg.Notes.WriteNote(ctx, n)
+	return p.storeNote(ctx, n)
 }
