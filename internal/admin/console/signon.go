@@ -131,7 +131,7 @@ func (s *Console) identifyByAccount(r *http.Request) (admin.Identity, error) {
 	if err != nil {
 		return admin.Identity{}, err
 	}
-	account, err := s.SignOn.ContinueLogin(r.Context(), login.ID)
+	account, err := s.SignOn.ContinueLogin(r.Context(), login)
 	return admin.AccountIdentity(account), err
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/coreos/go-oidc/v3/oidc"
 	"golang.org/x/oauth2"
+	"golang.org/x/sync/singleflight"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
@@ -53,27 +54,19 @@ func (p *Provider) saveLogin(ctx context.Context, l *Login) (bool, error) {
 
 func (l Login) isRenewable() bool { return l.RefreshToken != "" && l.Refusal == "" }
 
-// ContinueLogin returns the account of a login, which it renews if that is due. While the provider is down, the login works until its
-// token expires, and again when the provider is back. The error tells the person why the login does not work.
-func (p *Provider) ContinueLogin(ctx context.Context, id string) (Account, error) {
-	waiting, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	l, exists := p.FindLogin(id)
+// ContinueLogin returns the account of a result of FindLogin, which it renews if that is due. While the provider is down, the login works
+// until its token expires, and again when the provider is back. The error tells the person why the login does not work.
+func (p *Provider) ContinueLogin(ctx context.Context, l Login) (Account, error) {
+	id, exists := l.ID, true
+	var renewed <-chan singleflight.Result
 	if l.isRenewable() && time.Now().After(l.RenewAt) {
-		renewed := p.renewals.DoChan(id, func() (any, error) {
+		renewed = p.renewals.DoChan(id, func() (any, error) {
 			return nil, p.renewLogin(context.WithoutCancel(ctx), id) // an abandoned request would lose the new refresh token
 		})
-		if l.Account.isExpired() {
-			select {
-			case <-renewed:
-			case <-waiting.Done():
-			}
-		}
 	}
-	cadence.Await(waiting, renewalPoll, func() bool {
-		l, exists = p.FindLogin(id)
-		return !l.IsRenewing || !l.Account.isExpired()
-	})
+	if l.Account.isExpired() && (renewed != nil || l.IsRenewing) {
+		l, exists = p.awaitRenewal(ctx, id, renewed)
+	}
 	switch {
 	case !exists:
 		return Account{}, ErrNoLogin
@@ -88,6 +81,23 @@ func (p *Provider) ContinueLogin(ctx context.Context, id string) (Account, error
 		return Account{}, errors.New("the login cannot be renewed at the moment; reload this page when the identity provider is available again")
 	}
 	return Account{}, errors.New("the login has expired, because the identity provider has sent no refresh token; it may need offline_access in oidc.scopes")
+}
+
+// awaitRenewal returns a login after its renewal by any node. own is nil unless this node has tried to begin one.
+func (p *Provider) awaitRenewal(ctx context.Context, id string, own <-chan singleflight.Result) (l Login, exists bool) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	if own != nil {
+		select {
+		case <-own:
+		case <-ctx.Done():
+		}
+	}
+	cadence.Await(ctx, renewalPoll, func() bool {
+		l, exists = p.FindLogin(id)
+		return !l.IsRenewing || !l.Account.isExpired()
+	})
+	return l, exists
 }
 
 // renewLogin asks the provider for a new token, unless another node does.

@@ -82,3 +82,12 @@ func TestUserInfoWithoutASubjectGrantsNothing(t *testing.T) {
 		}
 	}
 }
+
+func TestValidLoginContinuesWithoutAnotherRead(t *testing.T) {
+	_, p := startProvider(t, Config{}) // without Notes, so a read would panic
+	later := time.Now().Add(time.Hour)
+	a, err := p.ContinueLogin(t.Context(), Login{ID: "1", RefreshToken: "r", RenewAt: later, Account: Account{Name: "ann", Expires: later}})
+	if err != nil || a.Name != "ann" {
+		t.Errorf("got %+v, %v", a, err)
+	}
+}
