@@ -36,3 +36,25 @@ func TestEqualProblemsOfGroupsAreSummedUp(t *testing.T) {
 		}
 	}
 }
+
+func TestFailedPruningOfASinkIsAProblem(t *testing.T) {
+	const cause = "the table mqadmin_sink_ids grows, because the deletion of old records has failed: timeout"
+	for upkeepError, want := range map[string][]string{"": nil, cause: {"group.sink_slow: Group $share/orders/#: On b, " + cause}} {
+		describe := func(node, upkeepError string) *pb.Group {
+			return &pb.Group{
+				Name: "orders", Topic: "#", SinkType: "postgres", Members: 1, OnlineMembers: 1,
+				SinkRunners: []*pb.SinkRunner{{Node: node, State: "running", UpkeepError: upkeepError}},
+			}
+		}
+		g := groupstats.Sum([]*pb.Group{describe("a", ""), describe("b", upkeepError)}, false)[0]
+		var got []string
+		for _, f := range g.GetVerdict() {
+			if p := describeGroupFinding(g, f); p.severity != noted {
+				got = append(got, fmt.Sprint(p.kind, ": ", p.Text))
+			}
+		}
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Errorf("-want +got:\n%s", diff)
+		}
+	}
+}

@@ -144,3 +144,29 @@ func TestTargetMayForgetOnlyAfterAnHourWithAllNodes(t *testing.T) {
 		}
 	})
 }
+
+func TestFailedUpkeepIsReportedUntilItSucceeds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup(1, 1)
+		results := make(chan error, 1)
+		s := startNode(t, g, fakeTarget{answer: func(ctx context.Context, _ []Job) Outcome {
+			if len(results) > 0 {
+				FindControl(ctx).ReportUpkeep(<-results)
+			}
+			return Outcome{Verdict: Stored}
+		}})
+		expectAfterWrite := func(want string) {
+			t.Helper()
+			g.addJobs(1, nil)
+			time.Sleep(time.Minute)
+			if r := readReport(s); r.State != groupinfo.SinkRunning || r.UpkeepError != want {
+				t.Errorf("the report is %+v, want the upkeep error %q", r, want)
+			}
+		}
+		results <- errRefused
+		expectAfterWrite("refused")
+		expectAfterWrite("refused")
+		results <- nil
+		expectAfterWrite("")
+	})
+}
