@@ -16,6 +16,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/base/fifo"
+	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
@@ -91,7 +92,11 @@ func countProvision(c *pb.BackupContents, p *metapb.Provision) {
 	c.Rules += uint64(len(p.GetRules()))
 	c.Groups += uint64(len(p.GetPutGroups()))
 	c.Bans += uint64(len(p.GetPutBans()))
-	c.ApiKeys += uint64(len(p.GetPutKeys()))
+	for _, k := range p.GetPutKeys() {
+		if !(apikey.Key{Scope: k.GetScope()}).IsLogout() {
+			c.ApiKeys++
+		}
+	}
 	c.Settings += uint64(len(p.GetSettings().GetSet()))
 }
 

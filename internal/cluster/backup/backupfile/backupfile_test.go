@@ -227,3 +227,12 @@ func FuzzRead(f *testing.F) {
 		}
 	})
 }
+
+func TestLoginsAndLogoutsAreNotCountedAsKeys(t *testing.T) {
+	keys := []*metapb.Key{{Hash: []byte("k"), Scope: "mgmt"}, {Hash: []byte("l"), Scope: "logout"}}
+	file, written := write(t, records{Provision: []*metapb.Provision{{PutKeys: keys}}})
+	_, verified, err := read(bytes.NewReader(file))
+	if err != nil || written.GetApiKeys() != 1 || verified.GetApiKeys() != 1 {
+		t.Errorf("the writer counts %d keys, and the reader %d, with the error %v", written.GetApiKeys(), verified.GetApiKeys(), err)
+	}
+}
