@@ -117,6 +117,7 @@ func readDevices(data []byte) (devices []device, ignored []string, _ error) {
 	}
 	lines := bytes.SplitAfterN(text, []byte("\n"), h.line) // the last element begins with the header
 	r := newCSVReader(append(bytes.Repeat([]byte("\n"), h.line-1), lines[h.line-1]...), h.separator)
+	firstLines := map[string]int{}
 	for {
 		cells, err := r.Read()
 		if errors.Is(err, io.EOF) {
@@ -131,6 +132,10 @@ func readDevices(data []byte) (devices []device, ignored []string, _ error) {
 		if d.line, _ = r.FieldPos(0); err != nil {
 			return nil, nil, fmt.Errorf("line %d: %w", d.line, err)
 		}
+		if first := firstLines[d.name]; first > 0 {
+			return nil, nil, fmt.Errorf("line %d: this device repeats the one in line %d", d.line, first)
+		}
+		firstLines[d.name] = d.line
 		devices = append(devices, d)
 	}
 }

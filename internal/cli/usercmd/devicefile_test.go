@@ -32,6 +32,7 @@ func TestMistakesInADeviceFileAreNamed(t *testing.T) {
 		"name,password\na;b\n":            "line 2: the row has fewer cells",
 		"name,password\na,secret \n":      "line 2: the password begins or ends",
 		"name,password\na,\"secret\n":     "line 2",
+		"name\na\nb\n a\n":                "line 4: this device repeats the one in line 2",
 		"name\n8.61234E+14\n":             "line 2: a spreadsheet has rounded",
 		"name\nk\xfcche\n":                "not text in UTF-8",
 	} {
