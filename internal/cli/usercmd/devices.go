@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -38,7 +39,11 @@ func importDevices(ctx context.Context, f *command.Factory, path, out string) er
 	if len(ignored) > 0 {
 		f.Note("note: these columns are ignored: %s", strings.Join(ignored, ", "))
 	}
-	existing, err := fetchUsers(command.Unrecorded(ctx), f)
+	existing := map[string]*pb.MqttUser{}
+	err = forEachUser(command.Unrecorded(ctx), f, "", func(u *pb.MqttUser) error {
+		existing[u.GetName()] = u
+		return nil
+	})
 	if err != nil {
 		return err
 	}
@@ -71,22 +76,6 @@ func importDevices(ctx context.Context, f *command.Factory, path, out string) er
 
 func invalidDevices(err error) error {
 	return &command.Failure{Code: command.ExitUsage, Reason: "INVALID_FILE", Message: "cannot import the CSV file: " + err.Error()}
-}
-
-func fetchUsers(ctx context.Context, f *command.Factory) (map[string]*pb.MqttUser, error) {
-	users, req := map[string]*pb.MqttUser{}, &pb.ShowUsersRequest{Limit: pageSize}
-	for {
-		resp, err := command.Ask(ctx, f, pb.NewUserServiceClient, pb.UserServiceClient.ShowUsers, req)
-		if err != nil {
-			return nil, err
-		}
-		for _, u := range resp.GetUsers() {
-			users[u.GetName()] = u
-		}
-		if req.PageToken = resp.GetNextPageToken(); req.GetPageToken() == "" {
-			return users, nil
-		}
-	}
 }
 
 // devicePlan is the change that a file stands for.
@@ -148,9 +137,6 @@ func (p devicePlan) hashPasswords(ctx context.Context) error {
 
 // writePasswords never replaces a file, because that may have the only copy of earlier passwords.
 func writePasswords(path string, devices []device) error {
-	if _, err := os.Lstat(path); err == nil {
-		return command.Usage("%s already exists, and may have the passwords of an earlier import; choose another name for passwords-out", path)
-	}
 	var text bytes.Buffer
 	t := output.NewTable(&text, output.CSV, nameColumn, passwordColumn)
 	for _, d := range devices {
@@ -169,5 +155,26 @@ func writePasswords(path string, devices []device) error {
 	if err := errors.Join(err, file.Sync(), file.Close()); err != nil {
 		return errors.Join(fmt.Errorf("writing %s: %w", path, err), os.Remove(file.Name()))
 	}
-	return os.Rename(file.Name(), path)
+	if err := moveToNewName(file.Name(), path); err != nil {
+		_ = os.Remove(file.Name()) // the first error matters
+		return err
+	}
+	return nil
+}
+
+// moveToNewName first takes the name with an empty file, because a rename would replace another one. Not every file system has hard links.
+func moveToNewName(from, to string) error {
+	empty, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if errors.Is(err, fs.ErrExist) {
+		return command.Usage("%s already exists, and may have the passwords of an earlier import; choose another name for passwords-out", to)
+	} else if err != nil {
+		return fmt.Errorf("cannot create %s, so nothing was imported: %w", to, err)
+	}
+	if err = empty.Close(); err == nil {
+		err = os.Rename(from, to)
+	}
+	if err != nil {
+		return errors.Join(fmt.Errorf("writing %s: %w", to, err), os.Remove(to))
+	}
+	return nil
 }
