@@ -100,6 +100,15 @@ func TestEachHandlerGetsAMessageOnce(t *testing.T) {
 	second.expectAll(t, slices.Concat(want, later)...)
 }
 
+func TestSweepingDisconnectSparesTheProgram(t *testing.T) {
+	t.Parallel()
+	s := newServer(t, quiet())
+	must(t, s.Subscribe("a", 1, new(journal).handle))
+	if out := runMqadmin(t, s, "session", "disconnect", "-c", "client_id!~^backend-", "--yes"); !strings.Contains(out, "Nothing changed") {
+		t.Error(out)
+	}
+}
+
 func TestSlowHandlerDoesNotDelayTheJobsOfAGroup(t *testing.T) {
 	t.Parallel()
 	s := newServer(t, quiet())

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -23,6 +24,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/plugin/sink"
 )
 
 // SessionCloser ends sessions of this node. DisconnectIf and DeleteIf skip a session that
@@ -241,6 +243,7 @@ func (b bulkService) selectSessions(ctx context.Context, req *pb.CloseSessionsRe
 	err = b.s.lists.SelectSessions(ctx, limitsOf(ctx), filters, req.GetClientIds(), func(s *session.Info) {
 		switch {
 		case s.ID.IsBridge(), b.s.cfg.Owners.Owner(s.ID) != b.s.cfg.Name:
+		case isPartOfNode(s) && !namesClients(req):
 		case req.GetAction() == pb.CloseAction_CLOSE_ACTION_DISCONNECT && s.State != queue.Online:
 		case req.GetAction() == pb.CloseAction_CLOSE_ACTION_DELETE_OFFLINE && (s.State != queue.Offline || s.OfflineSince.IsZero()):
 		default: // without OfflineSince, a client is just connecting
@@ -248,6 +251,17 @@ func (b bulkService) selectSessions(ctx context.Context, req *pb.CloseSessionsRe
 		}
 	})
 	return list, err
+}
+
+// isPartOfNode reports whether a session is in use by a sink, or by the program that embeds the node.
+func isPartOfNode(s *session.Info) bool {
+	return sink.IsMember(s.ID.ClientID) || strings.HasPrefix(s.ID.ClientID, message.InlinePrefix) && s.State == queue.Online
+}
+
+func namesClients(req *pb.CloseSessionsRequest) bool {
+	return len(req.GetClientIds()) > 0 || slices.ContainsFunc(req.GetFilters(), func(f *pb.Filter) bool {
+		return f.GetField() == "client_id" && f.GetOperator() == pb.Filter_OPERATOR_EQUAL
+	})
 }
 
 // closeHere disconnects or deletes the listed sessions of this node. After an error, the result counts those already closed.

@@ -44,6 +44,11 @@ func TestGuessesScript(t *testing.T) {
 	runPairScript(t, "guesses.txtar")
 }
 
+func TestSinkSessionsScript(t *testing.T) {
+	skipShort(t)
+	runPairScript(t, "sink_sessions.txtar")
+}
+
 func skipShort(t *testing.T) {
 	t.Helper()
 	if testing.Short() {

@@ -34,7 +34,7 @@ const selectionHelp = "You can select sessions with the same filters as in \"ses
 	"reads client ids from standard input, one per line. Use -m to select one mountpoint. Without -m, a\n" +
 	"condition such as user=ann selects sessions in all mountpoints. If you give a client id without -m,\n" +
 	"the command looks for that client in the default mountpoint. The command always skips sessions that\n" +
-	"belong to bridges.\n\n" +
+	"belong to bridges. Only a client id selects those that a sink or an embedding program is using.\n\n" +
 	"With --node, filters and standard input select only the sessions of that node. A negated filter never\n" +
 	"selects a session that lacks the field, such as the address of an offline session. With 'topic!=a',\n" +
 	"a subscriber of a is spared even if it has other subscriptions."
