@@ -21,9 +21,12 @@ func (c clusterService) planLeave(ctx context.Context, req *pb.LeaveClusterReque
 		return nil, c.newNotMemberError(req)
 	}
 	node := view.GetMembers()[i]
+	var warnings []string
 	result := func(outcome pb.LeaveOutcome, changes counts, removed ...string) (*pb.LeaveResult, error) {
 		members := slices.DeleteFunc(c.memberNames(), func(name string) bool { return slices.Contains(removed, name) })
-		return &pb.LeaveResult{Outcome: outcome, Members: members, Effect: newEffect(req, changes)}, nil
+		effect := newEffect(req, changes)
+		effect.Warnings = warnings
+		return &pb.LeaveResult{Outcome: outcome, Members: members, Effect: effect}, nil
 	}
 	isRunning := node.GetRunning() && !node.GetDiverged() || node.GetNode() == view.GetNode()
 	switch {
@@ -48,6 +51,11 @@ func (c clusterService) planLeave(ctx context.Context, req *pb.LeaveClusterReque
 	}
 	if !isRunning {
 		return result(pb.LeaveOutcome_LEAVE_OUTCOME_FORGOTTEN, counts{"nodes_removed": 1, "sessions_moved": durable}, node.GetNode())
+	}
+	if !req.GetCancel() && !node.GetWitness() {
+		if outage, _ := c.describeOutageWithout(ctx, node.GetNode()); outage != "" { // a leave does not depend on this answer
+			warnings = append(warnings, outage)
+		}
 	}
 	status, err := c.s.readStatus(ctx, node.GetNode())
 	switch online := int(status.GetNumOnline()); {

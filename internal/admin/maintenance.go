@@ -99,16 +99,24 @@ func (m maintenanceService) cordonForDrain(ctx context.Context, req *pb.DrainNod
 
 // checkOtherNodeIsOpen fails if this node is in a cluster in which no other node accepts clients.
 func (m maintenanceService) checkOtherNodeIsOpen(ctx context.Context) error {
-	view, err := clusterService{s: m.s}.ShowCluster(ctx, nil)
-	if err != nil {
+	outage, err := clusterService{s: m.s}.describeOutageWithout(ctx, m.s.cfg.Name)
+	if outage == "" {
 		return err
 	}
-	others := slices.DeleteFunc(view.GetMembers(), func(node *pb.Member) bool { return node.GetNode() == m.s.cfg.Name })
-	if len(others) == 0 || slices.ContainsFunc(others, readiness.AcceptsClients) {
-		return nil
+	return apierror.New(pb.ErrorReason_ERROR_REASON_RISK_NOT_ACCEPTED, outage, "command", "mqadmin node drain --yes --node "+m.s.cfg.Name)
+}
+
+// describeOutageWithout says why the clients of a node have no other node to go to. It returns "" if they have one, or if the node is standalone.
+func (c clusterService) describeOutageWithout(ctx context.Context, name string) (string, error) {
+	view, err := c.ShowCluster(ctx, nil)
+	if err != nil {
+		return "", err
 	}
-	return apierror.New(pb.ErrorReason_ERROR_REASON_RISK_NOT_ACCEPTED, "no other node accepts clients: "+describeClosedNodes(others),
-		"command", "mqadmin node drain --yes --node "+m.s.cfg.Name)
+	others := slices.DeleteFunc(view.GetMembers(), func(node *pb.Member) bool { return node.GetNode() == name })
+	if len(others) == 0 || slices.ContainsFunc(others, readiness.AcceptsClients) {
+		return "", nil
+	}
+	return "no other node accepts clients: " + describeClosedNodes(others), nil
 }
 
 // describeClosedNodes says for each node why it accepts no clients.

@@ -49,6 +49,11 @@ func TestSinkSessionsScript(t *testing.T) {
 	runPairScript(t, "sink_sessions.txtar")
 }
 
+func TestLastOpenNodeScript(t *testing.T) {
+	skipShort(t)
+	runPairScript(t, "last_open_node.txtar")
+}
+
 func skipShort(t *testing.T) {
 	t.Helper()
 	if testing.Short() {

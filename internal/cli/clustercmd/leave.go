@@ -155,6 +155,9 @@ func leave(ctx context.Context, f *command.Factory, o leaveOptions) error {
 		}
 	}
 	if !o.cancel {
+		if f.AsksFirst() && o.acceptRisk == "" {
+			f.NoteWarnings(previewWarnings(ctx, f, o))
+		}
 		if err := f.Confirm(question); err != nil {
 			return err
 		}
@@ -188,6 +191,25 @@ func leave(ctx context.Context, f *command.Factory, o leaveOptions) error {
 			return f.PrintEffect(leaveText(r.GetOutcome()), r.GetEffect(), nil)
 		}
 	}
+}
+
+// previewWarnings returns the warnings of a dry run. It ignores errors, which the leave itself reports.
+func previewWarnings(ctx context.Context, f *command.Factory, o leaveOptions) (warnings []string) {
+	ctx, cancel := f.Context(command.Unrecorded(ctx))
+	defer cancel()
+	conn, err := f.Conn(ctx)
+	if err != nil {
+		return nil
+	}
+	req := o.request()
+	req.DryRun = true
+	stream, err := pb.NewClusterServiceClient(conn).LeaveCluster(ctx, req)
+	for err == nil {
+		var resp *pb.LeaveClusterResponse
+		resp, err = stream.Recv()
+		warnings = append(warnings, resp.GetResult().GetEffect().GetWarnings()...)
+	}
+	return warnings
 }
 
 // leaveText returns the result message. It matches VerneMQ's, because scripts look for it.
