@@ -54,6 +54,11 @@ func TestLastOpenNodeScript(t *testing.T) {
 	runPairScript(t, "last_open_node.txtar")
 }
 
+func TestReloadScript(t *testing.T) {
+	skipShort(t)
+	runPairScript(t, "reload.txtar")
+}
+
 func skipShort(t *testing.T) {
 	t.Helper()
 	if testing.Short() {

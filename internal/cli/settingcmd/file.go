@@ -103,6 +103,9 @@ func reloadConfig(ctx context.Context, f *command.Factory, req *pb.ReloadConfigR
 		}
 		text += fmt.Sprintf("%s = %s", d.GetKey(), d.GetFileValue())
 	}
+	if resp.GetFileError() == "" {
+		text = command.Tense(f.DryRun, "Reloaded", "Would reload") + " the certificates, password files and ACL files. " + text
+	}
 	err = f.Summary(text, command.Figure{Name: "changed", Value: len(resp.GetApplied())}, command.Figure{Name: "need_restart", Value: restarts},
 		command.Figure{Name: "dry_run", Value: f.DryRun})
 	if err == nil && resp.GetFileError() != "" {
