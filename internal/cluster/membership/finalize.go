@@ -3,14 +3,17 @@ package membership
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/local"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 )
@@ -30,7 +33,7 @@ const versionTimeout = 3 * time.Second
 func (f *Finalizer) Finalize(ctx context.Context, isDryRun bool) (wasPending bool, err error) {
 	store := f.node.Meta
 	if err := store.Sync(ctx); err != nil {
-		return false, err
+		return false, f.explainNoQuorum(err)
 	}
 	if !store.IsFinalizePending() {
 		return false, f.checkNotOutdated()
@@ -44,10 +47,25 @@ func (f *Finalizer) Finalize(ctx context.Context, isDryRun bool) (wasPending boo
 		return true, nil
 	}
 	if err := store.Finalize(ctx); err != nil {
-		return false, err
+		return false, f.explainNoQuorum(err)
 	}
 	f.node.Log.Info("the upgrade is finalized; no node can go back to an earlier release", "version", f.node.Version)
 	return true, nil
+}
+
+// explainNoQuorum returns any other error unchanged.
+func (f *Finalizer) explainNoQuorum(err error) error {
+	if !errors.Is(err, meta.ErrNoQuorum) {
+		return err
+	}
+	var unreachable []string
+	for _, m := range sortMembers(f.node.Meta.Members()) {
+		if !f.node.IsRunning(m.ID) {
+			unreachable = append(unreachable, m.Name)
+		}
+	}
+	return fmt.Errorf("%w: an upgrade can be finalized only while all nodes are running, and %s cannot reach %s",
+		err, f.node.Name, cmp.Or(strings.Join(unreachable, ", "), "a majority of them"))
 }
 
 // checkNotOutdated fails if this node has nothing to finalize only because it is not upgraded yet, while another member is.
