@@ -50,6 +50,22 @@ func waitsForNode(p *pb.GroupPartition) bool {
 	return p.GetHeld() > 0 || slices.ContainsFunc(p.GetWaits(), (*pb.Wait).GetIsProblem)
 }
 
+// CountHeldBeyondBacklog returns the number of jobs that wait for another node if that exceeds the backlog, and otherwise 0. The backlog lacks the jobs
+// of a node that does not answer.
+func CountHeldBeyondBacklog(g *pb.Group) (held int64) {
+	for _, p := range g.GetPartitions() {
+		for _, w := range p.GetWaits() {
+			if w.GetIsProblem() && (isHeldWork(w) || w.GetKind() == string(waits.Takeover)) {
+				held += w.GetCount()
+			}
+		}
+	}
+	if held <= CountBacklog(g) {
+		return 0
+	}
+	return held
+}
+
 func isHeldWork(w *pb.Wait) bool { return w.GetKind() == string(waits.HeldWork) }
 
 // deriveHeldWait describes the held jobs of a node that reports no wait for them, because it is still starting.

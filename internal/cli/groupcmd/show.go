@@ -30,7 +30,7 @@ func newShow(f *command.Factory) *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return listing[*pb.ShowGroupsResponse, *pb.Group]{
 				field: "groups", none: "no groups were found", columns: append(listGroupColumns(), "owner"), rowsOf: (*pb.ShowGroupsResponse).GetGroups,
-				cellsOf:  func(g *pb.Group) []any { return append(listGroupCells(g), output.OrNone(g.GetOwner())) },
+				cellsOf:  func(g *pb.Group) []any { return append(listShownCells(f, g), output.OrNone(g.GetOwner())) },
 				isNeeded: map[string]func(*pb.Group) bool{"retrying": func(g *pb.Group) bool { return g.GetRetrying() > 0 }},
 				warn:     func(g *pb.Group) { warnOfWaits(f, g) },
 				fetch: func(limit uint32, token string) (*pb.ShowGroupsResponse, error) {
@@ -76,6 +76,15 @@ func listGroupCells(g *pb.Group) []any {
 		int64(g.GetOldestSeconds()), output.Value(nextRetry), roundRate(g.GetInRate()), roundRate(g.GetOutRate()), g.GetAccepted(), g.GetCompleted(), g.GetDead(),
 		g.GetDropped(), g.GetMoved(), g.GetRefused(), g.GetUnconfirmed(), g.GetDeadLetters(), g.GetDeadLetterBytes(), groupstats.Summarize(g),
 	}
+}
+
+// listShownCells is listGroupCells, but does not let a person believe that no job waits while some are held.
+func listShownCells(f *command.Factory, g *pb.Group) []any {
+	cells := listGroupCells(g)
+	if held := groupstats.CountHeldBeyondBacklog(g); held > 0 && f.OutputFormat() == output.Human && !f.HTTP {
+		cells[slices.Index(listGroupColumns(), "waiting")] = fmt.Sprintf("%d, %d held", g.GetWaiting(), held)
+	}
+	return cells
 }
 
 func roundRate(v float64) float64 { return math.Round(v*10) / 10 }
@@ -141,6 +150,9 @@ func describeJobs(g *pb.Group) string {
 	text := fmt.Sprintf("%d waiting, %d in flight", g.GetWaiting(), g.GetInFlight())
 	if g.GetRetrying() > 0 {
 		text += fmt.Sprintf(", %d retrying", g.GetRetrying())
+	}
+	if held := groupstats.CountHeldBeyondBacklog(g); held > 0 {
+		text += fmt.Sprintf(", %d held for another node", held)
 	}
 	return text
 }
