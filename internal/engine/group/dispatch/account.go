@@ -26,6 +26,8 @@ type Job struct {
 	IsFromBacklog bool
 	// IsAlone: the window was 1 at its arrival, so the job is sent only when the client has no other.
 	IsAlone bool
+	// number counts the jobs of the Account. overtaken is set by Close: at least so many older jobs were still unfinished.
+	number, overtaken int32
 }
 
 // Completion describes the time that a job has spent on its member's node.
@@ -49,6 +51,7 @@ type Account struct {
 	batching    batching
 	drainer     drainer
 	jobs        jobTable
+	lastNumber  int32 // may overflow, because only differences are used
 	bytes       int64
 	dispatchers []dispatcher
 }
@@ -109,6 +112,8 @@ func (a *Account) Adopt(id ticket.ID, job Job) {
 
 func (a *Account) add(id ticket.ID, job Job, d *dispatcher) {
 	d.inFlight++
+	a.lastNumber++
+	job.number = a.lastNumber
 	a.jobs.add(id, job)
 	a.bytes += int64(job.Bytes)
 }
@@ -117,6 +122,7 @@ func (a *Account) add(id ticket.ID, job Job, d *dispatcher) {
 func (a *Account) Close(id ticket.ID) (Job, bool) {
 	job, ok := a.jobs.remove(id)
 	if ok {
+		job.overtaken = max(int32(a.jobs.count)-(a.lastNumber-job.number), 0)
 		a.bytes -= int64(job.Bytes)
 		a.findDispatcher(job.Dispatcher).inFlight--
 	}
@@ -153,7 +159,7 @@ func (a *Account) Len() int { return a.jobs.count }
 func (a *Account) Bytes() int64 { return a.bytes }
 
 // JobTime returns the time that the member needs for a job, or 0 if it has completed none.
-func (a *Account) JobTime() ticket.Time { return a.window.jobTime }
+func (a *Account) JobTime() ticket.Time { return a.window.findJobTime() }
 
 // IsSlow reports whether a job that waits behind another one may wait for long. It is true until the first completion.
 func (a *Account) IsSlow() bool { return a.window.isSlow() }

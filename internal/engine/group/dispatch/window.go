@@ -15,6 +15,8 @@ const (
 	fullUse = 0.75
 	// The number of rounds between two failed trials.
 	firstRest, maxRest = 2, 512
+	// earlyTrials shortens these rests unless the jobs are slow and bound, because uneven jobs can fail a small trial by chance.
+	earlyTrials = 8
 )
 
 // window is the number of jobs that a member may be sent. It is measured in rounds of one window of completed jobs.
@@ -25,7 +27,8 @@ const (
 // seem slow, and would get even fewer jobs.
 //
 // A slow member may be distant, or work in parallel or in batches. Only a trial with twice the window shows that. With QoS 2,
-// type batching makes that trial.
+// type batching makes that trial. With QoS 1, a job too many costs only a delay, so the window never falls below the places that
+// type overtaking asks for.
 type window struct {
 	// extra is the size minus 1, so that the zero value is the first window.
 	extra int
@@ -35,6 +38,8 @@ type window struct {
 	rest, lastRest int
 	// jobTime is the member's time for a job that waits behind no other, or 0 before the first one.
 	jobTime ticket.Time
+	// parallelTime is that time according to overtaking, or 0. If the jobs differ in length, jobTime follows the quick ones.
+	parallelTime ticket.Time
 	// networkTime is the part of jobTime that the two round trips of a QoS 2 exchange take.
 	networkTime ticket.Time
 	// delay is the cluster's time for a job: the supply from its partition, and the waits for disks on the member's node.
@@ -42,6 +47,7 @@ type window struct {
 	// progressAt is the time of the last completion, or of the arrival that has ended an idle period.
 	progressAt ticket.Time
 	round      round
+	overtaking overtaking
 }
 
 type round struct {
@@ -55,10 +61,12 @@ type round struct {
 // average returns the share of one job in a sum. It is never 0.
 func (r round) average(sum ticket.Time) ticket.Time { return max(sum/ticket.Time(r.completed), 1) }
 
-func (w *window) size() int { return 1 + w.extra + w.trial }
+func (w *window) size() int { return max(1+w.extra+w.trial, w.overtaking.countPlaces()) }
 
 // isSlow is also true while the speed is not known.
-func (w *window) isSlow() bool { return w.jobTime == 0 || w.jobTime > reserve }
+func (w *window) isSlow() bool { return w.jobTime == 0 || w.findJobTime() > reserve }
+
+func (w *window) findJobTime() ticket.Time { return max(w.jobTime, w.parallelTime) }
 
 // needsStandby reports whether the member gets one job at a time, and would wait noticeably for the next one.
 func (w *window) needsStandby() bool {
@@ -66,7 +74,7 @@ func (w *window) needsStandby() bool {
 }
 
 // patience is twice the time in which the member should complete a full window.
-func (w *window) patience() ticket.Time { return 2 * (w.jobTime + reserve + w.delay) }
+func (w *window) patience() ticket.Time { return 2 * (w.findJobTime() + reserve + w.delay) }
 
 func elapsed(since, now ticket.Time) ticket.Time { return now - min(since, now) }
 
@@ -88,6 +96,7 @@ func (w *window) review(inFlight int, now ticket.Time, measureUnanswered func() 
 	case inFlight == 0 && silence >= activeTime && !w.isSlow():
 		steps := silence / activeTime
 		w.extra >>= 2 * steps
+		w.overtaking.shown >>= 2 * steps
 		w.progressAt += steps * activeTime // the rest counts for the next step, so a review that is a little early loses none
 	}
 }
@@ -107,6 +116,11 @@ func (w *window) recordCompletion(job Job, c Completion, supplyDelay ticket.Time
 	r.totalDelay += supplyDelay + c.DiskWait
 	r.wasFull = r.wasFull || c.TurnWait > 0
 	w.progressAt = c.At
+	if c.IsBound {
+		w.overtaking.shown = 0
+	} else {
+		w.overtaking.recordCompletion(job, c.At)
+	}
 	if c.IsBound && job.IsAlone && w.size() == 1 { // otherwise both halves of the exchange may include the work on another job
 		w.networkTime = 2 * c.RoundTrip
 	}
@@ -127,6 +141,7 @@ func (w *window) recordCompletion(job Job, c Completion, supplyDelay ticket.Time
 func (w *window) measureTimes() {
 	r := w.round
 	least, most := r.average(r.busyTime), r.average(r.totalTime)
+	w.parallelTime = min(least*ticket.Time(w.overtaking.shown), most)
 	if r.completed == 1 {
 		least = max(least, w.jobTime/2)
 	}
@@ -162,7 +177,7 @@ func (w *window) resize() {
 		size = min(wanted, 2*size)
 		if w.trial > 0 {
 			w.lastRest = extendRest(w.lastRest)
-			w.rest = w.lastRest
+			w.rest = w.lastRest / earlyTrials
 		}
 	}
 	size = max(size, 1)

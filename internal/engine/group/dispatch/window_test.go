@@ -14,6 +14,10 @@ const ms, second ticket.Time = 1000, 1_000_000
 type worker struct {
 	work    ticket.Time
 	threads int
+	// drawWork returns a further time for each job. It may be nil.
+	drawWork func() ticket.Time
+	// keepsOrder: an acknowledgement waits for the earlier ones.
+	keepsOrder bool
 	// distance is the time of a job on the network to the client, and refill the time that the partition needs for the next job.
 	distance, refill ticket.Time
 	// sync is the time for which the member's node delays each packet of a QoS 2 job.
@@ -31,6 +35,7 @@ type worker struct {
 	events         []event
 	parked         []func()
 	dispatched     ticket.Time
+	lastEnd        ticket.Time
 	underway, sent int
 	// mostJobs is the largest number of jobs that the client has had during the last call of run, and completed the number of
 	// jobs that it has finished.
@@ -91,7 +96,14 @@ func (w *worker) send(id ticket.ID, turnWait ticket.Time) {
 	w.mostJobs = max(w.mostJobs, w.sent)
 	thread := slices.Index(w.freeAt, slices.Min(w.freeAt))
 	end := max(w.freeAt[thread], w.now+w.sync+w.distance/2) + w.work
+	if w.drawWork != nil {
+		end += w.drawWork()
+	}
 	w.freeAt[thread] = end
+	if w.keepsOrder {
+		end = max(end, w.lastEnd)
+		w.lastEnd = end
+	}
 	if w.flush > 0 {
 		end += w.flush - end%w.flush
 	}
