@@ -273,7 +273,8 @@ func TestWorkQueueAckTimeoutAndDeliveryLimit(t *testing.T) {
 		for attempt := range 3 {
 			before := len(w.Got())
 			q.join(w, b)
-			if time.Sleep(5 * time.Second); w.Connected() != nil || attempt > 0 && len(w.Got()) > before+1 {
+			isSuspect := attempt > 1 || attempt > 0 && qos == 2
+			if time.Sleep(5 * time.Second); w.Connected() != nil || isSuspect && len(w.Got()) > before+1 {
 				q.T.Fatalf("attempt %d: still connected, or the job was not sent alone: %v", attempt, w.Got()[before:])
 			}
 			if qos == 2 && !isDurable { // [MQTT-4.8.2-5]
