@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/url"
 	"os"
 	"strings"
 	"sync/atomic"
@@ -13,6 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/mqadmin/mqadmin/internal/base/callheader"
 	"github.com/mqadmin/mqadmin/internal/base/textfile"
 )
 
@@ -113,16 +115,24 @@ type bearer struct{ tokens TokenSource }
 // GetRequestMetadata implements credentials.PerRPCCredentials.
 func (b bearer) GetRequestMetadata(ctx context.Context, _ ...string) (map[string]string, error) {
 	token, err := b.tokens.Token(ctx)
-	if _, isOutage := errors.AsType[net.Error](err); isOutage || status.Code(err) == codes.Unavailable {
+	if isOutage(err) {
 		return nil, status.Error(codes.Unavailable, status.Convert(err).Message())
 	} else if err != nil {
 		return nil, status.Error(codes.Unauthenticated, err.Error())
 	}
 	headers := map[string]string{"authorization": "Bearer " + token}
 	if _, isFixed := b.tokens.(fixedToken); !isFixed {
-		headers["mqadmin-renewable"] = "true"
+		headers[callheader.Renewable] = "true"
 	}
 	return headers, nil
+}
+
+// isOutage reports whether a TokenSource may succeed later. The interface net.Error would also match the errors of files.
+func isOutage(err error) bool {
+	_, isConnection := errors.AsType[*net.OpError](err)
+	_, isLookup := errors.AsType[*net.DNSError](err)
+	_, isRequest := errors.AsType[*url.Error](err)
+	return isConnection || isLookup || isRequest || errors.Is(err, context.DeadlineExceeded) || status.Code(err) == codes.Unavailable
 }
 
 // RequireTransportSecurity returns false, because gRPC does not know that Dial has set up TLS below it.

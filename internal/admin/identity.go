@@ -13,6 +13,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/sso"
+	"github.com/mqadmin/mqadmin/internal/base/callheader"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 )
@@ -162,9 +163,6 @@ func (s *Server) identity(ctx context.Context) (Identity, error) {
 	return Identity{}, s.newNobodyError()
 }
 
-// renewableKey is the header of a caller whose token comes from a file or a provider, and the metadata of the error that tells it to wait.
-const renewableKey = "mqadmin-renewable"
-
 // bearer returns the API key or the token that came with a call.
 func bearer(ctx context.Context) string {
 	scheme, token, _ := strings.Cut(incoming(ctx, "authorization"), " ")
@@ -180,8 +178,8 @@ func (s *Server) tokenIdentity(ctx context.Context, remote net.Addr, token strin
 		switch {
 		case errors.Is(err, sso.ErrUnavailable):
 			return Identity{}, apierror.New(pb.ErrorReason_ERROR_REASON_PROVIDER_UNAVAILABLE, err.Error())
-		case errors.Is(err, sso.ErrExpired) && incoming(ctx, renewableKey) != "": // its next token may be valid
-			return Identity{}, apierror.New(pb.ErrorReason_ERROR_REASON_NOT_AUTHENTICATED, err.Error(), renewableKey, "true")
+		case errors.Is(err, sso.ErrExpired) && incoming(ctx, callheader.Renewable) != "": // its next token may be valid
+			return Identity{}, apierror.New(pb.ErrorReason_ERROR_REASON_NOT_AUTHENTICATED, err.Error(), callheader.Renewable, "true")
 		case err != nil:
 			return Identity{}, &apierror.Error{Reason: pb.ErrorReason_ERROR_REASON_NOT_AUTHENTICATED, Err: err}
 		}

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/mqadmin/mqadmin/api/client"
+	"github.com/mqadmin/mqadmin/internal/base/callheader"
 )
 
 // DialFunc returns a connection, and the function that ends its use.
@@ -85,7 +86,7 @@ func (n *List) isLasting(err error) bool {
 	if !n.hasJoined {
 		return !slices.Contains([]string{"NOT_READY", "PROVIDER_UNAVAILABLE"}, findInfo(err).GetReason())
 	}
-	if awaitsToken := findInfo(err).GetMetadata()["mqadmin-renewable"] != ""; awaitsToken {
+	if awaitsToken := findInfo(err).GetMetadata()[callheader.Renewable] != ""; awaitsToken {
 		return false
 	}
 	lasting := []codes.Code{codes.Unauthenticated, codes.PermissionDenied, codes.NotFound, codes.InvalidArgument}

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/base/callheader"
 )
 
 const (
@@ -30,7 +31,7 @@ type Watch struct {
 
 // StartWatch returns the context for a call. It also asks the broker to end the call if the heartbeats stop. The caller must call cancel.
 func StartWatch(ctx context.Context) (_ context.Context, _ *Watch, cancel context.CancelFunc) {
-	ctx, end := context.WithCancelCause(metadata.AppendToOutgoingContext(ctx, "mqadmin-heartbeat", HeartbeatInterval.String()))
+	ctx, end := context.WithCancelCause(metadata.AppendToOutgoingContext(ctx, callheader.Heartbeat, HeartbeatInterval.String()))
 	w := &Watch{ctx: ctx}
 	go func() {
 		for cadence.Pause(ctx, checkInterval) {
