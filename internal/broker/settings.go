@@ -64,6 +64,7 @@ func sessionSettings(c *config.Config) *session.Settings {
 		TopicAliasMaxBroker: c.Int("topic_alias_max_broker"),
 		Options: queue.Options{
 			MaxInflight:       c.Int("max_inflight_messages"),
+			LimitSource:       findInflightSource(c),
 			MaxInflightBytes:  c.Bytes("max_inflight_bytes"),
 			MaxOnline:         c.QueueLimit("max_online_messages"),
 			MaxOffline:        c.QueueLimit("max_offline_messages"),

@@ -11,6 +11,7 @@ func flowControlSettings() []Setting {
 			Key: "max_inflight_messages", Type: TypeInt, Min: 0, Max: 65535, Default: strconv.Itoa(DefaultMaxInflight), Runtime: true, Connect: true,
 			Doc: "The maximum number of unacknowledged QoS 1 and 2 messages sent to an MQTT 3 client. " +
 				"With the value 0, the only limit is the number of available packet identifiers. " +
+				"With the default value, a worker of a group with a larger fixed window gets that window instead. " +
 				"A value above the default, or 0, also lets shared groups send many QoS 2 jobs to a worker of any MQTT version that acknowledges in batches.",
 		},
 		{

@@ -294,6 +294,8 @@ type Group struct {
 	PublishingMembers int64 `protobuf:"varint,35,opt,name=publishing_members,json=publishingMembers,proto3" json:"publishing_members,omitempty"`
 	// Number of connected members that have subscribed with QoS 2, and get one job at a time.
 	SingleJobMembers int64 `protobuf:"varint,45,opt,name=single_job_members,json=singleJobMembers,proto3" json:"single_job_members,omitempty"`
+	// Up to five members that have a window_limit.
+	LimitedMembers []*GroupMember `protobuf:"bytes,46,rep,name=limited_members,json=limitedMembers,proto3" json:"limited_members,omitempty"`
 	// The type of the sink that delivers the jobs. It is empty unless the group belongs to a sink.
 	SinkType string `protobuf:"bytes,50,opt,name=sink_type,json=sinkType,proto3" json:"sink_type,omitempty"`
 	// The state of that sink on each node.
@@ -600,6 +602,13 @@ func (x *Group) GetSingleJobMembers() int64 {
 		return x.SingleJobMembers
 	}
 	return 0
+}
+
+func (x *Group) GetLimitedMembers() []*GroupMember {
+	if x != nil {
+		return x.LimitedMembers
+	}
+	return nil
 }
 
 func (x *Group) GetSinkType() string {
@@ -1099,7 +1108,11 @@ type GroupMember struct {
 	// Whether the member gets no jobs, because a message that it publishes waits for room.
 	IsPublishing bool `protobuf:"varint,11,opt,name=is_publishing,json=isPublishing,proto3" json:"is_publishing,omitempty"`
 	// The last error of a worker in failing_members.
-	Error         string `protobuf:"bytes,12,opt,name=error,proto3" json:"error,omitempty"`
+	Error string `protobuf:"bytes,12,opt,name=error,proto3" json:"error,omitempty"`
+	// The limit that keeps the member below the fixed window of its group, or empty. It is the setting
+	// max_inflight_messages, max_inflight_bytes or receive_max_client, the receive_maximum of an MQTT 5
+	// client, the value of a plugin, or the concurrency of a worker that uses TakeJobs.
+	WindowLimit   string `protobuf:"bytes,13,opt,name=window_limit,json=windowLimit,proto3" json:"window_limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1214,6 +1227,13 @@ func (x *GroupMember) GetIsPublishing() bool {
 func (x *GroupMember) GetError() string {
 	if x != nil {
 		return x.Error
+	}
+	return ""
+}
+
+func (x *GroupMember) GetWindowLimit() string {
+	if x != nil {
+		return x.WindowLimit
 	}
 	return ""
 }
@@ -3877,7 +3897,7 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"_on_rejectB\x0e\n" +
 	"\f_unconfirmedB\x10\n" +
 	"\x0e_dead_overflowB\x17\n" +
-	"\x15_unconfirmed_overflow\"\xb2\x0e\n" +
+	"\x15_unconfirmed_overflow\"\xf4\x0e\n" +
 	"\x05Group\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -3920,7 +3940,8 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\x11qos0_member_count\x18! \x01(\x03R\x0fqos0MemberCount\x12:\n" +
 	"\fqos0_members\x18\" \x03(\v2\x17.mqadmin.v1.GroupMemberR\vqos0Members\x12-\n" +
 	"\x12publishing_members\x18# \x01(\x03R\x11publishingMembers\x12,\n" +
-	"\x12single_job_members\x18- \x01(\x03R\x10singleJobMembers\x12\x1b\n" +
+	"\x12single_job_members\x18- \x01(\x03R\x10singleJobMembers\x12@\n" +
+	"\x0flimited_members\x18. \x03(\v2\x17.mqadmin.v1.GroupMemberR\x0elimitedMembers\x12\x1b\n" +
 	"\tsink_type\x182 \x01(\tR\bsinkType\x129\n" +
 	"\fsink_runners\x183 \x03(\v2\x16.mqadmin.v1.SinkRunnerR\vsinkRunners\x12\x1e\n" +
 	"\n" +
@@ -3978,7 +3999,7 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\fheld_seconds\x18\x10 \x01(\x01H\x01R\vheldSeconds\x88\x01\x01\x12&\n" +
 	"\x05waits\x18\x11 \x03(\v2\x10.mqadmin.v1.WaitR\x05waitsB\x12\n" +
 	"\x10_full_in_secondsB\x0f\n" +
-	"\r_held_seconds\"\xf1\x02\n" +
+	"\r_held_seconds\"\x94\x03\n" +
 	"\vGroupMember\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x1b\n" +
@@ -3992,7 +4013,8 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\x03qos\x18\n" +
 	" \x01(\rH\x00R\x03qos\x88\x01\x01\x12#\n" +
 	"\ris_publishing\x18\v \x01(\bR\fisPublishing\x12\x14\n" +
-	"\x05error\x18\f \x01(\tR\x05errorB\x06\n" +
+	"\x05error\x18\f \x01(\tR\x05error\x12!\n" +
+	"\fwindow_limit\x18\r \x01(\tR\vwindowLimitB\x06\n" +
 	"\x04_qos\"\xcd\x05\n" +
 	"\bGroupJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
@@ -4358,89 +4380,90 @@ var file_mqadmin_v1_group_proto_depIdxs = []int32{
 	5,  // 7: mqadmin.v1.Group.stalled_members:type_name -> mqadmin.v1.GroupMember
 	3,  // 8: mqadmin.v1.Group.verdict:type_name -> mqadmin.v1.GroupFinding
 	5,  // 9: mqadmin.v1.Group.qos0_members:type_name -> mqadmin.v1.GroupMember
-	2,  // 10: mqadmin.v1.Group.sink_runners:type_name -> mqadmin.v1.SinkRunner
-	5,  // 11: mqadmin.v1.Group.failing_members:type_name -> mqadmin.v1.GroupMember
-	36, // 12: mqadmin.v1.Group.history_gap:type_name -> mqadmin.v1.HistoryGap
-	37, // 13: mqadmin.v1.GroupFinding.steps:type_name -> mqadmin.v1.Step
-	38, // 14: mqadmin.v1.GroupPartition.waits:type_name -> mqadmin.v1.Wait
-	39, // 15: mqadmin.v1.GroupJob.accepted_at:type_name -> google.protobuf.Timestamp
-	39, // 16: mqadmin.v1.GroupJob.dead_at:type_name -> google.protobuf.Timestamp
-	39, // 17: mqadmin.v1.GroupJob.expires_at:type_name -> google.protobuf.Timestamp
-	40, // 18: mqadmin.v1.GroupJob.properties:type_name -> mqadmin.v1.MessageProperties
-	39, // 19: mqadmin.v1.GroupJob.due_at:type_name -> google.protobuf.Timestamp
-	1,  // 20: mqadmin.v1.ShowGroupsResponse.groups:type_name -> mqadmin.v1.Group
-	41, // 21: mqadmin.v1.ShowGroupsResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	1,  // 22: mqadmin.v1.InspectGroupResponse.group:type_name -> mqadmin.v1.Group
-	5,  // 23: mqadmin.v1.InspectGroupResponse.members:type_name -> mqadmin.v1.GroupMember
-	6,  // 24: mqadmin.v1.InspectGroupResponse.oldest_jobs:type_name -> mqadmin.v1.GroupJob
-	7,  // 25: mqadmin.v1.InspectGroupResponse.history:type_name -> mqadmin.v1.GroupSample
-	41, // 26: mqadmin.v1.InspectGroupResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	6,  // 27: mqadmin.v1.InspectGroupResponse.retrying_jobs:type_name -> mqadmin.v1.GroupJob
-	0,  // 28: mqadmin.v1.AddGroupRequest.settings:type_name -> mqadmin.v1.GroupSettings
-	42, // 29: mqadmin.v1.AddGroupResponse.effect:type_name -> mqadmin.v1.Effect
-	0,  // 30: mqadmin.v1.SetGroupRequest.settings:type_name -> mqadmin.v1.GroupSettings
-	42, // 31: mqadmin.v1.SetGroupResponse.effect:type_name -> mqadmin.v1.Effect
-	42, // 32: mqadmin.v1.DeleteGroupResponse.effect:type_name -> mqadmin.v1.Effect
-	42, // 33: mqadmin.v1.PurgeGroupResponse.effect:type_name -> mqadmin.v1.Effect
-	41, // 34: mqadmin.v1.PurgeGroupResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	39, // 35: mqadmin.v1.ShowDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	39, // 36: mqadmin.v1.ShowDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	6,  // 37: mqadmin.v1.ShowDeadLettersResponse.dead_letters:type_name -> mqadmin.v1.GroupJob
-	41, // 38: mqadmin.v1.ShowDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	39, // 39: mqadmin.v1.ReplayDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	39, // 40: mqadmin.v1.ReplayDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	42, // 41: mqadmin.v1.ReplayDeadLettersResponse.effect:type_name -> mqadmin.v1.Effect
-	41, // 42: mqadmin.v1.ReplayDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	39, // 43: mqadmin.v1.DeleteDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	39, // 44: mqadmin.v1.DeleteDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	42, // 45: mqadmin.v1.DeleteDeadLettersResponse.effect:type_name -> mqadmin.v1.Effect
-	41, // 46: mqadmin.v1.DeleteDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	39, // 47: mqadmin.v1.SearchDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	39, // 48: mqadmin.v1.SearchDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	6,  // 49: mqadmin.v1.SearchDeadLettersResponse.dead_letters:type_name -> mqadmin.v1.GroupJob
-	41, // 50: mqadmin.v1.SearchDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	42, // 51: mqadmin.v1.MoveJobsResponse.effect:type_name -> mqadmin.v1.Effect
-	41, // 52: mqadmin.v1.MoveJobsResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	42, // 53: mqadmin.v1.ReleaseJobsResponse.effect:type_name -> mqadmin.v1.Effect
-	41, // 54: mqadmin.v1.ReleaseJobsResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	34, // 55: mqadmin.v1.FindJobResponse.places:type_name -> mqadmin.v1.JobPlace
-	41, // 56: mqadmin.v1.FindJobResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	39, // 57: mqadmin.v1.JobPlace.due_at:type_name -> google.protobuf.Timestamp
-	8,  // 58: mqadmin.v1.GroupService.ShowGroups:input_type -> mqadmin.v1.ShowGroupsRequest
-	10, // 59: mqadmin.v1.GroupService.InspectGroup:input_type -> mqadmin.v1.InspectGroupRequest
-	12, // 60: mqadmin.v1.GroupService.AddGroup:input_type -> mqadmin.v1.AddGroupRequest
-	14, // 61: mqadmin.v1.GroupService.SetGroup:input_type -> mqadmin.v1.SetGroupRequest
-	16, // 62: mqadmin.v1.GroupService.DeleteGroup:input_type -> mqadmin.v1.DeleteGroupRequest
-	18, // 63: mqadmin.v1.GroupService.PurgeGroup:input_type -> mqadmin.v1.PurgeGroupRequest
-	28, // 64: mqadmin.v1.GroupService.MoveJobs:input_type -> mqadmin.v1.MoveJobsRequest
-	43, // 65: mqadmin.v1.GroupService.CopyHistory:input_type -> mqadmin.v1.CopyHistoryRequest
-	44, // 66: mqadmin.v1.GroupService.ReadHistory:input_type -> mqadmin.v1.ReadHistoryRequest
-	32, // 67: mqadmin.v1.GroupService.FindJob:input_type -> mqadmin.v1.FindJobRequest
-	30, // 68: mqadmin.v1.GroupService.ReleaseJobs:input_type -> mqadmin.v1.ReleaseJobsRequest
-	26, // 69: mqadmin.v1.GroupService.SearchDeadLetters:input_type -> mqadmin.v1.SearchDeadLettersRequest
-	20, // 70: mqadmin.v1.GroupService.ShowDeadLetters:input_type -> mqadmin.v1.ShowDeadLettersRequest
-	22, // 71: mqadmin.v1.GroupService.ReplayDeadLetters:input_type -> mqadmin.v1.ReplayDeadLettersRequest
-	24, // 72: mqadmin.v1.GroupService.DeleteDeadLetters:input_type -> mqadmin.v1.DeleteDeadLettersRequest
-	9,  // 73: mqadmin.v1.GroupService.ShowGroups:output_type -> mqadmin.v1.ShowGroupsResponse
-	11, // 74: mqadmin.v1.GroupService.InspectGroup:output_type -> mqadmin.v1.InspectGroupResponse
-	13, // 75: mqadmin.v1.GroupService.AddGroup:output_type -> mqadmin.v1.AddGroupResponse
-	15, // 76: mqadmin.v1.GroupService.SetGroup:output_type -> mqadmin.v1.SetGroupResponse
-	17, // 77: mqadmin.v1.GroupService.DeleteGroup:output_type -> mqadmin.v1.DeleteGroupResponse
-	19, // 78: mqadmin.v1.GroupService.PurgeGroup:output_type -> mqadmin.v1.PurgeGroupResponse
-	29, // 79: mqadmin.v1.GroupService.MoveJobs:output_type -> mqadmin.v1.MoveJobsResponse
-	45, // 80: mqadmin.v1.GroupService.CopyHistory:output_type -> mqadmin.v1.CopyHistoryResponse
-	46, // 81: mqadmin.v1.GroupService.ReadHistory:output_type -> mqadmin.v1.ReadHistoryResponse
-	33, // 82: mqadmin.v1.GroupService.FindJob:output_type -> mqadmin.v1.FindJobResponse
-	31, // 83: mqadmin.v1.GroupService.ReleaseJobs:output_type -> mqadmin.v1.ReleaseJobsResponse
-	27, // 84: mqadmin.v1.GroupService.SearchDeadLetters:output_type -> mqadmin.v1.SearchDeadLettersResponse
-	21, // 85: mqadmin.v1.GroupService.ShowDeadLetters:output_type -> mqadmin.v1.ShowDeadLettersResponse
-	23, // 86: mqadmin.v1.GroupService.ReplayDeadLetters:output_type -> mqadmin.v1.ReplayDeadLettersResponse
-	25, // 87: mqadmin.v1.GroupService.DeleteDeadLetters:output_type -> mqadmin.v1.DeleteDeadLettersResponse
-	73, // [73:88] is the sub-list for method output_type
-	58, // [58:73] is the sub-list for method input_type
-	58, // [58:58] is the sub-list for extension type_name
-	58, // [58:58] is the sub-list for extension extendee
-	0,  // [0:58] is the sub-list for field type_name
+	5,  // 10: mqadmin.v1.Group.limited_members:type_name -> mqadmin.v1.GroupMember
+	2,  // 11: mqadmin.v1.Group.sink_runners:type_name -> mqadmin.v1.SinkRunner
+	5,  // 12: mqadmin.v1.Group.failing_members:type_name -> mqadmin.v1.GroupMember
+	36, // 13: mqadmin.v1.Group.history_gap:type_name -> mqadmin.v1.HistoryGap
+	37, // 14: mqadmin.v1.GroupFinding.steps:type_name -> mqadmin.v1.Step
+	38, // 15: mqadmin.v1.GroupPartition.waits:type_name -> mqadmin.v1.Wait
+	39, // 16: mqadmin.v1.GroupJob.accepted_at:type_name -> google.protobuf.Timestamp
+	39, // 17: mqadmin.v1.GroupJob.dead_at:type_name -> google.protobuf.Timestamp
+	39, // 18: mqadmin.v1.GroupJob.expires_at:type_name -> google.protobuf.Timestamp
+	40, // 19: mqadmin.v1.GroupJob.properties:type_name -> mqadmin.v1.MessageProperties
+	39, // 20: mqadmin.v1.GroupJob.due_at:type_name -> google.protobuf.Timestamp
+	1,  // 21: mqadmin.v1.ShowGroupsResponse.groups:type_name -> mqadmin.v1.Group
+	41, // 22: mqadmin.v1.ShowGroupsResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	1,  // 23: mqadmin.v1.InspectGroupResponse.group:type_name -> mqadmin.v1.Group
+	5,  // 24: mqadmin.v1.InspectGroupResponse.members:type_name -> mqadmin.v1.GroupMember
+	6,  // 25: mqadmin.v1.InspectGroupResponse.oldest_jobs:type_name -> mqadmin.v1.GroupJob
+	7,  // 26: mqadmin.v1.InspectGroupResponse.history:type_name -> mqadmin.v1.GroupSample
+	41, // 27: mqadmin.v1.InspectGroupResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	6,  // 28: mqadmin.v1.InspectGroupResponse.retrying_jobs:type_name -> mqadmin.v1.GroupJob
+	0,  // 29: mqadmin.v1.AddGroupRequest.settings:type_name -> mqadmin.v1.GroupSettings
+	42, // 30: mqadmin.v1.AddGroupResponse.effect:type_name -> mqadmin.v1.Effect
+	0,  // 31: mqadmin.v1.SetGroupRequest.settings:type_name -> mqadmin.v1.GroupSettings
+	42, // 32: mqadmin.v1.SetGroupResponse.effect:type_name -> mqadmin.v1.Effect
+	42, // 33: mqadmin.v1.DeleteGroupResponse.effect:type_name -> mqadmin.v1.Effect
+	42, // 34: mqadmin.v1.PurgeGroupResponse.effect:type_name -> mqadmin.v1.Effect
+	41, // 35: mqadmin.v1.PurgeGroupResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	39, // 36: mqadmin.v1.ShowDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	39, // 37: mqadmin.v1.ShowDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	6,  // 38: mqadmin.v1.ShowDeadLettersResponse.dead_letters:type_name -> mqadmin.v1.GroupJob
+	41, // 39: mqadmin.v1.ShowDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	39, // 40: mqadmin.v1.ReplayDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	39, // 41: mqadmin.v1.ReplayDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	42, // 42: mqadmin.v1.ReplayDeadLettersResponse.effect:type_name -> mqadmin.v1.Effect
+	41, // 43: mqadmin.v1.ReplayDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	39, // 44: mqadmin.v1.DeleteDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	39, // 45: mqadmin.v1.DeleteDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	42, // 46: mqadmin.v1.DeleteDeadLettersResponse.effect:type_name -> mqadmin.v1.Effect
+	41, // 47: mqadmin.v1.DeleteDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	39, // 48: mqadmin.v1.SearchDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	39, // 49: mqadmin.v1.SearchDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	6,  // 50: mqadmin.v1.SearchDeadLettersResponse.dead_letters:type_name -> mqadmin.v1.GroupJob
+	41, // 51: mqadmin.v1.SearchDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	42, // 52: mqadmin.v1.MoveJobsResponse.effect:type_name -> mqadmin.v1.Effect
+	41, // 53: mqadmin.v1.MoveJobsResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	42, // 54: mqadmin.v1.ReleaseJobsResponse.effect:type_name -> mqadmin.v1.Effect
+	41, // 55: mqadmin.v1.ReleaseJobsResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	34, // 56: mqadmin.v1.FindJobResponse.places:type_name -> mqadmin.v1.JobPlace
+	41, // 57: mqadmin.v1.FindJobResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	39, // 58: mqadmin.v1.JobPlace.due_at:type_name -> google.protobuf.Timestamp
+	8,  // 59: mqadmin.v1.GroupService.ShowGroups:input_type -> mqadmin.v1.ShowGroupsRequest
+	10, // 60: mqadmin.v1.GroupService.InspectGroup:input_type -> mqadmin.v1.InspectGroupRequest
+	12, // 61: mqadmin.v1.GroupService.AddGroup:input_type -> mqadmin.v1.AddGroupRequest
+	14, // 62: mqadmin.v1.GroupService.SetGroup:input_type -> mqadmin.v1.SetGroupRequest
+	16, // 63: mqadmin.v1.GroupService.DeleteGroup:input_type -> mqadmin.v1.DeleteGroupRequest
+	18, // 64: mqadmin.v1.GroupService.PurgeGroup:input_type -> mqadmin.v1.PurgeGroupRequest
+	28, // 65: mqadmin.v1.GroupService.MoveJobs:input_type -> mqadmin.v1.MoveJobsRequest
+	43, // 66: mqadmin.v1.GroupService.CopyHistory:input_type -> mqadmin.v1.CopyHistoryRequest
+	44, // 67: mqadmin.v1.GroupService.ReadHistory:input_type -> mqadmin.v1.ReadHistoryRequest
+	32, // 68: mqadmin.v1.GroupService.FindJob:input_type -> mqadmin.v1.FindJobRequest
+	30, // 69: mqadmin.v1.GroupService.ReleaseJobs:input_type -> mqadmin.v1.ReleaseJobsRequest
+	26, // 70: mqadmin.v1.GroupService.SearchDeadLetters:input_type -> mqadmin.v1.SearchDeadLettersRequest
+	20, // 71: mqadmin.v1.GroupService.ShowDeadLetters:input_type -> mqadmin.v1.ShowDeadLettersRequest
+	22, // 72: mqadmin.v1.GroupService.ReplayDeadLetters:input_type -> mqadmin.v1.ReplayDeadLettersRequest
+	24, // 73: mqadmin.v1.GroupService.DeleteDeadLetters:input_type -> mqadmin.v1.DeleteDeadLettersRequest
+	9,  // 74: mqadmin.v1.GroupService.ShowGroups:output_type -> mqadmin.v1.ShowGroupsResponse
+	11, // 75: mqadmin.v1.GroupService.InspectGroup:output_type -> mqadmin.v1.InspectGroupResponse
+	13, // 76: mqadmin.v1.GroupService.AddGroup:output_type -> mqadmin.v1.AddGroupResponse
+	15, // 77: mqadmin.v1.GroupService.SetGroup:output_type -> mqadmin.v1.SetGroupResponse
+	17, // 78: mqadmin.v1.GroupService.DeleteGroup:output_type -> mqadmin.v1.DeleteGroupResponse
+	19, // 79: mqadmin.v1.GroupService.PurgeGroup:output_type -> mqadmin.v1.PurgeGroupResponse
+	29, // 80: mqadmin.v1.GroupService.MoveJobs:output_type -> mqadmin.v1.MoveJobsResponse
+	45, // 81: mqadmin.v1.GroupService.CopyHistory:output_type -> mqadmin.v1.CopyHistoryResponse
+	46, // 82: mqadmin.v1.GroupService.ReadHistory:output_type -> mqadmin.v1.ReadHistoryResponse
+	33, // 83: mqadmin.v1.GroupService.FindJob:output_type -> mqadmin.v1.FindJobResponse
+	31, // 84: mqadmin.v1.GroupService.ReleaseJobs:output_type -> mqadmin.v1.ReleaseJobsResponse
+	27, // 85: mqadmin.v1.GroupService.SearchDeadLetters:output_type -> mqadmin.v1.SearchDeadLettersResponse
+	21, // 86: mqadmin.v1.GroupService.ShowDeadLetters:output_type -> mqadmin.v1.ShowDeadLettersResponse
+	23, // 87: mqadmin.v1.GroupService.ReplayDeadLetters:output_type -> mqadmin.v1.ReplayDeadLettersResponse
+	25, // 88: mqadmin.v1.GroupService.DeleteDeadLetters:output_type -> mqadmin.v1.DeleteDeadLettersResponse
+	74, // [74:89] is the sub-list for method output_type
+	59, // [59:74] is the sub-list for method input_type
+	59, // [59:59] is the sub-list for extension type_name
+	59, // [59:59] is the sub-list for extension extendee
+	0,  // [0:59] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_group_proto_init() }

@@ -171,6 +171,7 @@ const (
 	GroupQoS0            Kind = "group.qos0"
 	GroupPublishing      Kind = "group.publishing"
 	GroupLookAheadFull   Kind = "group.look_ahead_full"
+	GroupWindowLimited   Kind = "group.window_limited"
 	GroupGrowing         Kind = "group.growing"
 	GroupShrinking       Kind = "group.shrinking"
 	GroupSteady          Kind = "group.steady"

@@ -94,6 +94,9 @@ func (m *Monitor) describeGroup(g *group, now time.Time) *pb.Group {
 		if getsSingleJobs(member) {
 			out.SingleJobMembers++
 		}
+		if member.WindowLimit != "" && len(out.GetLimitedMembers()) < maxNamed {
+			out.LimitedMembers = append(out.LimitedMembers, m.describeMember(member, base, now))
+		}
 		if member.QoS == 0 {
 			out.Qos0MemberCount++
 		}
@@ -121,7 +124,7 @@ func (m *Monitor) describeMember(r groupinfo.MemberReport, base sample, now time
 		ClientId: r.ClientID, Node: m.cfg.Node, IsOnline: r.Online, Window: int64(r.Window), InFlight: int64(r.InFlight), Completed: r.Completed,
 		OutRate:       base.perSecond(float64(increase(base.completedBy[r.ClientID], r.Completed)), now),
 		OldestSeconds: secondsSince(r.OldestDispatch, now), SilentSeconds: measureSilence(r, now),
-		Qos: new(uint32(r.QoS)), IsPublishing: r.IsPublishing,
+		Qos: new(uint32(r.QoS)), IsPublishing: r.IsPublishing, WindowLimit: string(r.WindowLimit),
 	}
 }
 

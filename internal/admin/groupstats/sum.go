@@ -59,6 +59,7 @@ func addFigures(g, part *pb.Group) {
 	g.StalledMembers = rankMembers(append(g.StalledMembers, part.GetStalledMembers()...), maxNamed)
 	g.Qos0Members = rankMembers(append(g.Qos0Members, part.GetQos0Members()...), maxNamed)
 	g.FailingMembers = rankMembers(append(g.FailingMembers, part.GetFailingMembers()...), maxNamed)
+	g.LimitedMembers = rankMembers(append(g.LimitedMembers, part.GetLimitedMembers()...), maxNamed)
 	g.HistoryGap = findLatestGap(g.GetHistoryGap(), part.GetHistoryGap())
 	g.LastDeadSeconds = earlier(g.LastDeadSeconds, part.LastDeadSeconds)
 	g.Qos0MemberCount += part.GetQos0MemberCount()

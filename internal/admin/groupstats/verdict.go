@@ -109,7 +109,7 @@ func judgeGroup(g *pb.Group, isPartial bool) []*pb.GroupFinding {
 		}
 	}
 	findings = append(append(findings, judgeTrend(g), judgeRetries(g)), remarks...)
-	findings = append(findings, judgeDeadLetters(g), judgeSinkOrder(g))
+	findings = append(findings, judgeDeadLetters(g), judgeSinkOrder(g), judgeWindow(g))
 	return slices.DeleteFunc(findings, func(f *pb.GroupFinding) bool { return f == nil })
 }
 

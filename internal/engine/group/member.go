@@ -86,16 +86,25 @@ func (m *Manager) scheduleAccount(tx *txn.Tx, a *account) {
 
 func (a *account) limitsOf(c queue.Capacity) dispatch.Limits {
 	limits := dispatch.Limits{Jobs: c.Limit, Bytes: c.MaxBytes, IsStalled: a.isStalled || a.isRefusing || c.IsPublishing}
-	limits.Fixed = a.findBuiltInWindow()
-	if a.declared != nil {
-		limits.Fixed = cmp.Or(a.declared.Window, limits.Fixed)
-	}
+	limits.Fixed = cmp.Or(a.findDeclaredWindow(), a.findBuiltInWindow())
 	return limits
+}
+
+// findDeclaredWindow returns 0 unless the group has a fixed window.
+func (a *account) findDeclaredWindow() int {
+	if a.declared == nil {
+		return 0
+	}
+	return a.declared.Window
 }
 
 func (m *Manager) issueCredit(tx *txn.Tx, a *account) {
 	a.isDue = false
 	c := m.cfg.Queues.Capacity(&a.place, a.id, a.key.Name, a.key.Filter)
+	if window := a.findDeclaredWindow(); c.LimitSource == queue.LimitDefault && c.GroupWindow != window {
+		m.cfg.Queues.ApplyGroupWindow(tx, a.id, a.key.Name, a.key.Filter, window)
+		c = m.cfg.Queues.Capacity(&a.place, a.id, a.key.Name, a.key.Filter)
+	}
 	a.isStalled = a.isStalled && (c.Waiting > 0 || c.InFlight >= c.Limit)
 	if a.id.IsWorker() && c.Limit > 0 {
 		a.builtIn.window, a.builtIn.maxBytes = c.Limit, c.MaxBytes
@@ -217,10 +226,13 @@ func (m *Manager) OnCapacityChanged(member message.SessionID) {
 	})
 }
 
+// aliveShare: a member is alive at a timeout if it has completed a job in this last part of the time.
+const aliveShare = 3
+
 // reviewAccounts takes the unsent jobs from members that do not keep up, and deletes unused accounts.
 func (m *Manager) reviewAccounts() {
 	var stalled []message.SessionID
-	var overdue []queue.CurrentJob
+	overdue := map[queue.CurrentJob]bool{} // whether the member is alive
 	var absent []*account
 	m.cfg.Txns.Do(func(tx *txn.Tx) {
 		allowsBatches := m.cfg.Settings.GroupSettings().AllowsBatches
@@ -228,7 +240,7 @@ func (m *Manager) reviewAccounts() {
 			for k, a := range accounts {
 				a.declared, a.allowsBatches = m.findDeclaration(k), allowsBatches
 				if m.reviewOldest(tx, a) {
-					overdue = append(overdue, a.oldest)
+					overdue[a.oldest] = tx.Now().Sub(a.lastAck) < a.declared.AckTimeout/aliveShare
 				}
 				if a.reviewTimeout(tx) {
 					absent = append(absent, a)
@@ -247,9 +259,9 @@ func (m *Manager) reviewAccounts() {
 		m.hasMail = len(m.mail) > 0 // notes that could not be sent
 		m.deferWork(tx)
 	})
-	for _, job := range overdue {
+	for job, isAlive := range overdue {
 		m.timeouts.Inc()
-		job.TimeOut()
+		job.TimeOut(isAlive)
 	}
 	for _, a := range absent {
 		m.cfg.Queues.TimeOutJobs(a.id, a.key.Name, a.key.Filter)
@@ -304,5 +316,21 @@ func (m *Manager) reviewAccount(tx *txn.Tx, a *account) (isUnused bool) {
 	}
 	isBehind := a.isStalled || isOverdue && c.Waiting > 0
 	a.isStalled = isBehind && c.Limit > 0 && m.hasOtherOnline(tx, a.id, a.key)
-	return a.Len() == 0 && (c.Limit == 0 || m.cfg.Cluster.FindRoster(a.key) == nil)
+	isAbsent := c.Limit == 0 && !m.mayBeRestarting(tx, a)
+	return a.Len() == 0 && (isAbsent || m.cfg.Cluster.FindRoster(a.key) == nil)
+}
+
+// restartTime is how long the window of a slow durable member outlasts its last job. One that flushes every ten seconds would need
+// minutes to earn it again.
+const restartTime = 5 * time.Minute
+
+func (m *Manager) mayBeRestarting(tx *txn.Tx, a *account) bool {
+	hasEarnedWindow := a.IsSlow() && a.Window(dispatch.Limits{Jobs: math.MaxUint16}) > 2
+	p := m.partitions[a.key]
+	if !hasEarnedWindow || p == nil || tx.Now().Sub(a.lastAck) >= restartTime {
+		return false
+	}
+	p.updateMembers(tx, m.cfg.Cluster.FindRoster(a.key))
+	w := p.pool.Find(a.id.ClientID)
+	return w != nil && w.IsDurable && w.Node == m.cfg.Self
 }

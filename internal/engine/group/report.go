@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
@@ -158,6 +159,7 @@ func (s *survey) describeMember(k Key, r *groupinfo.MemberReport) {
 	}
 	c := s.m.cfg.Queues.Capacity(&a.place, id, k.Name, k.Filter)
 	r.Window = a.Window(a.limitsOf(c))
+	r.WindowLimit = a.findWindowLimit(id, c)
 	r.InFlight = s.inFlight[membership{k, r.ClientID}]
 	r.IsPublishing = c.IsPublishing
 	r.Completed, r.LastAck = a.completed, a.lastAck
@@ -170,6 +172,26 @@ func (s *survey) describeMember(k Key, r *groupinfo.MemberReport) {
 	for _, dispatched := range a.Jobs() {
 		r.OldestDispatch = earlier(r.OldestDispatch, s.m.toWall(dispatched.Since))
 	}
+}
+
+// findWindowLimit returns what keeps a connected member below the fixed window of its group, if anything does.
+func (a *account) findWindowLimit(id message.SessionID, c queue.Capacity) groupinfo.WindowLimit {
+	window := a.findDeclaredWindow()
+	isHeavy := c.MaxBytes > 0 && a.Bytes() >= c.MaxBytes
+	switch {
+	case c.Limit == 0 || a.declared.IsSink():
+		return ""
+	case isHeavy && a.Len() < min(window, c.Limit):
+		return groupinfo.LimitBytes
+	case c.Limit >= window || c.LimitSource == queue.LimitDefault:
+		return ""
+	case id.IsWorker():
+		return groupinfo.LimitConcurrency
+	}
+	return map[queue.LimitSource]groupinfo.WindowLimit{
+		queue.LimitSetting: groupinfo.LimitInflightMessages, queue.LimitPlugin: groupinfo.LimitPlugin,
+		queue.LimitClient: groupinfo.LimitReceiveMaximum, queue.LimitReceiveMax: groupinfo.LimitReceiveMaxClient,
+	}[c.LimitSource]
 }
 
 // OldestJobs implements groupinfo.Reader.

@@ -23,9 +23,12 @@ type Attachment struct {
 	timesOwnJobs     bool // see DisableAckTimeout
 	isPublishing     bool
 	willRetryRead    bool
-	screen           *screen // usually nil
-	lag              *lag    // usually nil
-	parallel         int     // see AllowPrefetch
+	timeout          timeout
+	takesBoundJobs   bool             // a group has dispatched a job to a subscription of QoS 2
+	screen           *screen          // usually nil
+	lag              *lag             // usually nil
+	parallel         int              // see AllowPrefetch
+	groupWindows     map[groupKey]int // see ApplyGroupWindow
 }
 
 // wake wakes the connection. A session without one has a nil Attachment.

@@ -67,8 +67,16 @@ func (q *Queue) findCurrentJob(g groupKey) CurrentJob {
 // AckTimeout is the reason with which a Consumer is closed because a job is overdue.
 const AckTimeout = packet.QuotaExceeded
 
-// TimeOut closes the connection that has the job.
-func (j CurrentJob) TimeOut() { j.att.close(AckTimeout) }
+// TimeOut closes the connection that has the job. isAlive says that the client is still completing other jobs.
+func (j CurrentJob) TimeOut(isAlive bool) {
+	j.att.q.mu.Lock()
+	j.att.timeout = timeoutSilent
+	if isAlive {
+		j.att.timeout = timeoutAlive
+	}
+	j.att.q.mu.Unlock()
+	j.att.close(AckTimeout)
+}
 
 // interruptJobs is called when a connection ends. If the client has failed, it counts an attempt for the job of a declared group that
 // the client has probably worked on.
@@ -82,7 +90,7 @@ func (a *Attachment) interruptJobs(hasFailed bool) {
 			return
 		}
 		if e, d := q.findCulprit(); e != nil && hasFailed {
-			q.chargeJob(tx, e, d)
+			a.chargeJob(tx, e, d)
 		}
 		q.endInterrupted(tx)
 	})
@@ -120,20 +128,6 @@ func (q *Queue) findCulprit() (culprit *entry, rules *groupinfo.Declaration) {
 		}
 	}
 	return culprit, rules
-}
-
-func (q *Queue) chargeJob(tx *txn.Tx, e *entry, rules *groupinfo.Declaration) {
-	if !e.isSuspect() {
-		q.inflight.turns.suspects++
-	}
-	e.job.WasRefused = false
-	wasLast := fate.IsLastAttempt(e.job.Failures, rules)
-	CountFailure(tx, &e.job, rules)
-	if wasLast {
-		q.endJob(tx, e, fate.Exhausted)
-	} else {
-		q.updateStored(e)
-	}
 }
 
 // endJob removes a job from the window, although its exchange is not over.

@@ -130,7 +130,7 @@ func (w *inflight) resendAll() {
 	w.toSend.Clear()
 	w.sentHere = tally{}
 	w.turns.stopDueTimer()
-	w.turns, w.retiredHere = turns{suspects: w.turns.suspects}, 0
+	w.turns, w.retiredHere = turns{}, 0
 	for _, e := range putReceivedJobsFirst(w.entries()) {
 		if e.isJob() {
 			e.turn, e.isReceivedHere = turnNone, false

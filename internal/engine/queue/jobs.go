@@ -76,6 +76,9 @@ func (j *jobs) addStored(seq uint64, e *msgstore.Entry) {
 type Capacity struct {
 	// Limit is the client's limit for messages in flight. It is 0 if the client cannot receive jobs at present.
 	Limit int
+	// LimitSource says who has chosen it. GroupWindow is the last size that ApplyGroupWindow has set for the group.
+	LimitSource LimitSource
+	GroupWindow int
 	// MaxBytes limits their size; 0 means no limit.
 	MaxBytes int64
 	// Waiting and InFlight count all messages of the session.
@@ -112,6 +115,7 @@ func (c *Capacity) addQueue(q *Queue, group, filter string) {
 		c.Waiting += len(q.inflight.turns.parked) - q.backlog.blocked.len()
 		c.IsPublishing = c.IsPublishing || q.att.isPublishing
 		c.Parallel += q.att.parallel
+		c.LimitSource, c.GroupWindow = q.opts.LimitSource, q.att.groupWindows[groupKey{group, filter}]
 	}
 }
 
@@ -162,6 +166,9 @@ func (in *arrival) acceptJob() bool {
 	isInDoubt := d.Stamp < q.move.missing && in.qos > 0 || q.move.mayBeDoneUnseen(in.qos, d.Stamp)
 	if event == fate.None || canWaitOnDisk || isInDoubt {
 		q.listAsWorker()
+		if q.att != nil && d.QoS == 2 {
+			q.att.takesBoundJobs = true
+		}
 		if d.MustReturn {
 			q.jobs.markOvertaking(d.Job.DispatchID)
 		}

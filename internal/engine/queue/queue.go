@@ -117,6 +117,8 @@ type Options struct {
 	MaxInflight int
 	// ReceiveMaximum is that of an MQTT 5 client, and otherwise 0.
 	ReceiveMaximum uint16
+	// LimitSource says who has chosen MaxInflight.
+	LimitSource LimitSource
 	// MaxInflightBytes bounds their size; 0 means no limit. Below it, one more message of any
 	// size is sent, so that each message can be.
 	MaxInflightBytes int64

@@ -10,22 +10,19 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
-// turns delays the packets of jobs in the window, without delaying other messages. While a suspect is in the window, the client gets
-// one job at a time, so that the next failure is charged to the right one. A job also waits here while the member's window is
+// turns delays the packets of jobs in the window, without delaying other messages. A suspect is sent alone, so that the next
+// failure is charged to the right job. A job also waits here while the member's window is
 // full, and a bound job may have to wait for its next attempt. Guarded by Queue.mu.
 type turns struct {
-	suspects int // see isSuspect
-	begun    int // jobs with turnBegun
-	parked   []packetOut
+	begun     int // jobs with turnBegun
+	parked    []packetOut
+	isolation isolation
 	// hasChanged: a job has left the window since the packets were parked.
 	hasChanged bool
 	// due is the earliest time for which a parked job waits, and timerDue the time for which dueTimer is set. Zero means none.
 	due, timerDue ticket.Time
 	dueTimer      *time.Timer
 }
-
-// isSuspect reports whether a job may have broken a connection.
-func (e *entry) isSuspect() bool { return e.job.Failures > 0 && !e.job.WasRefused }
 
 // turn is the progress of a job on the present connection.
 type turn byte
@@ -40,11 +37,9 @@ const (
 func (w *inflight) countSpecial(e *entry, change int) {
 	switch t := &w.turns; {
 	case e.isJob():
-		if e.isSuspect() {
-			t.suspects += change
-		}
 		if e.turn == turnBegun {
 			t.begun--
+			t.isolation = isolationNone
 		}
 		e.turn, t.hasChanged = turnNone, t.hasChanged || change < 0
 	case e.isRetired():
@@ -64,11 +59,17 @@ func (w *inflight) withhold(o packetOut, now int64) bool {
 	case !o.pubrel && int64(e.job.Due)/1000 > now:
 		t.due = min(cmp.Or(t.due, e.job.Due), e.job.Due)
 		t.park(o)
-	case t.suspects > 0 && t.begun > 0 || w.isGroupWindowFull(e):
+	case t.isolation != isolationNone || w.isGroupWindowFull(e):
+		t.park(o)
+	case e.isSuspect() && t.begun > 0:
+		t.isolation = isolationAwaited
 		t.park(o)
 	default:
 		e.turn = turnBegun
 		t.begun++
+		if e.isSuspect() {
+			t.isolation = isolationActive
+		}
 	}
 	return o.e.turn == turnParked
 }
@@ -173,6 +174,9 @@ func (w *inflight) unpark() {
 	}
 	all := slices.Concat(t.parked, w.toSend.All())
 	t.parked, t.hasChanged = nil, false
+	if t.isolation == isolationAwaited { // the suspect may have left
+		t.isolation = isolationNone
+	}
 	w.toSend.Clear()
 	for _, o := range all {
 		w.toSend.Push(o)

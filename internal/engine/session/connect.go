@@ -178,7 +178,9 @@ func (s *Settings) withModifiers(m *hook.RegisterModifiers) *Settings {
 	own.ownRights = netsplitRights{publish: m.AllowPublish, subscribe: m.AllowSubscribe, unsubscribe: m.AllowUnsubscribe}
 	setIfPresent(&own.MaxMessageSize, m.MaxMessageSize)
 	setIfPresent(&own.MaxMessageRate, m.MaxMessageRate)
-	setIfPresent(&own.MaxInflight, m.MaxInflightMessages)
+	if m.MaxInflightMessages != nil {
+		own.MaxInflight, own.LimitSource = *m.MaxInflightMessages, queue.LimitPlugin
+	}
 	setIfPresent(&own.RetryInterval, m.RetryInterval)
 	setIfPresent(&own.UpgradeQoS, m.UpgradeQoS)
 	own.FixLimits(m.MaxOnlineMessages, m.MaxOfflineMessages)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/monotonic"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
@@ -112,11 +113,12 @@ func (c *conn) openQueue(r *hook.Register, p *packet.Connect, other *conn, onOwn
 	o.Mode = c.mode
 	if c.version == packet.V5 {
 		o.MaxInflight, o.RetryInterval = int(p.ReceiveMaximum), 0
+		o.LimitSource = queue.LimitClient
 		if c.listener.Internal == nil { // a bridge widens its window later, and keeps no places for retired messages
 			o.ReceiveMaximum = p.ReceiveMaximum
 		}
-		if n := c.settings.ReceiveMaxClient; n > 0 {
-			o.MaxInflight = min(o.MaxInflight, n)
+		if n := c.settings.ReceiveMaxClient; n > 0 && n < o.MaxInflight {
+			o.MaxInflight, o.LimitSource = n, queue.LimitReceiveMax
 		}
 	}
 	if other != nil {

@@ -219,6 +219,27 @@ func listTrendRows() []row {
 			s.find().do("mqadmin group set name=billing topic='jobs/#' window=...", func() { s.run("mqadmin group set billing window=20") })
 			s.expectGone() // while the load lasts
 		}},
+		{kind: finding.GroupWindowLimited, way: "client", nodes: 1, run: func(s *site) {
+			s.run("mqadmin group set billing window=50")
+			s.startWorker(s.worker, s.n1, 2)
+			s.find().do("Raise the Receive Maximum", func() {
+				s.leave(s.worker)
+				s.worker.Window = 50
+				s.startWorker(s.worker, s.n1, 2)
+			})
+		}},
+		{kind: finding.GroupWindowLimited, way: "operator", nodes: 1, settings: map[string]string{"max_inflight_messages": "10"}, run: func(s *site) {
+			s.run("mqadmin group set billing window=50")
+			s.worker.Version = 4
+			s.startWorker(s.worker, s.n1, 2)
+			a := s.find()
+			a.expectWords("only 10 jobs at a time, because of the setting max_inflight_messages")
+			a.do("Raise that setting, and reconnect the worker", func() {
+				s.run("mqadmin set max_inflight_messages=50")
+				s.leave(s.worker)
+				s.startWorker(s.worker, s.n1, 2)
+			})
+		}},
 		{kind: finding.GroupShrinking, nodes: 1, run: func(s *site) {
 			s.publishJobs(s.n1, 40)
 			time.Sleep(time.Minute) // the rates must not include that burst

@@ -63,3 +63,34 @@ func TestNextJobOfASlowWorkerWaitsUnsent(t *testing.T) {
 		q.expectFigures(groupFigures{completed: jobs - 1, dead: 1, letters: 1})
 	})
 }
+
+func TestFixedWindowAppliesOrNamesItsLimit(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		version  byte
+		settings []string
+		jobs     int
+		limit    groupinfo.WindowLimit
+	}{
+		"MQTT 3":                    {4, []string{"max_inflight_messages", "20"}, 50, ""},
+		"MQTT 3, a higher limit":    {4, []string{"max_inflight_messages", "1000"}, 50, ""},
+		"MQTT 3, a lower limit":     {4, []string{"max_inflight_messages", "30"}, 30, groupinfo.LimitInflightMessages},
+		"MQTT 5":                    {5, nil, 20, groupinfo.LimitReceiveMaximum},
+		"MQTT 5, operator's limits": {5, []string{"receive_max_client", "5"}, 5, groupinfo.LimitReceiveMaxClient},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runWorkQueue(t, func(q *workQueue, a, b *simulation.Node) {
+				q.declare(groupRules{Window: 50})
+				q.produce(a, 2, numbered("j", 100)...)
+				w := q.Client("w", c.version, true)
+				w.AckOnly = -1
+				q.join(w, b)
+				q.expectFigures(groupFigures{waiting: 100 - c.jobs, inFlight: c.jobs})
+				time.Sleep(time.Second)
+				if m := b.Parts().Groups.Reports()[0].Members[0]; len(w.Got()) != c.jobs || m.Window != c.jobs || m.WindowLimit != c.limit {
+					q.T.Errorf("the worker got %d jobs, and is reported as %+v", len(w.Got()), m)
+				}
+			}, c.settings...)
+		})
+	}
+}

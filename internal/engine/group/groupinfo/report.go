@@ -62,6 +62,19 @@ type Report struct {
 	Members []MemberReport
 }
 
+// WindowLimit names a limit that is lower than the fixed window of a group. The values are a part of the API.
+type WindowLimit string
+
+// The values of WindowLimit.
+const (
+	LimitInflightMessages WindowLimit = "max_inflight_messages"
+	LimitBytes            WindowLimit = "max_inflight_bytes"
+	LimitReceiveMaxClient WindowLimit = "receive_max_client"
+	LimitReceiveMaximum   WindowLimit = "receive_maximum"
+	LimitPlugin           WindowLimit = "plugin"
+	LimitConcurrency      WindowLimit = "concurrency"
+)
+
 // MemberReport is the state of a member, as its node knows it.
 type MemberReport struct {
 	ClientID string
@@ -72,6 +85,8 @@ type MemberReport struct {
 	IsPublishing bool
 	// Window is the number of jobs that the member may hold, and InFlight the number that it holds.
 	Window, InFlight int
+	// WindowLimit is empty unless the member gets fewer jobs than the fixed window of its group.
+	WindowLimit WindowLimit
 	// Completed counts the member's jobs. It may restart at 0 with a new connection.
 	Completed uint64
 	// LastAck is the time at which the member last completed a job, or zero.

@@ -1,0 +1,57 @@
+package queue
+
+import (
+	"github.com/mqadmin/mqadmin/internal/engine/group/fate"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+)
+
+// When a connection fails, the broker can only guess which job was at fault. That job may become a *suspect*, whose next attempt is
+// the only job of its client. A job is thus given up only for a failure of its own.
+
+// isSuspect reports whether a job has to be sent alone. Job.WasRefused clears a job, whether its member or chargeJob has set it.
+func (e *entry) isSuspect() bool { return e.job.Failures > 0 && !e.job.WasRefused }
+
+// isolation says whether a suspect keeps the other jobs of a connection waiting.
+type isolation byte
+
+const (
+	isolationNone isolation = iota
+	// isolationAwaited: a suspect is parked until the client has finished the jobs before it.
+	isolationAwaited
+	// isolationActive: the client has a suspect.
+	isolationActive
+)
+
+// timeout says whether the ack timeout has closed a connection.
+type timeout byte
+
+const (
+	timeoutNone timeout = iota
+	// timeoutSilent: any of its jobs may have stopped the whole client.
+	timeoutSilent
+	// timeoutAlive: the client was completing other jobs, so the overdue one hangs by itself.
+	timeoutAlive
+)
+
+// chargeJob counts an attempt for the job that findCulprit has chosen. The caller has locked q.mu.
+func (a *Attachment) chargeJob(tx *txn.Tx, e *entry, rules *groupinfo.Declaration) {
+	q := a.q
+	wasAlone, wasFirst, wasLast := q.inflight.turns.begun == 1, e.job.Failures == 0, fate.IsLastAttempt(e.job.Failures, rules)
+	hasHung := a.timeout == timeoutAlive || a.timeout == timeoutSilent && wasAlone
+	isCertain := wasAlone || hasHung
+	if wasLast && !wasFirst && !isCertain {
+		e.job.WasRefused = false // the last attempt is repeated alone
+		q.updateStored(e)
+		return
+	}
+	CountFailure(tx, &e.job, rules)
+	if wasLast {
+		q.endJob(tx, e, fate.Exhausted)
+		return
+	}
+	// One failure is usually a restart. If there is another, the other jobs of a QoS 1 member only return to their group.
+	isHarmless := hasHung || wasFirst && !fate.IsLastAttempt(e.job.Failures, rules)
+	e.job.WasRefused = isHarmless && e.qos < 2 && !a.takesBoundJobs
+	q.updateStored(e)
+}
