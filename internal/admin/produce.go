@@ -8,6 +8,7 @@ import (
 	"io"
 	"math"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -17,6 +18,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -41,6 +43,9 @@ type produceCall struct {
 	caller     Identity
 	// local has the responses that need no packet.
 	local chan *pb.ProduceJobsResponse
+	// isReceiving is false while a full group keeps the broker from reading the caller's heartbeats.
+	isReceiving atomic.Bool
+	silence     *silence
 }
 
 func (w workService) ProduceJobs(stream produceStream) error {
@@ -52,6 +57,7 @@ func (w workService) ProduceJobs(stream produceStream) error {
 		return missing("producer_secret", fmt.Sprintf("the first request needs a secret of at least %d random bytes", minProducerSecret))
 	}
 	c := produceCall{s: w.s, stream: stream, mountpoint: first.GetMountpoint(), local: make(chan *pb.ProduceJobsResponse)}
+	c.silence = newSilence(stream.Context())
 	if err := (messageService{s: w.s}).checkTopic("jobs", c.mountpoint, topic.ValidateName); err != nil { // only the mountpoint can be wrong
 		return err
 	}
@@ -75,6 +81,7 @@ func (w workService) ProduceJobs(stream produceStream) error {
 func (c *produceCall) sendResponses() error {
 	ctx, cancel := context.WithCancelCause(c.stream.Context())
 	defer cancel(nil)
+	go c.watchSilence(ctx, cancel) // ends with the call
 	isEnding := make(chan struct{})
 	go func() { // ends with the call
 		if err := c.forwardRequests(ctx); !errors.Is(err, io.EOF) {
@@ -101,12 +108,33 @@ func (c *produceCall) sendResponses() error {
 			case <-isEnding:
 				return nil
 			default:
-				return apierror.New(pb.ErrorReason_ERROR_REASON_NOT_READY, next.err.Error())
+				return cmp.Or[error](context.Cause(ctx), apierror.New(pb.ErrorReason_ERROR_REASON_NOT_READY, next.err.Error()))
 			}
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
 	}
+}
+
+// watchSilence ends the call when the heartbeats stop. The session stays, so the caller can continue it.
+func (c *produceCall) watchSilence(ctx context.Context, cancel context.CancelCauseFunc) {
+	for c.silence.limit > 0 && cadence.Pause(ctx, overdueInterval) {
+		if !c.isReceiving.Load() {
+			continue
+		}
+		if err := c.silence.tick(); err != nil {
+			cancel(err)
+			c.producer.Abort() // now, because Send may be blocked
+			return
+		}
+	}
+}
+
+func (c *produceCall) receive() (*pb.ProduceJobsRequest, error) {
+	c.silence.reset()
+	c.isReceiving.Store(true)
+	defer c.isReceiving.Store(false)
+	return c.stream.Recv()
 }
 
 // convertPackets fails at a refusal that another node might not give. The caller then sends the remaining jobs there.
@@ -141,7 +169,7 @@ func (c *produceCall) convertPackets(packets []packet.Packet) (*pb.ProduceJobsRe
 // forwardRequests returns io.EOF when the caller has closed its side of the stream.
 func (c *produceCall) forwardRequests(ctx context.Context) error {
 	for {
-		req, err := c.stream.Recv()
+		req, err := c.receive()
 		if err != nil {
 			return err
 		}
@@ -207,7 +235,7 @@ func (c *produceCall) answerLocally(ctx context.Context, answers ...*pb.JobAnswe
 // readParts reads the further parts of a payload.
 func (c *produceCall) readParts(job *pb.NewJob, take func(part []byte)) error {
 	for size := int64(len(job.GetPayload())); size < job.GetPayloadSize(); {
-		req, err := c.stream.Recv()
+		req, err := c.receive()
 		if errors.Is(err, io.EOF) || err == nil && len(req.GetPayloadPart()) == 0 {
 			return invalidArgument("payload_part", "the rest of a payload is missing")
 		} else if err != nil {

@@ -114,26 +114,6 @@ func receiveInBackground[T any](ctx context.Context, receive func() (T, error)) 
 	return results
 }
 
-// silence notices a caller whose heartbeats have stopped, also if a proxy answers the pings for it. It counts ticks, so that a pause of
-// this process ends no call.
-type silence struct {
-	// limit is 0 for a caller that has not announced heartbeats.
-	limit time.Duration
-	ticks time.Duration
-}
-
-func newSilence(ctx context.Context) silence {
-	interval, _ := time.ParseDuration(incoming(ctx, "mqadmin-heartbeat"))
-	return silence{limit: 4 * min(max(interval, 0), time.Hour)}
-}
-
-func (s *silence) tick() error {
-	if s.ticks += overdueInterval; s.limit == 0 || s.ticks <= s.limit {
-		return nil
-	}
-	return apierror.New(pb.ErrorReason_ERROR_REASON_NOT_READY, fmt.Sprintf("the caller has sent no heartbeat for %v", s.limit))
-}
-
 // decide returns nil after the caller has closed its side of the stream.
 func (c *workCall) decide(ctx context.Context, responses chan<- *pb.TakeJobsResponse) (err error) {
 	requests := receiveInBackground(ctx, c.stream.Recv)
@@ -165,7 +145,7 @@ func (c *workCall) decide(ctx context.Context, responses chan<- *pb.TakeJobsResp
 			} else if req.err != nil {
 				return cmp.Or(ctx.Err(), req.err)
 			}
-			silence.ticks = 0
+			silence.reset()
 			err = c.applyRequest(req.value)
 		case <-c.pacer.AwaitTry():
 		case <-ticker.C:

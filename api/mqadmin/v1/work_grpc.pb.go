@@ -61,7 +61,7 @@ type WorkServiceClient interface {
 	// second copy. The caller then releases the slot, and may use it again when the broker has freed
 	// it. After a broken call, the caller sends the unanswered jobs again as repeats, and releases
 	// the answered ones again. Closing its side of the stream ends the session. Otherwise the session
-	// lasts for another hour. The broker answers heartbeats as in TakeJobs.
+	// lasts for another hour. The broker answers and watches heartbeats as in TakeJobs.
 	//
 	// An API key with the role worker may make this call too, for the topics that the key names.
 	//
@@ -145,7 +145,7 @@ type WorkServiceServer interface {
 	// second copy. The caller then releases the slot, and may use it again when the broker has freed
 	// it. After a broken call, the caller sends the unanswered jobs again as repeats, and releases
 	// the answered ones again. Closing its side of the stream ends the session. Otherwise the session
-	// lasts for another hour. The broker answers heartbeats as in TakeJobs.
+	// lasts for another hour. The broker answers and watches heartbeats as in TakeJobs.
 	//
 	// An API key with the role worker may make this call too, for the topics that the key names.
 	//
