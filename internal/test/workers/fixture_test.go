@@ -73,7 +73,7 @@ func TestSystemPytestFixtureOfTheGuide(t *testing.T) {
 	if exec.CommandContext(t.Context(), python, "-c", "import pytest").Run() != nil {
 		t.Skip("needs pytest; install python3-pytest")
 	}
-	page := manualtest.Read(t, "../../../docs/guides/workers.md#testing-your-program")
+	page := manualtest.Read(t, "../../../docs/guides/workers.md#in-any-language")
 	program := regexp.MustCompile("(?s)```python\n(.*?)```").FindSubmatch([]byte(page))
 	if program == nil {
 		t.Fatal("the guide has no program in Python")

@@ -40,6 +40,7 @@ func readGuide(t *testing.T) *guide {
 	// The later sections need a history or a broker of their own.
 	queues, _, _ := strings.Cut(manualtest.Read(t, "../../../docs/guides/work-queues.md"), "\n## History\n")
 	programs, _, _ := strings.Cut(manualtest.Read(t, "../../../docs/guides/workers.md"), "\n## Testing your program\n")
+	_, programs, _ = strings.Cut(programs, "\n## An MQTT worker in Python\n")
 	text := queues + programs
 	findAll := func(re *regexp.Regexp) (found []string) {
 		for _, match := range re.FindAllStringSubmatch(text, -1) {
