@@ -22,7 +22,7 @@ MINUTES ?= 20
 
 .DEFAULT_GOAL := help
 .PHONY: help build demo test faults core simulations clusters commands console plugins sinks kafka interop deploy tools test-slow
-.PHONY: bench-count bench-growth
+.PHONY: bench-count bench-growth python
 .PHONY: race lint fmt proto generated released pictures man cross cross-tests fuzz nightly bench latency microbench chaos soak replay shrink sabotage check clean packages image release install
 
 help: ## List the targets
@@ -92,7 +92,11 @@ lint: ## Run the linters, including go vet and the check for plain conditions
 fmt: ## Format the source code
 	lint=$(LINT) && for m in $(MODULES); do (cd $$m && "$$lint" fmt) || exit 1; done
 
-proto: ## Generate the Go code, the API reference and the OpenAPI document; check that the API stays compatible
+python: build ## Check the Python package with ruff and mypy, and run its tests; PYTEST_FLAGS passes flags to pytest
+	$(BUILD) -o bin/ ./internal/test/scenario
+	scripts/python-check.sh $(PYTEST_FLAGS)
+
+proto: ## Generate the Go and Python code, the API reference and the OpenAPI document; check that the API stays compatible
 	scripts/proto.sh
 
 generated: proto ## Fail if the committed generated code is out of date
@@ -198,7 +202,7 @@ shrink: ## Find the smallest plan with which a seed still fails; takes the varia
 sabotage: ## Check that the simulation catches the patches that break the broker on purpose (PATCHES)
 	GO="$(GO)" scripts/sabotage.sh $(PATCHES)
 
-check: test test-slow race lint generated cross cross-tests fuzz ## Run the tests, the race detector, the linters, the cross builds and a short fuzz run
+check: test test-slow python race lint generated cross cross-tests fuzz ## Run the tests, the race detector, the linters, the cross builds and a short fuzz run
 
 clean: ## Remove the build output and ./data
 	rm -rf bin dist data

@@ -22,7 +22,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stage: [test, faults, race, checks, bench-count, core, simulations, clusters, commands, console, plugins, sinks, interop, deploy, tools]
+        stage: [test, faults, race, checks, python, bench-count, core, simulations, clusters, commands, console, plugins, sinks, interop, deploy, tools]
     steps:
       - uses: actions/checkout@v5
         with:
@@ -32,6 +32,9 @@ jobs:
         with:
           go-version: 1.27.x
           cache: false # it would share one cache among the stages, which compile different things
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: api/python/.python-version
       - uses: actions/cache@v4
         with:
           path: /var/tmp/ci-cache
