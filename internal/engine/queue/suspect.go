@@ -38,7 +38,7 @@ const (
 func (a *Attachment) chargeJob(tx *txn.Tx, e *entry, rules *groupinfo.Declaration) {
 	q := a.q
 	wasAlone, wasFirst, wasLast := q.inflight.turns.begun == 1, e.job.Failures == 0, fate.IsLastAttempt(e.job.Failures, rules)
-	hasHung := a.timeout == timeoutAlive || a.timeout == timeoutSilent && wasAlone
+	hasHung := a.timeout == timeoutAlive || a.timeout != timeoutNone && wasAlone
 	isCertain := wasAlone || hasHung
 	if wasLast && !wasFirst && !isCertain {
 		e.job.WasRefused = false // the last attempt is repeated alone
