@@ -68,13 +68,16 @@ def test_cancelled_worker_finishes_its_job(site: Site) -> None:
     assert group.read_figures() == {"completed": 1}
 
 
-def test_silent_node_is_left(site: Site, relay: Relay, key_file: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_link, "TICK_SECONDS", 0.02)
+def test_silent_node_is_left(
+    site: Site, relay: Relay, key_file: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
     group, config = Group(site), mqadmin.Config(**site.describe_tls(key_file, f"{relay.address},{site.address}"))
     with mqadmin.Producer(config) as producer:
         producer.publish(group.name)
         relay.passes_answers.clear()
-        producer.publish(group.name, timeout=15)  # the pings of gRPC would need 20 s
+        monkeypatch.setattr(_link, "TICK_SECONDS", 0.02)
+        producer.publish(group.name, timeout=PATIENCE)
+    assert "has not answered three heartbeats" in caplog.text
     assert group.read_figures() == {"waiting": 2}
 
 
