@@ -9,5 +9,5 @@ trap 'rm -rf "$installed"' EXIT
 "$python" -m pip install --quiet --no-index --no-deps --no-build-isolation --root-user-action ignore --target "$installed" .
 { "$python" -m ruff check && "$python" -m ruff format --check && "$python" -m mypy; } &
 status=0
-PATH=$root/bin:$PATH MQADMIN_PYTHON_PATH=$installed "$python" -m pytest --quiet "$@" || status=1
+PATH=$root/bin:$PATH MQADMIN_PYTHON_PATH=$installed "$python" -m pytest --quiet --numprocesses 3 "$@" || status=1
 wait $! && exit $status
