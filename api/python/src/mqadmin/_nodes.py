@@ -59,5 +59,5 @@ class Nodes:
 
     def _is_lasting(self, error: Error) -> bool:
         if not self._has_joined:  # at the start, most errors are mistakes in the Config
-            return error.reason != "NOT_READY"
+            return error.reason not in {"NOT_READY", "PROVIDER_UNAVAILABLE"}
         return error.code in _LASTING_CODES and RENEWABLE not in error.metadata

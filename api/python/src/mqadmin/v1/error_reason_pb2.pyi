@@ -19,6 +19,7 @@ class ErrorReason(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     ERROR_REASON_API_KEY_UNKNOWN: _ClassVar[ErrorReason]
     ERROR_REASON_API_KEY_EXISTS: _ClassVar[ErrorReason]
     ERROR_REASON_AUDIT_OFF: _ClassVar[ErrorReason]
+    ERROR_REASON_PROVIDER_UNAVAILABLE: _ClassVar[ErrorReason]
     ERROR_REASON_NO_QUORUM: _ClassVar[ErrorReason]
     ERROR_REASON_NO_LEADER: _ClassVar[ErrorReason]
     ERROR_REASON_NOT_READY: _ClassVar[ErrorReason]
@@ -83,6 +84,7 @@ ERROR_REASON_LOGIN_LIMITED: ErrorReason
 ERROR_REASON_API_KEY_UNKNOWN: ErrorReason
 ERROR_REASON_API_KEY_EXISTS: ErrorReason
 ERROR_REASON_AUDIT_OFF: ErrorReason
+ERROR_REASON_PROVIDER_UNAVAILABLE: ErrorReason
 ERROR_REASON_NO_QUORUM: ErrorReason
 ERROR_REASON_NO_LEADER: ErrorReason
 ERROR_REASON_NOT_READY: ErrorReason
