@@ -1,0 +1,261 @@
+// Package journal stores a sequence of records in files, so that they can be read again after a crash. The caller numbers the records,
+// and releases the oldest ones when it has stored their content elsewhere.
+//
+// The package keeps these invariants:
+//
+//   - A crash keeps a prefix of the records, which includes all that were synced. Each record is kept whole or not at all.
+//   - If a synced record cannot be read, the journal is damaged. That is never taken for its end; see synced.go.
+//   - A record that was released, truncated or torn never comes back, although files are reused; see segment.go.
+//   - After a failed write, the Journal writes nothing more.
+package journal
+
+import (
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// ErrDamaged means that a file is missing or does not have the content that was written. Unlike an I/O error, it does not pass.
+var ErrDamaged = errors.New("a file is damaged")
+
+// ErrClosed is the error of a Journal after Close.
+var ErrClosed = errors.New("the journal is closed")
+
+// Options of a Journal.
+type Options struct {
+	// FS holds Dir. The caller keeps other processes out of it.
+	FS  vfs.FS
+	Dir string
+	// SegmentBytes returns the size at which a new segment begins.
+	SegmentBytes func() int64
+	// IsDirect bypasses the page cache where the system allows that. It saves CPU time only if nearly every write is synced.
+	IsDirect bool
+	// Guard runs each operation that writes, and may refuse it. It may be nil.
+	Guard func(write func() error) error
+}
+
+// Record is one record of a journal.
+type Record struct {
+	// Key is the caller's number. The keys of a journal never fall, but may repeat.
+	Key uint64
+	// Data stays valid, and is not changed.
+	Data []byte
+	end  place
+}
+
+// Journal is an open journal. Its methods may be called from any goroutine.
+type Journal struct {
+	o     Options
+	bytes atomic.Int64 // see Bytes
+
+	mu          sync.Mutex // guards the three fields below
+	queued      []queuedRecord
+	queuedBytes int
+	isEnding    bool // see EndSegment
+
+	// turn is locked during each operation on the files, and guards the fields below. It is a channel because a goroutine that waits
+	// for a mutex would stop the virtual time of a test.
+	turn chan struct{}
+	// segments have the records from the key from on, oldest first. The last one is being written.
+	segments []segment
+	from     uint64
+	lastKey  uint64
+	// lastNumber is the highest number that any segment has had.
+	lastNumber uint64
+	// spares are released segments whose files can be written again.
+	spares []segment
+	// pins counts the readers, during which nothing is released.
+	pins    int
+	writer  writer
+	synced  syncedFile
+	writing []queuedRecord // memory for the next queued
+	err     error
+}
+
+type queuedRecord struct {
+	key           uint64
+	head, rest    []byte
+	beginsSegment bool
+}
+
+func newJournal(o Options) *Journal {
+	if o.Guard == nil {
+		o.Guard = func(write func() error) error { return write() }
+	}
+	return &Journal{o: o, turn: make(chan struct{}, 1)}
+}
+
+// Create begins an empty journal in place of any that the directory has.
+func Create(o Options) (*Journal, error) {
+	j := newJournal(o)
+	return j.finishOpening(func() error {
+		if err := Remove(o.FS, o.Dir); err != nil {
+			return err
+		}
+		return j.continueInNewSegment()
+	})
+}
+
+// Open continues the journal in a directory. It must still have the records from the key from on. Open finds damage only in the newest
+// segment, and Read finds it in the others.
+func Open(o Options, from uint64) (*Journal, error) {
+	found, err := survey(o.FS, o.Dir, from)
+	if err != nil {
+		return nil, err
+	}
+	if found.damage != nil {
+		return nil, found.damage
+	}
+	j := newJournal(o)
+	j.segments, j.from, j.lastNumber = found.segments, from, found.lastNumber
+	unsynced, err := j.findEnd()
+	if err != nil {
+		return nil, err
+	}
+	return j.finishOpening(func() error {
+		if err := j.rewriteEnd(unsynced); err != nil {
+			return err
+		}
+		if err := j.continueInNewSegment(); err != nil {
+			return err
+		}
+		j.removeSegments(found.unused)
+		return nil
+	})
+}
+
+func (j *Journal) finishOpening(write func() error) (*Journal, error) {
+	if err := j.change(write); err != nil {
+		j.Close()
+		return nil, err
+	}
+	return j, nil
+}
+
+// lock takes the turn, and returns the function that releases it.
+func (j *Journal) lock() (unlock func()) {
+	j.turn <- struct{}{}
+	return func() { <-j.turn }
+}
+
+// change runs an operation that writes. Its error is final, because a sync that has failed once may later succeed without writing anything.
+func (j *Journal) change(write func() error) error {
+	defer j.lock()()
+	if j.err == nil {
+		j.err = j.o.Guard(write)
+		j.bytes.Store(sumFileBytes(j.segments) + sumFileBytes(j.spares))
+	}
+	return j.err
+}
+
+// Append adds a record, which consists of head and rest, and is not empty. It does no I/O, and the bytes must not change until the
+// next Write or Sync has returned.
+func (j *Journal) Append(key uint64, head, rest []byte) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.queued = append(j.queued, queuedRecord{key, head, rest, j.isEnding})
+	j.queuedBytes += len(head) + len(rest)
+	j.isEnding = false
+}
+
+// EndSegment makes the next record the first of a segment, so that the files of all earlier records can be released.
+func (j *Journal) EndSegment() {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.isEnding = true
+}
+
+// QueuedBytes returns the size of the records that wait for Write.
+func (j *Journal) QueuedBytes() int {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.queuedBytes
+}
+
+// Write passes the appended records to the operating system, so that they outlive the process.
+func (j *Journal) Write() error { return j.change(j.writeQueued) }
+
+// Sync waits until the appended records are on the disk.
+func (j *Journal) Sync() error {
+	return j.change(func() error {
+		if err := j.writeQueued(); err != nil {
+			return err
+		}
+		return j.syncSegment()
+	})
+}
+
+func (j *Journal) writeQueued() error {
+	j.mu.Lock()
+	list := j.queued
+	j.queued, j.queuedBytes = j.writing, 0
+	j.mu.Unlock()
+	defer func() {
+		clear(list)
+		j.writing = list[:0]
+	}()
+	for _, r := range list {
+		if r.beginsSegment || j.newest().size >= j.o.SegmentBytes() {
+			if err := j.beginSegment(); err != nil {
+				return err
+			}
+		}
+		if err := j.writeFrame(r.key, r.head, r.rest); err != nil {
+			return err
+		}
+	}
+	return j.writer.flush()
+}
+
+func (j *Journal) newest() *segment { return &j.segments[len(j.segments)-1] }
+
+func (j *Journal) writeFrame(key uint64, head, rest []byte) error {
+	s := j.newest()
+	header := s.makeFrameHeader(key, head, rest)
+	s.size += int64(len(header) + len(head) + len(rest))
+	j.lastKey = key
+	return j.writer.add(header[:], head, rest)
+}
+
+// syncSegment brings the newest segment to the disk.
+func (j *Journal) syncSegment() error {
+	end := j.newest().end()
+	if j.synced.last == end {
+		return nil
+	}
+	if err := j.writer.sync(); err != nil {
+		return err
+	}
+	return j.synced.record(end)
+}
+
+// Truncate discards the records after one that Read has returned, and waits for the disk. No record may be queued.
+func (j *Journal) Truncate(after Record) error {
+	return j.change(func() error {
+		if err := j.finishSegment(); err != nil {
+			return err
+		}
+		kept := 1 + slices.IndexFunc(j.segments, func(s segment) bool { return s.number == after.end.Segment })
+		discarded := slices.Clone(j.segments[kept:])
+		j.segments, j.lastKey = j.segments[:kept], after.Key
+		j.newest().size = int64(after.end.Offset)
+		if err := j.continueInNewSegment(); err != nil {
+			return err
+		}
+		j.removeSegments(discarded)
+		return nil
+	})
+}
+
+// Close closes the files. It does not write the queued records.
+func (j *Journal) Close() {
+	_ = j.change(j.synced.sync) // an outdated file is valid
+	defer j.lock()()
+	j.err = ErrClosed
+	j.bytes.Store(0)
+	_ = j.writer.close() // it has nothing left to write
+	j.synced.close()
+}
