@@ -112,6 +112,11 @@ const (
 // AppendBinary appends the message in its record format: format byte, flags,
 // ID, then length-prefixed fields.
 func (m *Message) AppendBinary(b []byte) []byte {
+	return m.AppendAfterPayload(append(m.AppendBeforePayload(b), m.Payload...))
+}
+
+// AppendBeforePayload appends the first part of AppendBinary.
+func (m *Message) AppendBeforePayload(b []byte) []byte {
 	flags := m.QoS & flagQoS
 	if m.Retain {
 		flags |= flagRetain
@@ -142,7 +147,11 @@ func (m *Message) AppendBinary(b []byte) []byte {
 	if m.Properties != nil {
 		b = m.Properties.appendBinary(b)
 	}
-	b = appendBytes(b, m.Payload)
+	return binary.AppendUvarint(b, uint64(len(m.Payload)))
+}
+
+// AppendAfterPayload appends the last part of AppendBinary, which is usually empty.
+func (m *Message) AppendAfterPayload(b []byte) []byte {
 	if m.RetainedLonger != 0 {
 		b = binary.AppendUvarint(b, uint64(m.RetainedLonger))
 	}
@@ -178,6 +187,12 @@ func (p *Properties) appendBinary(b []byte) []byte {
 // Decode decodes a message that fills b. It copies all data, so b may be reused. Bytes behind the
 // known fields are fields of a later version, from a node that was upgraded first, and are ignored.
 func Decode(b []byte) (*Message, error) { return new(Decoder).Decode(b) }
+
+// ReadID returns the ID of an encoded message.
+func ReadID(encoded []byte) (ID, error) {
+	id, _, err := DecodeID(encoded[min(2, len(encoded)):]) // it follows the format and the flags
+	return id, err
+}
 
 // Decoder decodes consecutive messages. Parts that are equal to those of recent messages, such as the
 // topic, share their memory.

@@ -1,0 +1,214 @@
+package young
+
+import (
+	"cmp"
+	"iter"
+	"math"
+	"slices"
+
+	"github.com/mqadmin/mqadmin/internal/base/smallmap"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// Queue is the young part of a queue.
+type Queue struct {
+	Number uint64
+	Name   message.SessionID
+
+	// items are in the order of their sequences. A removed one stays as a gap until half of them are gaps. All before first are gaps,
+	// and the one at first is not.
+	items        []Item
+	first        int
+	count, bytes int
+	// next is one above the highest sequence of any young item so far, or 0 if Pebble knows that sequence. It outlives the item, and
+	// depends on the write with the number nextSince.
+	next, nextSince uint64
+	records         smallmap.Map[RecordKey, record]
+}
+
+// Item is a message in a queue. A reader may keep a copy of it after it has released its lock.
+type Item struct {
+	Seq, Position uint64
+	Entry         []byte
+
+	// Either embedded or body is set, unless the item is a gap.
+	embedded []byte
+	body     *body
+	size     int
+	// number is that of the oldest write on which the item depends.
+	number uint64
+}
+
+func (it *Item) isGap() bool { return it.embedded == nil && it.body == nil }
+
+// IsShared reports whether other items may have the same body.
+func (it *Item) IsShared() bool { return it.body != nil }
+
+// ID returns the ID of a shared message.
+func (it *Item) ID() message.ID { return it.body.id }
+
+// Size returns the size of the encoded message.
+func (it *Item) Size() int { return it.size }
+
+// Embedded returns the encoded message of an item that is not shared.
+func (it *Item) Embedded() []byte { return it.embedded }
+
+// Message returns the encoded message. Unlike the other methods, it must not be called on a copy after the state has changed.
+func (it *Item) Message() []byte {
+	if it.body != nil {
+		return it.body.encoded
+	}
+	return it.embedded
+}
+
+// Kind is the caller's number for a kind of record. It is not 0.
+type Kind byte
+
+// RecordKey names a record of a queue, which is anything but a message.
+type RecordKey struct {
+	Kind   Kind
+	Number uint64
+}
+
+type record struct {
+	value []byte
+	// number is that of the write with the value.
+	number uint64
+}
+
+// Record is a record with its value.
+type Record struct {
+	RecordKey
+	Value []byte
+}
+
+const everything = math.MaxUint64
+
+// Len returns the number of items.
+func (q *Queue) Len() int { return q.count }
+
+// Bytes returns the size of their encoded messages.
+func (q *Queue) Bytes() int { return q.bytes }
+
+// Next returns one above the highest sequence that has been young, or 0 if that has been forgotten.
+func (q *Queue) Next() uint64 { return q.next }
+
+// First returns the lowest sequence, or Next if there is no item.
+func (q *Queue) First() uint64 {
+	if q.count == 0 {
+		return q.next
+	}
+	return q.items[q.first].Seq
+}
+
+// Items yields all items in order.
+func (q *Queue) Items() iter.Seq[*Item] { return q.Range(0, everything, false) }
+
+// Range yields the items with sequences from from up to, but not including, below.
+func (q *Queue) Range(from, below uint64, isBackwards bool) iter.Seq[*Item] {
+	return func(yield func(*Item) bool) {
+		list := q.items[q.search(from):max(q.search(below), q.search(from))]
+		for i := range list {
+			if isBackwards {
+				i = len(list) - 1 - i
+			}
+			if it := &list[i]; !it.isGap() && !yield(it) {
+				return
+			}
+		}
+	}
+}
+
+// ListRecords returns the records that a function selects by their kind and the number of their write, in the order of their keys.
+func (q *Queue) ListRecords(selects func(k Kind, number uint64) bool) (list []Record) {
+	for k, r := range q.records.All() {
+		if selects(k.Kind, r.number) {
+			list = append(list, Record{k, r.value})
+		}
+	}
+	slices.SortFunc(list, func(a, b Record) int { return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Number, b.Number)) })
+	return list
+}
+
+// Oldest is State.Oldest for one queue.
+func (q *Queue) Oldest(limit uint64) uint64 {
+	if q.next != 0 {
+		limit = min(limit, q.nextSince)
+	}
+	for it := range q.Items() {
+		limit = min(limit, it.number)
+	}
+	for _, r := range q.records.All() {
+		limit = min(limit, r.number)
+	}
+	return limit
+}
+
+// FindBoundary returns the lowest sequence from which no item depends on a write below a number. The items before it have to be
+// promoted together, because all young sequences are above those in Pebble.
+func (q *Queue) FindBoundary(number uint64) uint64 {
+	if q.nextSince < number {
+		return q.next
+	}
+	for it := range q.Range(0, everything, true) {
+		if it.number < number {
+			return it.Seq + 1
+		}
+	}
+	return 0
+}
+
+// search returns the index of the first item or gap from a sequence on.
+func (q *Queue) search(seq uint64) int {
+	low, high := q.first, len(q.items)
+	if low < high && q.items[low].Seq >= seq { // most queues are consumed in order
+		return low
+	}
+	for low < high {
+		if middle := int(uint(low+high) / 2); q.items[middle].Seq < seq {
+			low = middle + 1
+		} else {
+			high = middle
+		}
+	}
+	return low
+}
+
+// find returns the item with a sequence, or nil.
+func (q *Queue) find(seq uint64) *Item {
+	if i := q.search(seq); i < len(q.items) && q.items[i].Seq == seq && !q.items[i].isGap() {
+		return &q.items[i]
+	}
+	return nil
+}
+
+// insert adds an item whose sequence the queue does not have. number is that of the write.
+func (q *Queue) insert(it Item, number uint64) {
+	it.size = len(it.Message())
+	q.count, q.bytes = q.count+1, q.bytes+it.size
+	if it.Seq >= q.next {
+		q.next, q.nextSince = it.Seq+1, number
+		q.items = append(q.items, it)
+	} else if i := q.search(it.Seq); i < len(q.items) && q.items[i].Seq == it.Seq {
+		q.items[i] = it
+	} else {
+		q.items = slices.Insert(q.items, i, it)
+	}
+}
+
+// minGaps is the number of gaps from which removing them is worth while.
+const minGaps = 32
+
+func (q *Queue) remove(it *Item) {
+	q.count, q.bytes = q.count-1, q.bytes-it.size
+	*it = Item{Seq: it.Seq}
+	for q.first < len(q.items) && q.items[q.first].isGap() {
+		q.first++
+	}
+	if gaps := len(q.items) - q.count; q.count == 0 || gaps >= max(q.count, minGaps) {
+		kept := slices.DeleteFunc(q.items[q.first:], func(it Item) bool { return it.isGap() })
+		n := copy(q.items, kept)
+		clear(q.items[n:min(q.first+n, len(q.items))])
+		q.items, q.first = q.items[:n], 0
+	}
+}
