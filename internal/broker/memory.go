@@ -16,6 +16,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/observe/logging"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // autoBudgetPercent leaves room for the program's code, the kernel's socket buffers and short peaks.
@@ -65,6 +66,10 @@ func (m *memoryLimits) sizeBuffer(key string, share int64) int64 {
 
 func (m *memoryLimits) sizePendingWrites() int64 {
 	return pendingBytes(m.sizeBuffer("message_store.max_pending_bytes", m.budget.BufferBytes()))
+}
+
+func (m *memoryLimits) sizeWindow() int64 {
+	return min(cmp.Or(m.sys.MaxWindowBytes, msgstore.DefaultWindowBytes), m.budget.BufferBytes())
 }
 
 func (m *memoryLimits) sizeLinkBuffer() int {

@@ -37,7 +37,7 @@ func (m *memoryLimits) follow(ctx context.Context, resize func(limit int64)) {
 // resizeBudget derives the budget from a new memory limit, and updates the parts that keep a copy of their share.
 func (b *Broker) resizeBudget(limit int64) {
 	b.budget.Resize(chooseBudget(b.cfg, limit))
-	b.store.Resize(storeCache(b.cfg, limit), b.memory.sizePendingWrites())
+	b.store.Resize(storeCache(b.cfg, limit), b.memory.sizePendingWrites(), b.memory.sizeWindow())
 	b.port.SetBufferSize(b.memory.sizeLinkBuffer())
 	b.live.WithConfig(func(c *config.Config) {
 		b.settings.routing.Store(b.settings.routerSettings(c))

@@ -91,6 +91,8 @@ type System struct {
 	MaxProtocol uint16
 	// MaxLevel is as in meta.Config.
 	MaxLevel uint32
+	// MaxWindowBytes replaces msgstore.DefaultWindowBytes, so that a test with few messages has promotions and reused files too.
+	MaxWindowBytes int64
 }
 
 // Tracer follows messages through the queues and the shared groups.

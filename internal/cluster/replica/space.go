@@ -98,6 +98,9 @@ func (p *Primary) MeasureHolder(ctx context.Context) diskshare.Disk {
 		return diskshare.Disk{}
 	}
 	if r := p.askForSpace(ctx, record.Holder, measureTimeout); r != nil {
+		if r.GetSize() > 0 {
+			p.cfg.Store.SetHolderSpace(r.GetFree())
+		}
 		p.holderDisk.Store(&holderDisk{record.Holder, diskshare.Disk{
 			Size: r.GetSize(), Free: r.GetFree(), MinFree: r.GetMinFree(), Stored: r.GetStored(), Snapshot: r.GetSnapshot(),
 		}})

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"net"
@@ -120,7 +121,10 @@ func (r *storedReplica) apply(list []msgstore.Changes, log, index uint64) (err e
 		return errors.New("the replica belongs to another log")
 	}
 	p.Index = max(p.Index, index)
-	return r.replica.Apply(list, p)
+	if err = r.replica.Apply(list, p); errors.Is(err, msgstore.ErrOtherJournal) {
+		return fmt.Errorf("%w: %w", errGap, err)
+	}
+	return err
 }
 
 // install makes a received checkpoint the replica.

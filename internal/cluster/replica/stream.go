@@ -72,6 +72,7 @@ type stream struct {
 // newStream returns a stream, and the context for its run.
 func (p *Primary) newStream(a protocol.StartLog) (*stream, context.Context) {
 	cfg := &p.cfg
+	p.followLevel() // the node may just have joined a cluster that is not finalized
 	s := &stream{primary: p, id: a.Log, holder: a.Holder, seal: a.After, last: a.After, sentLog: a.SentLog, log: changeLog{
 		fs: cfg.FS, path: temporaryPath(cfg, "log"), maxBytes: p.findLogLimit, logger: cfg.Logger,
 		start: mark{1, a.After}, isKeeping: a.After != 0,

@@ -3,21 +3,20 @@ package msgstore
 import (
 	"encoding/binary"
 	"errors"
-	"slices"
-	"time"
-
-	"github.com/cockroachdb/pebble/v2"
 )
 
 // maxWriteBytes limits the batches that become one write, by Batch.Bytes. A larger batch is written alone.
 const maxWriteBytes = 4 << 20
 
-// applyGroup passes the batches of a group to Pebble, and stores their results in errs. If sync is set, the last write waits for the disk.
+// applyGroup writes the batches of a group, and stores their results in errs. If sync is set, the last write may wait for the disk.
 func (in *instance) applyGroup(batches []Batch, errs []error, sync bool) {
 	for len(batches) > 0 {
 		n, size := 1, batches[0].bytes
 		for ; n < len(batches) && size+batches[n].bytes <= maxWriteBytes; n++ {
 			size += batches[n].bytes
+		}
+		if in.journal != nil {
+			in.journal.promoteBeforeHuge(&batches[0])
 		}
 		in.apply(batches[:n], errs[:n], sync && n == len(batches))
 		batches, errs = batches[n:], errs[n:]
@@ -28,7 +27,7 @@ func (in *instance) applyGroup(batches []Batch, errs []error, sync bool) {
 func (in *instance) apply(batches []Batch, errs []error, sync bool) {
 	err := in.build(batches, errs)
 	if err == nil {
-		in.write(sync)
+		in.path.write(sync)
 		return
 	}
 	in.reset()
@@ -48,7 +47,7 @@ func (in *instance) apply(batches []Batch, errs []error, sync bool) {
 
 // build translates batches into writes of records. It skips those that the store refuses, and sets their errs.
 func (in *instance) build(batches []Batch, errs []error) error {
-	defer in.records.EndFinds()
+	defer in.path.EndFinds()
 	queues := in.nextQueue
 	for i := range batches {
 		b := &batches[i]
@@ -59,7 +58,7 @@ func (in *instance) build(batches []Batch, errs []error) error {
 			continue
 		}
 		if b.flushes {
-			in.records.RequestFlush()
+			in.path.requestFlush()
 		}
 		for k := range b.ops {
 			if err := in.operation(&b.ops[k]); err != nil {
@@ -68,10 +67,9 @@ func (in *instance) build(batches []Batch, errs []error) error {
 			}
 		}
 	}
-	in.buildHeaders()
-	in.deleteReleased()
+	in.finishBuild()
 	if in.nextQueue != queues {
-		in.records.Set(appendName(in.key[:0], keyStore, storeQueue), binary.BigEndian.AppendUint64(nil, in.nextQueue))
+		in.path.Set(appendName(in.key[:0], keyStore, storeQueue), binary.BigEndian.AppendUint64(nil, in.nextQueue))
 	}
 	return nil
 }
@@ -88,67 +86,32 @@ func (in *instance) checkRoom() error {
 	return nil
 }
 
-// buildHeaders writes the headers that changed.
-func (in *instance) buildHeaders() {
-	for _, h := range in.touched {
+// finishBuild adds the writes that the operations have left for the end.
+func (in *instance) finishBuild() {
+	for _, h := range in.used {
 		in.writeNote(h)
+		if !h.isChanged {
+			continue
+		}
 		in.catchUp(h)
 		if in.key = appendSessionKey(in.key[:0], keyHeader, h.sid); h.exists {
 			in.val = h.appendBinary(in.val[:0])
-			in.records.Set(in.key, in.val)
+			in.path.Set(in.key, in.val)
 		} else {
-			in.records.Delete(in.key)
+			in.path.Delete(in.key)
 		}
 	}
+	in.deleteReleased()
 }
 
-// write passes the built records to Pebble and updates the caches. A failure shows in db.Err.
-func (in *instance) write(sync bool) {
-	commit := in.records.Commit
-	if in.format < formatTickets {
-		commit = in.records.Flush
+// countWrite is called by the writePath for each write.
+func (in *instance) countWrite(size int) {
+	in.s.n.written.Add(size)
+	in.s.CountWritten(size)
+	if in.s.isAwaitingLog() && in.path.countUnsent() > maxEarlyChanges { // the replica gets a snapshot instead
+		in.stopCollecting()
 	}
-	if commit(func(pb *pebble.Batch) error { return in.writeBatch(pb, sync) }) == nil {
-		in.finishWrite()
-	}
-}
-
-// flushRecords leaves no record in the write buffer. A failure shows in db.Err.
-func (in *instance) flushRecords() {
-	_ = in.records.Flush(func(pb *pebble.Batch) error { return in.writeBatch(pb, false) })
 }
 
 // maxEarlyChanges limits the bytes that are collected for a Log that is not set yet.
 const maxEarlyChanges = 32 << 20
-
-// writeBatch applies a batch to the database, and adds it to the changes for the replica.
-func (in *instance) writeBatch(pb *pebble.Batch, sync bool) error {
-	if err := in.markChanged(pb); err != nil {
-		in.db.Fail(err)
-	}
-	if in.changes != nil {
-		if err := in.collectChanges(pb); err != nil {
-			in.db.Fail(err)
-		}
-		if in.changes.Len() > maxEarlyChanges && in.s.isAwaitingLog() { // the replica gets a snapshot instead
-			in.previous, in.changes = 0, nil
-		}
-	}
-	in.s.n.written.Add(pb.Len())
-	in.s.CountWritten(pb.Len())
-	if in.isSynced = sync; sync {
-		defer in.recordSyncTime(time.Now())
-	}
-	return in.db.Write(pb, &pebble.WriteOptions{Sync: sync})
-}
-
-// collectChanges leaves room after a large write, because appending the end of the group would otherwise copy all changes again.
-func (in *instance) collectChanges(pb *pebble.Batch) error {
-	const groupEndBytes = 256
-	if pb.Len() > groupEndBytes {
-		if err := in.changes.SetRepr(slices.Grow(in.changes.Repr(), pb.Len()+groupEndBytes)); err != nil {
-			return err
-		}
-	}
-	return in.changes.Apply(pb, nil)
-}

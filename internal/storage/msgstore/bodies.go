@@ -60,31 +60,38 @@ func (c *bodies) trim(limit int) {
 // place stores the message for one more queue: in its record when that is small, else shared. The
 // body of the record is valid until the next call.
 func (in *instance) place(o *op, queue uint64) (_ record, err error) {
-	m, seq := o.msg, o.seq
+	m := o.msg
 	known := in.bodies.counts[m.ID]
 	// A message that moves between two queues cannot differ from its body if it is the copy that was read from there.
 	isStored := known.refs > 0 || known.size > 0 && in.s.loaded.Find(m.ID) == m
-	var split []byte
 	if !isStored {
-		split = in.encodeBody(m)
+		split := in.encodeBody(m)
 		if split == nil && len(in.body) < in.findEmbedLimit(o.entry) || m.ID.IsZero() {
 			return record{body: in.body, size: len(in.body)}, nil
 		}
-		if known, err = in.findBody(m.ID); err != nil {
+		if known, err = in.storeBody(m.ID, split); err != nil {
 			return record{}, err
 		}
 	}
-	if !isStored && known.refs == 0 {
-		if err := in.writeBody(m.ID, split, known); err != nil {
-			return record{}, err
-		}
-		known.size = len(in.body) + len(split)
+	return in.addReference(m.ID, known, queue, o.seq), nil
+}
+
+// storeBody writes in.body and the payload that was split from it, unless a queue refers to a body with that ID.
+func (in *instance) storeBody(id message.ID, split []byte) (body, error) {
+	known, err := in.findBody(id)
+	if err != nil || known.refs > 0 {
+		return known, err
 	}
+	return body{size: len(in.body) + len(split)}, in.writeBody(id, split, known)
+}
+
+// addReference returns the record for one more queue of a stored body.
+func (in *instance) addReference(id message.ID, known body, queue, seq uint64) record {
 	known.refs++
-	in.bodies.counts[m.ID] = known
-	in.key = appendRefKey(in.key[:0], m.ID, queue, seq)
-	in.records.Insert(in.key, nil)
-	return record{shared: true, id: m.ID, size: known.size}, nil
+	in.bodies.counts[id] = known
+	in.key = appendRefKey(in.key[:0], id, queue, seq)
+	in.path.Insert(in.key, nil)
+	return record{shared: true, id: id, size: known.size}
 }
 
 // findEmbedLimit returns the encoded size from which a message gets its own record. A job is in one queue at a time, so it gains
@@ -114,12 +121,12 @@ func (in *instance) writeBody(id message.ID, split []byte, old body) error {
 // writeBodyRecord stores a body or a part under in.key. size is that of the message. It writes nothing for a message that only moves
 // between two queues, unless the move has changed the record.
 func (in *instance) writeBodyRecord(id message.ID, v []byte, old body, size int) error {
-	write := in.records.Insert
+	write := in.path.Insert
 	if old.size > 0 {
 		if isEqual, err := in.hasValue(in.key, v); isEqual || err != nil {
 			return err
 		}
-		write = in.records.Set
+		write = in.path.Set
 	}
 	if size >= message.LargeSize { // a reader may still hold a deleted message with this ID and another expiry
 		in.s.loaded.Remove(id)
@@ -129,7 +136,7 @@ func (in *instance) writeBodyRecord(id message.ID, v []byte, old body, size int)
 }
 
 func (in *instance) hasValue(key, want []byte) (bool, error) {
-	v, closer, err := in.records.Get(key)
+	v, closer, err := in.path.Get(key)
 	if errors.Is(err, pebble.ErrNotFound) {
 		return false, nil
 	}
@@ -155,7 +162,7 @@ func (in *instance) letGo(r *record, queue, seq uint64) error {
 		known = body{refs: refs, size: r.size}
 	}
 	in.key = appendRefKey(in.key[:0], r.id, queue, seq)
-	in.records.Delete(in.key)
+	in.path.Delete(in.key)
 	if known.refs = max(known.refs-1, 0); known.refs == 0 {
 		in.bodies.released = append(in.bodies.released, r.id)
 	}
@@ -179,10 +186,10 @@ func (in *instance) deleteReleased() {
 func (in *instance) deleteBody(id message.ID, size int) {
 	in.key = appendMessageKey(in.key[:0], id)
 	if size <= partBytes {
-		in.records.DeleteSized(in.key, size)
+		in.path.DeleteSized(in.key, size)
 		return
 	}
-	in.records.Delete(in.key)
+	in.path.Delete(in.key)
 	in.deleteParts(id, 0, size)
 }
 
@@ -195,7 +202,7 @@ func (in *instance) findBody(id message.ID) (known body, err error) {
 		return body{}, err
 	}
 	in.key = appendMessageKey(in.key[:0], id)
-	v, closer, err := in.records.Get(in.key)
+	v, closer, err := in.path.Get(in.key)
 	if errors.Is(err, pebble.ErrNotFound) {
 		return body{}, nil
 	}
@@ -213,7 +220,7 @@ func (in *instance) findBody(id message.ID) (known body, err error) {
 
 func (in *instance) countReferences(id message.ID) (int, error) {
 	in.key = id.AppendBinary(append(in.key[:0], keyRef))
-	return in.records.Count(in.key, after(in.key))
+	return in.path.Count(in.key, after(in.key))
 }
 
 // findFloor returns the floor for the origin of a message. It begins as the highest stored sequence.
@@ -223,7 +230,7 @@ func (in *instance) findFloor(id message.ID) (floor uint64, err error) {
 	}
 	key := appendMessageKey(nil, id)
 	prefix := key[:len(key)-8]
-	err = in.records.Scan(prefix, after(prefix), true, func(key, _ []byte) (bool, error) {
+	err = in.path.Scan(prefix, after(prefix), true, func(key, _ []byte) (bool, error) {
 		floor = keySeq(key[:messageKeyBytes])
 		return false, nil
 	})

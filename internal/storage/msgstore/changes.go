@@ -7,9 +7,8 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
-
-	"github.com/mqadmin/mqadmin/internal/storage/writebuf"
+	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
+	"github.com/mqadmin/mqadmin/internal/storage/young"
 )
 
 // Position numbers the groups of a store that has a replica. Positions grow, also across restarts, and have gaps.
@@ -46,7 +45,7 @@ func appendNumbers(b []byte, numbers ...uint64) []byte {
 func numberAt(b []byte, i int) uint64 { return binary.BigEndian.Uint64(b[8*i:]) }
 
 // readLineage returns the lineage in a database, which is zero if the store has never had a Log.
-func readLineage(db writebuf.Reader) (Lineage, error) {
+func readLineage(db pebbledb.Reader) (Lineage, error) {
 	v, err := value(db, appendName(nil, keyStore, storeLineage))
 	switch {
 	case err != nil || v == nil:
@@ -54,13 +53,49 @@ func readLineage(db writebuf.Reader) (Lineage, error) {
 	case len(v) != lineageSize:
 		return Lineage{}, fmt.Errorf("the position of the store: %w", ErrCorrupt)
 	}
-	return Lineage{StoreID(numberAt(v, 0)), Position(numberAt(v, 1)), Position(numberAt(v, 2))}, nil
+	return decodeLineage(v), nil
 }
 
-// Changes are all writes of one group: a Pebble batch, followed by the numbers that the methods return.
+func decodeLineage(v []byte) Lineage {
+	return Lineage{StoreID(numberAt(v, 0)), Position(numberAt(v, 1)), Position(numberAt(v, 2))}
+}
+
+// Changes are all writes of one group:
+//
+//	journalKind | young.Writes | the number of the next write | Lineage.Copied | the three numbers that the methods return
+//
+// The former write path has a Pebble batch before the last three numbers. Such a batch begins with 0.
 type Changes []byte
 
-const changesTrailer = 24
+const (
+	journalKind    = 1
+	journalTrailer = 16
+	changesTrailer = 24
+)
+
+// IsOfJournal reports whether the changes are those of a store with a journal, which no earlier release can apply.
+func (c Changes) IsOfJournal() bool {
+	return len(c) > journalTrailer+changesTrailer && c[0] == journalKind
+}
+
+// split returns the other parts of the changes of a journal.
+func (c Changes) split() (writes []byte, next uint64, copied Position) {
+	end := len(c) - journalTrailer - changesTrailer
+	return c[1:end], numberAt(c[end:], 0), Position(numberAt(c[end:], 1))
+}
+
+// EachBody calls fn with each encoded message that the changes of a journal have as a body, and with its offset in them.
+func (c Changes) EachBody(fn func(offset int, encoded []byte)) {
+	writes, _, _ := c.split()
+	at := 1
+	_ = eachWrite(writes, func(w *young.Write) error { // the replica reports an error
+		for offset, encoded := range w.Bodies() {
+			fn(at+offset, encoded)
+		}
+		at += len(w.Encoded)
+		return nil
+	})
+}
 
 func (c Changes) number(i int) Position { return Position(numberAt(c[len(c)-changesTrailer:], i)) }
 
@@ -96,22 +131,21 @@ func (s *Store) Lineage() Lineage { return *s.lineage.Load() }
 
 // copying is the committer's state for a Log.
 type copying struct {
-	position Position      // of the group that is being written; 0 if the store has never had a Log
-	previous Position      // see Changes.Previous
-	changes  *pebble.Batch // the writes since previous; nil without a Log
-	refuses  bool          // see Log.Begin
-	deferred int           // the number of waiting batches that a deferred group has written already
-	// isMarked: storeChanged names lastGroup.
-	isMarked  bool
-	lastGroup groupEnd
+	position Position // of the group that is being written; 0 if the store has never had a Log
+	previous Position // see Changes.Previous
+	refuses  bool     // see Log.Begin
+	deferred int      // the number of waiting batches that a deferred group has written already
+	// isCollecting: the writePath keeps the writes since previous.
+	isCollecting bool
 }
 
-// loadLineage reads the lineage, and chooses a position above all that a replica or a record may have.
-func (in *instance) loadLineage() error {
-	l, err := readLineage(in.records)
-	if err != nil {
-		return err
-	}
+// isAwaitingLog reports whether the store has just been opened, and may get a Log that continues the previous one.
+func (s *Store) isAwaitingLog() bool { return s.c.ContinuesLog && s.changeLog.Load() == nil }
+
+// resumeCopying chooses a position above all that a replica or a record may have. It begins to collect the changes of a store whose
+// last write was the end of a group.
+func (in *instance) resumeCopying(stored summary) {
+	l := stored.lineage
 	if l.Store != 0 {
 		in.position = firstPosition(l.Position)
 	} else if known := in.s.lineage.Load(); known != nil {
@@ -120,7 +154,15 @@ func (in *instance) loadLineage() error {
 		l.Store = StoreID(rand.Uint64() | 1)
 	}
 	in.s.lineage.Store(&l)
-	return in.resumeChanges()
+	if stored.isComplete && in.s.isAwaitingLog() && !in.s.isOpen.Load() {
+		in.s.openedAt, in.previous, in.isCollecting = l.Position, l.Position, true
+	}
+}
+
+// stopCollecting ends the log of the replica, which needs a snapshot then.
+func (in *instance) stopCollecting() {
+	in.previous, in.isCollecting = 0, false
+	in.path.dropUnsent()
 }
 
 // firstPosition skips a deferred group and the one after it, which only the replica may have. The clock keeps a store
@@ -134,15 +176,14 @@ func (in *instance) beginGroup() (log Log, copied Position) {
 		return nil, 0
 	}
 	if log = *l; log == nil {
-		in.previous, in.changes, in.refuses = 0, nil, false
+		in.stopCollecting()
+		in.refuses = false
 		return nil, 0
 	}
 	if in.position == 0 {
 		in.position = firstPosition(0)
 	}
-	if in.changes == nil {
-		in.changes = new(pebble.Batch)
-	}
+	in.isCollecting = true
 	copied, in.refuses = log.Begin()
 	return log, copied
 }
@@ -159,13 +200,13 @@ func (in *instance) copyGroup(log Log, copied Position, mayDefer bool) (isDeferr
 	if !mayDefer {
 		next.Copied = max(copied, stored.Copied)
 	}
-	if err := in.writeGroupEnd(next, mayDefer); err != nil {
+	changes, err := in.path.endGroup(next, mayDefer)
+	if err != nil {
 		in.db.Fail(err)
 		return false, err
 	}
-	changes := appendNumbers(in.changes.Repr(), uint64(in.position), uint64(in.previous), uint64(stored.Copied))
-	in.changes, in.previous = new(pebble.Batch), in.position
-	in.lastGroup, in.isMarked = groupEnd{in.position, in.records.LastRedo()}, false
+	changes = appendNumbers(changes, uint64(in.position), uint64(in.previous), uint64(stored.Copied))
+	in.previous = in.position
 	in.position++
 	if mayDefer && deferring.Defer(changes) {
 		return true, in.db.PassWrites()
@@ -177,17 +218,6 @@ func (in *instance) copyGroup(log Log, copied Position, mayDefer bool) (isDeferr
 	in.s.lineage.Store(&next)
 	defer in.s.pending.setStalled(false)
 	return false, log.Await(next.Position, func() { in.s.pending.setStalled(true) })
-}
-
-// writeGroupEnd makes the last write of a group.
-func (in *instance) writeGroupEnd(l Lineage, mayDefer bool) error {
-	pb := in.db.NewBatch()
-	defer func() { _ = pb.Close() }()
-	err := pb.Set(appendName(nil, keyStore, storeLineage), l.appendBinary(nil), nil)
-	if mayDefer {
-		err = firstError(err, setGroupEnd(pb, storeDeferred, in.lastGroup))
-	}
-	return firstError(err, in.writeBatch(pb, false))
 }
 
 // refuseUncopied applies the result of copyGroup to the results of the batches.
@@ -203,7 +233,7 @@ func refuseUncopied(batches []Batch, errs []error, result error) {
 // files are hard links. The content may include the first batches of the group after its Lineage.Position.
 func (s *Store) Checkpoint(dir string) error {
 	var in *instance
-	err := s.read("taking a checkpoint of the message store", func(writebuf.Reader) error {
+	err := s.read("taking a checkpoint of the message store", func(pebbledb.Reader) error {
 		in = s.in
 		in.wg.Add(1) // instead of the lock, which a checkpoint on a failing disk would hold for too long
 		return nil
@@ -212,5 +242,5 @@ func (s *Store) Checkpoint(dir string) error {
 		return err
 	}
 	defer in.wg.Done()
-	return in.db.Checkpoint(dir)
+	return s.repairJournal(in.db, func() error { return firstError(s.c.FS.RemoveAll(dir), in.db.Checkpoint(dir)) })
 }

@@ -170,7 +170,7 @@ func runToCrash(t *testing.T, seed uint64, mode SyncMode) crashRun {
 		r.acked = int(acked.Load()) // first: acknowledged batches are in the copy
 		r.image = fs.CrashClone(crash)
 	})
-	crashAt := int64(rng.IntN(4 * batches))
+	crashAt := int64(rng.IntN(40 + 4*batches))
 	c := testConfig(faultfs.Wrap(fs, func(op errorfs.Op) error {
 		if isWrite(op) && writes.Add(1) > crashAt {
 			take()
@@ -181,6 +181,8 @@ func runToCrash(t *testing.T, seed uint64, mode SyncMode) crashRun {
 	if seed%2 == 0 {
 		c.memTable = 16 << 10 // flushes, new logs and compactions as well
 	}
+	c.WindowBytes = []int64{2 << 10, 8 << 10, 32 << 10, 0}[seed/6%4] // promotions, backlogs, and segments that are reused
+	changesPath := seed%5 == 0
 	evictsCounts := seed%3 > 0
 	if evictsCounts {
 		c.cachedBodies = 1
@@ -199,13 +201,16 @@ func runToCrash(t *testing.T, seed uint64, mode SyncMode) crashRun {
 			}
 			acked.Add(1)
 		})
+		if changesPath && rng.IntN(24) == 0 {
+			s.UseJournal(!s.HasJournal())
+		}
 		if rng.IntN(8) == 0 {
 			_, _ = s.ReadQueue(sid("c0"), 0, 10)
 		}
 		if rng.IntN(4) == 0 {
 			commit(t, s, func(b *Batch) { b.PutMeta("k", nil) }) // let the disk catch up
 		}
-		if evictsCounts && rng.IntN(16) == 0 { // the references of a body are then partly in Pebble, and partly in the write buffer
+		if evictsCounts && rng.IntN(16) == 0 { // the references of a body are then partly in Pebble, and partly in memory
 			pauseStore(t, s).Close()
 		}
 	}

@@ -2,9 +2,11 @@ package msgstore
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"os"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -71,7 +73,44 @@ func (s *Store) Verify(pace pebbledb.Pace) error {
 	if err := s.Damage(); err != nil {
 		return err
 	}
-	return s.Database().Verify(pace)
+	db := s.Database()
+	return s.repairJournal(db, func() error { return db.Verify(pace) })
+}
+
+// journalRepairTime limits the wait for the group of repairJournal. The group may be waiting for the very checkpoint that has failed.
+const journalRepairTime = 30 * time.Second
+
+// repairJournal runs a step that reads the journal. If that is damaged, it writes the content from memory to the tables, and
+// repeats the step without the damaged files.
+func (s *Store) repairJournal(db *pebbledb.DB, step func() error) error {
+	damage := step()
+	if !errors.Is(damage, pebbledb.ErrJournalDamaged) {
+		return damage
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), journalRepairTime)
+	defer cancel()
+	var in *instance
+	_ = s.read("", func(pebbledb.Reader) error {
+		if s.in.db == db {
+			in = s.in
+			in.wg.Add(1) // keeps the database open
+		}
+		return nil
+	})
+	if in == nil {
+		return damage
+	}
+	defer in.wg.Done()
+	err := in.reclaimer().flushDeletions(ctx)
+	if d := in.journaled.Load(); err == nil && d != nil {
+		d.releaseFlushed()
+		if err = step(); err == nil {
+			s.log.Warn("a damaged journal was repaired from memory; check the disk", "error", damage)
+			return nil
+		}
+	}
+	s.ReportFailure(damage)
+	return damage
 }
 
 // ReportFailure begins a repair if err says that the store, or a checkpoint of it, is damaged.

@@ -28,7 +28,7 @@ func randomMessage(seq uint64) *message.Message {
 // damagedQueue is the length of the queue of fillForDamage. The first ten messages are consumed.
 const damagedQueue = 300
 
-// fillForDamage leaves two thirds of a queue in tables, and the rest in the log.
+// fillForDamage leaves two thirds of a queue in tables, and the rest in the journal.
 func fillForDamage(t *testing.T) *vfs.MemFS {
 	fs := vfs.NewCrashableMem()
 	atomicfile.MkdirAll(fs, "store", 0o700)
@@ -40,6 +40,9 @@ func fillForDamage(t *testing.T) *vfs.MemFS {
 					b.Dequeue(sid("a"), seq-100)
 				}
 			})
+		}
+		if part < 2 {
+			flushToTables(t, s)
 		}
 		closeStore(t, s)
 	}

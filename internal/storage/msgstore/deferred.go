@@ -13,10 +13,6 @@ import (
 // maxDeferral is the longest time for which a deferred group waits for the next one.
 const maxDeferral = time.Second
 
-// storeDeferred has the groupEnd that precedes the last deferred group. The next group overwrites that in storeChanged, although
-// the replica may lack both groups.
-const storeDeferred = "deferred"
-
 // DeferringLog is a Log that can protect a group without an fsync.
 type DeferringLog interface {
 	Log

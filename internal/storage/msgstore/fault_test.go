@@ -45,7 +45,11 @@ func TestDiskFailure(t *testing.T) {
 	for name, fails := range map[string]func(errorfs.Op) bool{
 		"full": isWrite,
 		"log write": func(op errorfs.Op) bool {
-			return op.Kind == errorfs.OpFileWrite && strings.HasSuffix(op.Path, ".log")
+			return (op.Kind == errorfs.OpFileWrite || op.Kind == errorfs.OpFileWriteAt) && strings.HasSuffix(op.Path, ".log")
+		},
+		"synced place": func(op errorfs.Op) bool { return isWrite(op) && strings.HasSuffix(op.Path, "journal-synced") },
+		"new segment": func(op errorfs.Op) bool {
+			return (op.Kind == errorfs.OpOpen || op.Kind == errorfs.OpRename) && strings.Contains(op.Path, "journal-0")
 		},
 		"fsync": func(op errorfs.Op) bool {
 			return op.Kind == errorfs.OpFileSync || op.Kind == errorfs.OpFileSyncData || op.Kind == errorfs.OpFileSyncTo
@@ -68,7 +72,7 @@ func testDiskFailure(t *testing.T, fails func(errorfs.Op) bool) {
 	events := make(chan error, 1000)
 	var logged strings.Builder
 	c := testConfig(disk.wrap(vfs.NewMem()))
-	c.memTable = 64 << 10 // so that every kind of file is written
+	c.memTable, c.WindowBytes = 64<<10, 32<<10 // so that every kind of file is written
 	c.RetryInterval = 5 * time.Millisecond
 	c.OnFailure = func(err error) { events <- err }
 	c.Logger = slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelInfo}))
@@ -265,8 +269,8 @@ type slowFS struct {
 	gate chan struct{}
 }
 
-func (f *slowFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
-	file, err := f.FS.Create(name, c)
+func (f *slowFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, opts ...vfs.OpenOption) (vfs.File, error) {
+	file, err := f.FS.OpenReadWrite(name, c, opts...)
 	return slowFile{file, f}, err
 }
 

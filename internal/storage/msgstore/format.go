@@ -1,43 +1,116 @@
 package msgstore
 
 import (
-	"github.com/mqadmin/mqadmin/internal/storage/writebuf"
+	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
 )
 
-// formatTickets is the format of the store as a whole. Format 2 has no tickets, and format 1 no redo records either. A version
-// refuses to open a store with a higher format than its own.
-const formatTickets = 3
+// The formats of the store as a whole. Format 2 has no tickets, and format 1 no redo records either. A version refuses to open a
+// store with a higher format than its own.
+const (
+	formatTickets = 3
+	formatJournal = 4
+)
 
 // upgradeKey exists from the first write to a store of an older format until FinishUpgrade.
 const upgradeKey = string(keyStore) + "upgrade"
 
-// recoverRecords checks the format, and reads the redo records. It changes no record, so the store stays equal to its replica.
-func (in *instance) recoverRecords() error {
-	if err := in.applyTail(); err != nil {
-		return err
-	}
-	format, err := value(writebuf.Direct{Reader: in.db}, appendName(nil, keyStore, storeFormat))
+// records are the keys as the committer sees them, with the writes that it has built so far. The methods that write copy their arguments.
+// They are described at pebbledb.Draft.
+type records interface {
+	pebbledb.Reader
+	Find(key []byte) (value []byte, exists bool, err error)
+	Count(lower, upper []byte) (int, error)
+	EndFinds()
+	Set(key, value []byte)
+	Insert(key, value []byte)
+	Delete(key []byte)
+	DeleteSized(key []byte, size int)
+	ClearRange(lower, upper []byte)
+	Discard()
+}
+
+// writePath is the way in which the writes of the committer become durable. A failure shows in db.Err.
+type writePath interface {
+	records
+	// write ends the write that has been built, and shows it to the readers. With sync it may also wait for the disk.
+	write(sync bool)
+	// flush is write, after which Pebble has everything under its own keys.
+	flush()
+	// requestFlush makes the next write give Pebble what it needs to free space.
+	requestFlush()
+	// endGroup records the end of a group, and returns its Changes without their last three numbers.
+	endGroup(l Lineage, mayDefer bool) ([]byte, error)
+	// countUnsent returns the size of the writes that were collected for the next Changes, and dropUnsent forgets them.
+	countUnsent() int
+	dropUnsent()
+	// reader returns the Reader for other goroutines.
+	reader() pebbledb.Reader
+}
+
+// readFormat returns 0 for a new store.
+func readFormat(db *pebbledb.DB) (byte, error) {
+	format, err := value(pebbledb.Direct{Reader: db}, appendName(nil, keyStore, storeFormat))
 	switch {
-	case err != nil:
-		return err
-	case format == nil: // a new store
-	case len(format) != 1 || format[0] > formatTickets:
-		return ErrFormat
-	default:
-		in.format = format[0]
+	case format == nil:
+		return 0, err
+	case len(format) != 1 || format[0] > formatJournal:
+		return 0, ErrFormat
 	}
-	return in.records.Load()
+	return format[0], err
+}
+
+// openPath checks the format, and opens the write path that the store has. A new or a rebuilt store gets a new journal.
+func (in *instance) openPath() (path writePath, s summary, err error) {
+	if in.format, err = readFormat(in.db); err != nil {
+		return nil, s, err
+	}
+	mark, hasJournal, err := readMark(in.db)
+	if err != nil {
+		return nil, s, err
+	}
+	if hasJournal {
+		p, err := in.openJournalPath(mark)
+		if err != nil {
+			return nil, s, err
+		}
+		return p, p.summary, nil
+	}
+	if err := in.applyTailFile(in.applyFormerTail); err != nil {
+		return nil, s, err
+	}
+	if in.format != 0 && in.format != formatJournal {
+		if in.changedAtOpening, _, err = readGroupEnd(pebbledb.Direct{Reader: in.db}, storeChanged); err != nil {
+			return nil, s, err
+		}
+		return in.openFormerPath()
+	}
+	d, err := convertToJournal(in.db, in.s.chooseSegmentBytes)
+	if err != nil {
+		return nil, s, err
+	}
+	in.format, d.summary.progress = formatJournal, Progress{}
+	return newJournalPath(in, d), d.summary, nil
+}
+
+// setPath waits for the readers of the previous path, if there is one.
+func (in *instance) setPath(path writePath) {
+	in.s.mu.Lock()
+	defer in.s.mu.Unlock()
+	in.path, in.reader = path, path.reader()
+	in.journaled.Store(nil)
+	if in.journal, _ = path.(*journalPath); in.journal != nil {
+		in.journaled.Store(in.journal.journaled)
+	}
+	in.reset()
 }
 
 // updateFormat runs before each group. It flushes the format, because other versions read it before any redo record.
 func (in *instance) updateFormat() {
-	if in.format == formatTickets {
+	if in.format >= formatTickets {
 		return
 	}
-	if in.format != 0 {
-		in.records.Set([]byte(upgradeKey), nil)
-	}
 	in.format = formatTickets
-	in.records.Set(appendName(nil, keyStore, storeFormat), []byte{formatTickets})
-	in.flushRecords()
+	in.path.Set([]byte(upgradeKey), nil)
+	in.path.Set(appendName(nil, keyStore, storeFormat), []byte{formatTickets})
+	in.path.flush()
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/mqadmin/mqadmin/internal/storage/writebuf"
+	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
 )
 
 func TestFailedBatchLeavesItsGroupIntact(t *testing.T) {
@@ -71,13 +71,14 @@ func TestFirstBatchRaisesTheFormat(t *testing.T) {
 		t.Helper()
 		closeStore(t, s)
 		s = open(t, c)
-		got, err := value(writebuf.Direct{Reader: s.in.db}, key)
+		got, err := value(pebbledb.Direct{Reader: s.in.db}, key)
 		isNeeded, failure := s.NeedsUpgrade()
 		if equal(t, got, format); isNeeded != needsUpgrade || err != nil || failure != nil {
 			t.Errorf("NeedsUpgrade is %v: %v, %v", isNeeded, err, failure)
 		}
 	}
-	commit(t, s, func(*Batch) {})
+	expect(formatJournal, false)
+	usePath(t, s, false)
 	expect(formatTickets, false)
 	for old := byte(1); old < formatTickets; old++ {
 		commitUnbuffered(t, s, func(b *Batch) { b.PutRecord(key, []byte{old}) })

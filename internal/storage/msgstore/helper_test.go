@@ -12,7 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/storage/writebuf"
+	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
 )
 
 var (
@@ -102,12 +102,17 @@ func audit(s *Store) error {
 	if s.in == nil {
 		return errors.New("no instance")
 	}
-	return auditDB(s.in.records.Committed())
+	pinned := s.in.db.NewSnapshot()
+	defer pinned.Close()
+	if s.in.journaled.Load() != nil { // the keys are consistent without the young parts
+		return auditDB(pebbledb.Direct{Reader: pinned})
+	}
+	return auditDB(s.in.reader)
 }
 
 type queueSeq struct{ queue, seq uint64 }
 
-func auditDB(db writebuf.Reader) error {
+func auditDB(db pebbledb.Reader) error {
 	type place struct {
 		id message.ID
 		qs queueSeq
@@ -239,4 +244,42 @@ func commitUnbuffered(t *testing.T, s *Store, fill func(b *Batch)) {
 	t.Helper()
 	commit(t, s, fill)
 	pauseStore(t, s).Close()
+}
+
+// flushToTables leaves nothing that only the journal has.
+func flushToTables(t testing.TB, s *Store) {
+	t.Helper()
+	if err := s.in.reclaimer().flushDeletions(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	s.in.journaled.Load().releaseFlushed()
+}
+
+// usePath changes the write path, and waits until that has happened.
+func usePath(t testing.TB, s *Store, hasJournal bool) {
+	t.Helper()
+	s.UseJournal(hasJournal)
+	if commit(t, s, func(*Batch) {}); s.HasJournal() != hasJournal {
+		t.Fatalf("HasJournal is %v after the opposite was requested", !hasJournal)
+	}
+}
+
+// forBothPaths runs a test with the journal, and with the former write path.
+func forBothPaths(t *testing.T, test func(t *testing.T, hasJournal bool)) {
+	t.Run("journal", func(t *testing.T) { test(t, true) })
+	t.Run("former", func(t *testing.T) { test(t, false) })
+}
+
+// keysConfig is that of a store which gives each message keys at once, as it does for a backlog.
+func keysConfig(fs vfs.FS) Config {
+	c := testConfig(fs)
+	c.WindowBytes = 1
+	return c
+}
+
+func openWithKeys(t testing.TB) *Store {
+	t.Helper()
+	s := open(t, keysConfig(vfs.NewMem()))
+	t.Cleanup(func() { closeStore(t, s) })
+	return s
 }

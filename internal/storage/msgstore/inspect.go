@@ -8,7 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/storage/writebuf"
+	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
 )
 
 // Inspection limits the memory that InspectQueue uses.
@@ -90,8 +90,8 @@ func (how Inspection) nextGroup(records []listedRecord) (n, size int) {
 }
 
 // readOnce is read for data that will not be needed again.
-func (s *Store) readOnce(doing string, fn func(db writebuf.Reader) error) error {
-	return s.read(doing, func(db writebuf.Reader) error {
+func (s *Store) readOnce(doing string, fn func(db pebbledb.Reader) error) error {
+	return s.read(doing, func(db pebbledb.Reader) error {
 		cached := s.cache.Size()
 		err := fn(db)
 		if s.cache.Size() > max(cached, smallCache) {
@@ -103,7 +103,7 @@ func (s *Store) readOnce(doing string, fn func(db writebuf.Reader) error) error 
 
 // listRecords returns the next records of a queue without reading their shared messages.
 func (s *Store) listRecords(sid message.SessionID, from uint64) (records []listedRecord, err error) {
-	err = s.readOnce("inspecting queue", func(db writebuf.Reader) error {
+	err = s.readOnce("inspecting queue", func(db pebbledb.Reader) error {
 		h, ok, err := readHeader(db, sid)
 		if err != nil || !ok {
 			return err
@@ -120,7 +120,7 @@ func (s *Store) listRecords(sid message.SessionID, from uint64) (records []liste
 
 // inspectRecords reads the messages of records. It skips those that were dequeued after they were listed.
 func (s *Store) inspectRecords(records []listedRecord, maxPayload int) (out []Inspected, err error) {
-	err = s.readOnce("inspecting queue", func(db writebuf.Reader) error {
+	err = s.readOnce("inspecting queue", func(db pebbledb.Reader) error {
 		for _, r := range records {
 			m, err := r.inspect(db, maxPayload)
 			if err != nil {
@@ -135,7 +135,7 @@ func (s *Store) inspectRecords(records []listedRecord, maxPayload int) (out []In
 	return out, err
 }
 
-func (r *listedRecord) inspect(db writebuf.Reader, maxPayload int) (m Inspected, err error) {
+func (r *listedRecord) inspect(db pebbledb.Reader, maxPayload int) (m Inspected, err error) {
 	m.Seq, m.Entry = keySeq(r.key), r.entry
 	body, splitBytes := r.body, 0
 	if r.shared {

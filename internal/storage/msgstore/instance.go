@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/latch"
@@ -16,6 +17,9 @@ const memTableBytes = 8 << 20
 // extendLog shortens the fsync of a small group; see pebbledb.Options.ExtendLog.
 const extendLog = 256 << 10
 
+// closingFlushTime limits the wait of flushBeforeClose.
+const closingFlushTime = 2 * time.Second
+
 // instance is one opening of the Pebble database with its committer. After an
 // I/O error it is given up whole and another takes its place.
 type instance struct {
@@ -26,6 +30,10 @@ type instance struct {
 	wg     sync.WaitGroup
 
 	changedAtOpening groupEnd // see storeChanged
+	// reader is that of state.path, and Store.mu guards it.
+	reader pebbledb.Reader
+	// journaled is that of state.journal.
+	journaled atomic.Pointer[journaled]
 
 	// mu guards current, disowned and snapshots.
 	mu        sync.Mutex
@@ -80,7 +88,7 @@ func (in *instance) start() {
 
 func (in *instance) reclaimer() reclaimer {
 	return reclaimer{
-		db: in.db, tables: in.tables, deleted: &in.deleted, flushBuffer: in.s.flushBuffer,
+		db: in.db, tables: in.tables, journaled: &in.journaled, deleted: &in.deleted, flushBuffer: in.s.flushBuffer,
 		isTight: in.s.takeShrinkRequest, compactions: in.s.n.reclaims, log: in.s.log,
 	}
 }
@@ -183,6 +191,8 @@ func (in *instance) writeGroup(batches []Batch, errs []error) (isDeferred bool, 
 		return false, *err
 	}
 	began := time.Now()
+	in.shortenJournal()
+	in.endJournalIfRequested()
 	log, copied := in.beginGroup()
 	in.updateFormat()
 	in.applyGroup(batches[in.deferred:], errs[in.deferred:], log == nil)
@@ -198,6 +208,9 @@ func (in *instance) writeGroup(batches []Batch, errs []error) (isDeferred bool, 
 	case !in.isSynced:
 		_ = in.syncLog() // db.Err has the error
 	}
+	if err == nil && in.db.Err() == nil {
+		in.beginJournalIfRequested()
+	}
 	in.s.n.groups.Inc()
 	in.s.n.sync.Since(began)
 	in.s.n.together.Observe(int64(len(batches)))
@@ -205,6 +218,13 @@ func (in *instance) writeGroup(batches []Batch, errs []error) (isDeferred bool, 
 		return false, unavailable(cause)
 	}
 	return false, nil
+}
+
+// shortenJournal precedes a group or a step of a purge. It waits while a group is deferred, which may still have to be dropped.
+func (in *instance) shortenJournal() {
+	if in.journal != nil && in.deferred == 0 {
+		in.journal.shorten()
+	}
 }
 
 // syncLog waits until all applied batches are on the disk.
@@ -231,7 +251,25 @@ func (in *instance) disown() []Batch {
 func (in *instance) close() error {
 	in.wg.Wait()
 	in.closeSnapshots()
+	in.flushBeforeClose()
 	return in.db.Close()
+}
+
+// flushBeforeClose moves everything to tables, so that the next start replays nothing. It does so only if no replica can ask the store
+// to undo its last groups, which a flush makes final.
+func (in *instance) flushBeforeClose() {
+	isFinal := in.position == 0 || in.s.isSealed.Load()
+	if in.journal == nil || !isFinal || in.db.Err() != nil || in.s.loadDiskState() >= diskFull {
+		return
+	}
+	if !in.s.isSealed.Load() { // the seal has done that, and no write may follow it
+		in.path.flush()
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), closingFlushTime)
+	defer cancel()
+	if in.db.FlushAndWait(ctx) == nil { // otherwise the journal has everything
+		in.journal.releaseFlushed()
+	}
 }
 
 // abandon closes an instance that has failed.

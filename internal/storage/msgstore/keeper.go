@@ -108,6 +108,7 @@ func (s *Store) look() {
 	}
 	state := diskRoomy
 	if err == nil {
+		s.limits.own.Store(limitWindow(int64(du.AvailBytes)))
 		state = classifyDisk(du.AvailBytes+uint64(s.sumScratch()), uint64(s.c.MinFreeBytes))
 	}
 	full, wasFull := state >= diskFull, diskState(s.diskState.Swap(int32(state))) >= diskFull

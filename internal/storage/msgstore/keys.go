@@ -6,15 +6,16 @@ import (
 	"strings"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/young"
 )
 
 // The first byte of a key names its kind. Integers are big endian, so the
 // order of keys is the order of sequences.
 //
-//	a name                    store-wide: "format", "queue" (last queue number), "lineage", "progress" (of a Replica)
+//	a name                    store-wide: "format", "queue" (last queue number), "lineage", "journal" (see journalMark)
 //	h mountpoint NUL client   queue header, see header
 //	i queue packet-id         received QoS 2 PUBLISH, see Inbound
-//	j number                  redo record, see package writebuf
+//	j number                  redo record of the former write path, see package writebuf
 //	k key                     caller's metadata
 //	m message-id              message shared by queues
 //	m message-id number       part of its payload, see parts.go
@@ -83,8 +84,12 @@ func appendQueueKey(b []byte, queue, seq uint64) []byte {
 	return binary.BigEndian.AppendUint64(appendQueueRange(b, keyQueue, queue), seq)
 }
 
-func appendInboundKey(b []byte, queue uint64, packetID uint16) []byte {
-	return binary.BigEndian.AppendUint16(appendQueueRange(b, keyInbound, queue), packetID)
+// appendRecordKey appends the key of an inbound record or of a note.
+func appendRecordKey(b []byte, queue uint64, k young.RecordKey) []byte {
+	if b = appendQueueRange(b, byte(k.Kind), queue); k.Kind == keyInbound {
+		return binary.BigEndian.AppendUint16(b, uint16(k.Number))
+	}
+	return binary.BigEndian.AppendUint64(b, k.Number)
 }
 
 func appendMessageKey(b []byte, id message.ID) []byte {

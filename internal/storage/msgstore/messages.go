@@ -1,7 +1,6 @@
 package msgstore
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
@@ -10,7 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/storage/writebuf"
+	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
 )
 
 // This file reads the messages of queues. All readers of a large message get the same copy while one of them holds it.
@@ -63,7 +62,7 @@ func (s *Store) ReadMessage(id message.ID) (m *message.Message, err error) {
 	if m = s.loaded.Find(id); m != nil {
 		return m, nil
 	}
-	err = s.read("reading a message", func(db writebuf.Reader) error {
+	err = s.read("reading a message", func(db pebbledb.Reader) error {
 		cached := s.cache.Size()
 		m, err = readMessage(db, &s.loaded, id)
 		if m != nil && m.Size() >= hugeMessage {
@@ -72,6 +71,19 @@ func (s *Store) ReadMessage(id message.ID) (m *message.Message, err error) {
 		return err
 	})
 	return m, err
+}
+
+// AppendBody appends the encoded message with an ID to dst, if a queue has it as one record. It ignores errors.
+func (s *Store) AppendBody(dst []byte, id message.ID) []byte {
+	_ = s.read("reading a message", func(db pebbledb.Reader) error {
+		v, closer, err := db.Get(appendMessageKey(nil, id))
+		if err != nil {
+			return err
+		}
+		dst = append(dst, v...)
+		return closer.Close()
+	})
+	return dst
 }
 
 // pageRequest selects the entries with sequences from from to below.
@@ -86,7 +98,7 @@ type pageRequest struct {
 func (r pageRequest) omits(size int) bool { return r.omitsLarge && size >= message.LargeSize }
 
 func (s *Store) readPage(sid message.SessionID, req pageRequest) (page []Stored, err error) {
-	err = s.read("reading queue", func(db writebuf.Reader) (err error) {
+	err = s.read("reading queue", func(db pebbledb.Reader) (err error) {
 		cached := s.cache.Size()
 		page, err = s.readPageFrom(db, sid, req)
 		if !req.omitsLarge && slices.ContainsFunc(page, func(st Stored) bool { return st.Size() >= hugeMessage }) {
@@ -97,7 +109,7 @@ func (s *Store) readPage(sid message.SessionID, req pageRequest) (page []Stored,
 	return page, err
 }
 
-func (s *Store) readPageFrom(db writebuf.Reader, sid message.SessionID, req pageRequest) ([]Stored, error) {
+func (s *Store) readPageFrom(db pebbledb.Reader, sid message.SessionID, req pageRequest) ([]Stored, error) {
 	h, ok, err := readHeader(db, sid)
 	if err != nil || !ok || req.limit <= 0 {
 		return nil, err
@@ -123,7 +135,7 @@ func (s *Store) readPageFrom(db writebuf.Reader, sid message.SessionID, req page
 }
 
 // scanQueue reads the records of a page. It reads no shared message.
-func (s *Store) scanQueue(db writebuf.Reader, h *header, req pageRequest) ([]Stored, error) {
+func (s *Store) scanQueue(db pebbledb.Reader, h *header, req pageRequest) ([]Stored, error) {
 	page, size := make([]Stored, 0, min(uint64(req.limit), h.count)), 0
 	lower, upper := appendQueueKey(nil, h.queue, req.from), appendQueueKey(nil, h.queue, req.below)
 	err := db.Scan(lower, upper, req.isBackwards, func(key, v []byte) (bool, error) {
@@ -160,7 +172,7 @@ func decodeStored(loaded *message.Table, key, v []byte, omitsLarge bool) (Stored
 
 // completePage reads the shared messages of a page, and removes the entries that were dequeued since the scan. A search for one
 // message visits every level of the database, and a backlog adds levels, so neighbors share one scan.
-func (s *Store) completePage(db writebuf.Reader, queue uint64, page []Stored, req pageRequest) ([]Stored, error) {
+func (s *Store) completePage(db pebbledb.Reader, queue uint64, page []Stored, req pageRequest) ([]Stored, error) {
 	isMissing := func(st *Stored) bool { return st.Message == nil && !req.omits(st.Omitted.Size) }
 	var ids []message.ID
 	for i := range page {
@@ -193,7 +205,7 @@ func (s *Store) completePage(db writebuf.Reader, queue uint64, page []Stored, re
 }
 
 // readShared replaces Stored.Omitted by the message. The entry has neither afterwards if its record was dequeued since it was read.
-func readShared(db writebuf.Reader, loaded *message.Table, queue uint64, st *Stored) (err error) {
+func readShared(db pebbledb.Reader, loaded *message.Table, queue uint64, st *Stored) (err error) {
 	id := st.Omitted.ID
 	st.Omitted = message.Reference{}
 	if st.Message, err = readMessage(db, loaded, id); st.Message != nil || err != nil {
@@ -206,16 +218,16 @@ func readShared(db writebuf.Reader, loaded *message.Table, queue uint64, st *Sto
 }
 
 // readStored completes a queue record with its message.
-func readStored(db writebuf.Reader, loaded *message.Table, key, v []byte) (Stored, error) {
+func readStored(db pebbledb.Reader, loaded *message.Table, key, v []byte) (Stored, error) {
 	st, err := decodeStored(loaded, key, v, false)
 	if err == nil && st.Message == nil {
-		err = readShared(db, loaded, binary.BigEndian.Uint64(key[1:]), &st)
+		err = readShared(db, loaded, queueOf(key), &st)
 	}
 	return st, err
 }
 
 // checkDequeued returns an error if the queue record under key still exists although its shared message does not.
-func checkDequeued(db writebuf.Reader, key []byte, id message.ID) error {
+func checkDequeued(db pebbledb.Reader, key []byte, id message.ID) error {
 	if still, err := value(db, key); err != nil || still == nil {
 		return err
 	}
@@ -223,17 +235,25 @@ func checkDequeued(db writebuf.Reader, key []byte, id message.ID) error {
 }
 
 // readMessage returns a shared message, nil for none, and adds a large one to loaded. It copies the payload once.
-func readMessage(db writebuf.Reader, loaded *message.Table, id message.ID) (*message.Message, error) {
+func readMessage(db pebbledb.Reader, loaded *message.Table, id message.ID) (*message.Message, error) {
+	m, hasBody, err := readMessageOnce(db, loaded, id)
+	if m == nil && hasBody && err == nil { // a part is gone, but the message may have moved to the young part of another queue
+		m, _, err = readMessageOnce(db, loaded, id)
+	}
+	return m, err
+}
+
+func readMessageOnce(db pebbledb.Reader, loaded *message.Table, id message.ID) (m *message.Message, hasBody bool, err error) {
 	v, closer, err := db.Get(appendMessageKey(nil, id))
 	if errors.Is(err, pebble.ErrNotFound) {
-		return nil, nil //nolint:nilnil // none is no error
+		return nil, false, nil
 	}
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
-	m, err := decodeBody(db, v)
+	m, err = decodeBody(db, v)
 	if m != nil && max(len(v), len(m.Payload)) >= message.LargeSize {
 		m = loaded.Add(m)
 	}
-	return m, firstError(err, closer.Close())
+	return m, true, firstError(err, closer.Close())
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/storage/writebuf"
+	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
 )
 
 func readFirst(t *testing.T, s *Store, name string) *message.Message {
@@ -50,7 +50,7 @@ func TestReadersShareALargeMessage(t *testing.T) {
 }
 
 func TestListQueueOmitsLargeMessages(t *testing.T) {
-	s, large := openMem(t), msg(3, PageBytes)
+	s, large := openWithKeys(t), msg(3, PageBytes)
 	commit(t, s, func(b *Batch) {
 		for i, m := range []*message.Message{msg(1, 10), msg(2, 200), large, msg(4, 10)} {
 			b.Enqueue(sid("a"), uint64(i+1), m, Entry{QoS: 2})
@@ -93,7 +93,7 @@ func TestJobIsEmbeddedUnlessItIsLarge(t *testing.T) {
 
 func TestReadNeighborsReturnsOnlyWantedMessages(t *testing.T) {
 	const missing, distant = 10, 99
-	s := openMem(t)
+	s := openWithKeys(t)
 	fill(t, s, 0, 20, 1000)
 	commitUnbuffered(t, s, func(*Batch) {})
 	fill(t, s, 20, 80, 1000)
@@ -116,7 +116,7 @@ func TestReadNeighborsReturnsOnlyWantedMessages(t *testing.T) {
 
 // spyReader calls onSearch before each search of the database.
 type spyReader struct {
-	writebuf.Reader
+	pebbledb.Reader
 	onSearch func()
 }
 
@@ -139,7 +139,7 @@ func TestPageOfABacklogNeedsThreeSearches(t *testing.T) {
 		commitUnbuffered(t, s, func(*Batch) {})
 		for _, isBackwards := range []bool{false, true} {
 			searches := 0
-			db := spyReader{s.in.records.Committed(), func() { searches++ }}
+			db := spyReader{s.in.reader, func() { searches++ }}
 			page, err := s.readPageFrom(db, sid("c"), pageRequest{below: math.MaxUint64, limit: count, isBackwards: isBackwards})
 			if err != nil || len(page) != count || searches > 3 { // the header, the records and the messages
 				t.Fatalf("%d bytes: read %d messages with %d searches: %v", size, len(page), searches, err)
@@ -163,7 +163,7 @@ func TestPageSkipsMessagesThatAreDequeuedMeanwhile(t *testing.T) {
 		s := openMem(t)
 		fill(t, s, 0, count, 2*DefaultEmbedBelow)
 		searches := 0
-		db := spyReader{s.in.records.Committed(), func() {
+		db := spyReader{s.in.reader, func() {
 			if searches++; searches == 3 { // after the scan of the records
 				drain(t, s, tt.from, tt.removed)
 			}

@@ -58,6 +58,7 @@ const (
 	DefaultCacheBytes    = 32 << 20
 	DefaultSyncInterval  = time.Second
 	DefaultPendingBytes  = 64 << 20
+	DefaultWindowBytes   = 32 << 20
 	DefaultEmbedBelow    = 128
 	DefaultMinFreeBytes  = 64 << 20
 	DefaultRetryInterval = time.Second
@@ -79,6 +80,9 @@ type Config struct {
 	// PendingBytes limits the batches that wait for the disk (setting
 	// message_store.max_pending_bytes). Above it Commit blocks. Negative: no limit.
 	PendingBytes int64
+	// WindowBytes is the part of the journal for which a message may stay young, and so about the memory of the young messages. A
+	// disk with little free space lowers it.
+	WindowBytes int64
 	// EmbedBelow is the encoded size below which a message is copied into each
 	// queue's record, because the reference to a shared one would take as much
 	// space. For a job it is at least message.LargeSize. Negative: every message is shared.

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/storage/writebuf"
+	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
 )
 
 // A scan is cheaper than a search for each message if the messages share their blocks.
@@ -27,7 +27,7 @@ func (s *Store) ReadNeighbors(list []message.Reference, found map[message.ID]*me
 		}
 	}
 	for run := range findNeighbors(ids) {
-		_ = s.read("reading messages", func(db writebuf.Reader) error {
+		_ = s.read("reading messages", func(db pebbledb.Reader) error {
 			defer s.shrinkCache(s.cache.Size())
 			return s.scanMessages(db, run, found)
 		})
@@ -58,7 +58,7 @@ func areNeighbors(a, b message.ID) bool {
 }
 
 // scanMessages reads sorted messages of one origin. It gives up when it has to pass a large message of another queue.
-func (s *Store) scanMessages(db writebuf.Reader, ids []message.ID, found map[message.ID]*message.Message) error {
+func (s *Store) scanMessages(db pebbledb.Reader, ids []message.ID, found map[message.ID]*message.Message) error {
 	lower, upper := appendMessageKey(nil, ids[0]), append(appendMessageKey(nil, ids[len(ids)-1]), 0)
 	return each(db, lower, upper, func(key, v []byte) (bool, error) {
 		if len(key) > messageKeyBytes { // a part

@@ -1,11 +1,10 @@
 package msgstore
 
 import (
-	"encoding/binary"
-
 	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/storage/writebuf"
+	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
+	"github.com/mqadmin/mqadmin/internal/storage/young"
 )
 
 // A note is a small record in the caller's format that belongs to a queue, and is deleted with it.
@@ -20,38 +19,39 @@ func (in *instance) putNote(o *op) error {
 	if err != nil || h == nil {
 		return err
 	}
-	if h.note.queue != h.queue || h.note.key != o.seq {
+	if h.note.key != o.seq {
 		in.writeNote(h)
 	}
-	h.note = pendingNote{h.queue, o.seq, o.data}
-	in.touch(h)
+	h.note = pendingNote{true, o.seq, o.data}
+	in.use(h)
 	return nil
 }
 
-// pendingNote is written with the header, because each batch of a write usually replaces the same note. Queue 0 means none.
+// pendingNote is written at the end of a write, because each of its batches usually replaces the same note.
 type pendingNote struct {
-	queue, key uint64
-	data       []byte
+	exists bool
+	key    uint64
+	data   []byte
 }
 
 func (in *instance) writeNote(h *cachedHeader) {
 	n := h.note
-	if h.note = (pendingNote{}); n.queue == 0 {
+	if h.note = (pendingNote{}); !n.exists {
 		return
 	}
-	if in.key = binary.BigEndian.AppendUint64(appendQueueRange(in.key[:0], keyNote, n.queue), n.key); n.data == nil {
-		in.records.Delete(in.key)
+	if k := (young.RecordKey{Kind: keyNote, Number: n.key}); n.data == nil {
+		in.deleteQueueRecord(h, k, true)
 	} else {
-		in.records.Set(in.key, n.data)
+		in.putQueueRecord(h, k, n.data)
 	}
 }
 
 // Notes calls fn with each note of a queue, in the order of the keys. It fails if fn reads past the end of a note.
 func (s *Store) Notes(sid message.SessionID, fn func(key uint64, value *fields.Reader)) error {
-	return s.read("reading the notes of a queue", func(db writebuf.Reader) error { return readNotes(db, sid, fn) })
+	return s.read("reading the notes of a queue", func(db pebbledb.Reader) error { return readNotes(db, sid, fn) })
 }
 
-func readNotes(db writebuf.Reader, sid message.SessionID, fn func(key uint64, value *fields.Reader)) error {
+func readNotes(db pebbledb.Reader, sid message.SessionID, fn func(key uint64, value *fields.Reader)) error {
 	h, ok, err := readHeader(db, sid)
 	if err != nil || !ok {
 		return err

@@ -22,6 +22,7 @@ func largeMessage(seq uint64, size int) *message.Message {
 
 func expectRecords(t *testing.T, s *Store, want int) {
 	t.Helper()
+	pauseStore(t, s).Close() // promotes the young messages
 	if mustAudit(t, s); countKind(t, s, keyMessage) != want {
 		t.Errorf("the store has %d bodies and parts, want %d", countKind(t, s, keyMessage), want)
 	}
@@ -83,7 +84,7 @@ func TestWholePayloadIsReadAndDeleted(t *testing.T) {
 }
 
 func TestMoveRewritesOnlyChangedParts(t *testing.T) {
-	s, seq := openMem(t), uint64(1)
+	s, seq := openWithKeys(t), uint64(1)
 	storeWhole(t, s, seq, largeMessage(1, 3*partBytes))
 	for _, step := range []struct {
 		what                   string
@@ -112,7 +113,7 @@ func TestMoveRewritesOnlyChangedParts(t *testing.T) {
 }
 
 func TestNeighborsOfASplitMessageAreRead(t *testing.T) {
-	s, found := openMem(t), map[message.ID]*message.Message{}
+	s, found := openWithKeys(t), map[message.ID]*message.Message{}
 	var list []message.Reference
 	commit(t, s, func(b *Batch) {
 		for seq := uint64(1); seq <= 2*minNeighbors; seq++ {

@@ -9,6 +9,7 @@ const purgeChunk = 256
 // purge deletes the next records of the first deleted queue. After a crash the purge record of the
 // queue continues it.
 func (in *instance) purge() {
+	in.shortenJournal()
 	queue := in.purges[0]
 	n, err := in.purgeQueue(queue)
 	if in.db.Err() != nil {
@@ -27,10 +28,10 @@ func (in *instance) purge() {
 // purgeQueue drops up to purgeChunk records in one batch, and all that is left
 // with the last of them.
 func (in *instance) purgeQueue(queue uint64) (n int, err error) {
-	defer in.records.EndFinds()
+	defer in.path.EndFinds()
 	prefix := appendQueueRange(nil, keyQueue, queue)
 	end, isLast := after(prefix), true
-	err = each(in.records, prefix, end, func(key, v []byte) (bool, error) {
+	err = each(in.path, prefix, end, func(key, v []byte) (bool, error) {
 		if n == purgeChunk {
 			end, isLast = bytes.Clone(key), false
 			return false, nil
@@ -47,14 +48,14 @@ func (in *instance) purgeQueue(queue uint64) (n int, err error) {
 		return 0, err
 	}
 	in.deleteReleased()
-	in.records.ClearRange(prefix, end)
+	in.path.ClearRange(prefix, end)
 	if isLast {
 		for _, kind := range []byte{keyInbound, keyDedup, keyFilter, keyNote} {
 			keys := appendQueueRange(nil, kind, queue)
-			in.records.ClearRange(keys, after(keys))
+			in.path.ClearRange(keys, after(keys))
 		}
-		in.records.Delete(appendQueueRange(nil, keyPurge, queue))
+		in.path.Delete(appendQueueRange(nil, keyPurge, queue))
 	}
-	in.write(false)
+	in.path.write(false)
 	return n, nil
 }

@@ -9,11 +9,11 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/storage/writebuf"
+	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
 )
 
 // read runs fn with the database, which stays open meanwhile.
-func (s *Store) read(doing string, fn func(db writebuf.Reader) error) error {
+func (s *Store) read(doing string, fn func(db pebbledb.Reader) error) error {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if s.in == nil {
@@ -22,14 +22,14 @@ func (s *Store) read(doing string, fn func(db writebuf.Reader) error) error {
 		}
 		return fmt.Errorf("%s: %w", doing, ErrUnavailable)
 	}
-	if err := fn(s.in.records.Committed()); err != nil {
+	if err := fn(s.in.reader); err != nil {
 		return fmt.Errorf("%s: %w", doing, err)
 	}
 	return nil
 }
 
 // value returns a copy of the value under key, nil for none.
-func value(db writebuf.Reader, key []byte) ([]byte, error) {
+func value(db pebbledb.Reader, key []byte) ([]byte, error) {
 	v, closer, err := db.Get(key)
 	if errors.Is(err, pebble.ErrNotFound) {
 		return nil, nil
@@ -42,12 +42,12 @@ func value(db writebuf.Reader, key []byte) ([]byte, error) {
 }
 
 // each calls fn for the pairs in a range until it returns false.
-func each(db writebuf.Reader, lower, upper []byte, fn func(key, value []byte) (bool, error)) error {
+func each(db pebbledb.Reader, lower, upper []byte, fn func(key, value []byte) (bool, error)) error {
 	return db.Scan(lower, upper, false, fn)
 }
 
 // readHeader returns the header of the session; ok is false for none.
-func readHeader(db writebuf.Reader, sid message.SessionID) (h header, ok bool, err error) {
+func readHeader(db pebbledb.Reader, sid message.SessionID) (h header, ok bool, err error) {
 	v, err := value(db, appendSessionKey(nil, keyHeader, sid))
 	if err != nil || v == nil {
 		return header{}, false, err
@@ -60,7 +60,7 @@ func readHeader(db writebuf.Reader, sid message.SessionID) (h header, ok bool, e
 // same for any length.
 func (s *Store) Queue(sid message.SessionID) (QueueInfo, error) {
 	var q QueueInfo
-	err := s.read("reading queue bounds", func(db writebuf.Reader) error {
+	err := s.read("reading queue bounds", func(db pebbledb.Reader) error {
 		h, ok, err := readHeader(db, sid)
 		if err != nil || !ok {
 			return err
@@ -89,7 +89,7 @@ func (h *header) info() QueueInfo {
 // InFlight calls fn with the packet ids of the session's queue and the sequences of their messages,
 // oldest first. It reads no message that other queues share.
 func (s *Store) InFlight(sid message.SessionID, fn func(pid uint16, seq uint64)) error {
-	return s.read("reading outbound packet ids", func(db writebuf.Reader) error {
+	return s.read("reading outbound packet ids", func(db pebbledb.Reader) error {
 		h, ok, err := readHeader(db, sid)
 		if err != nil || !ok {
 			return err
@@ -108,7 +108,7 @@ func (s *Store) InFlight(sid message.SessionID, fn func(pid uint16, seq uint64))
 // Inbound returns the QoS 2 packet ids received and not yet released.
 func (s *Store) Inbound(sid message.SessionID) (map[uint16]Inbound, error) {
 	ids := map[uint16]Inbound{}
-	err := s.read("reading inbound packet ids", func(db writebuf.Reader) error {
+	err := s.read("reading inbound packet ids", func(db pebbledb.Reader) error {
 		h, ok, err := readHeader(db, sid)
 		if err != nil || !ok {
 			return err
@@ -129,7 +129,7 @@ func (s *Store) Inbound(sid message.SessionID) (map[uint16]Inbound, error) {
 // Session returns the session's record with its subscriptions, nil for none.
 func (s *Store) Session(sid message.SessionID) (*message.SessionRecord, error) {
 	var r *message.SessionRecord
-	err := s.read("reading session", func(db writebuf.Reader) error {
+	err := s.read("reading session", func(db pebbledb.Reader) error {
 		v, err := value(db, appendSessionKey(nil, keySession, sid))
 		if err != nil || v == nil {
 			return err
@@ -145,14 +145,14 @@ func (s *Store) Session(sid message.SessionID) (*message.SessionRecord, error) {
 // Subscriptions returns the subscriptions of the session that have records of their own, ordered by
 // filter.
 func (s *Store) Subscriptions(sid message.SessionID) (subs []message.Subscription, err error) {
-	err = s.read("reading subscriptions", func(db writebuf.Reader) (err error) {
+	err = s.read("reading subscriptions", func(db pebbledb.Reader) (err error) {
 		subs, err = readSubscriptions(db, sid)
 		return err
 	})
 	return subs, err
 }
 
-func readSubscriptions(db writebuf.Reader, sid message.SessionID) (subs []message.Subscription, err error) {
+func readSubscriptions(db pebbledb.Reader, sid message.SessionID) (subs []message.Subscription, err error) {
 	h, ok, err := readHeader(db, sid)
 	if err != nil || !ok {
 		return nil, err
@@ -169,7 +169,7 @@ func readSubscriptions(db writebuf.Reader, sid message.SessionID) (subs []messag
 // Meta returns the value under key, nil for none.
 func (s *Store) Meta(key string) ([]byte, error) {
 	var v []byte
-	err := s.read("reading metadata", func(db writebuf.Reader) (err error) {
+	err := s.read("reading metadata", func(db pebbledb.Reader) (err error) {
 		v, err = value(db, appendName(nil, keyMeta, key))
 		return err
 	})
@@ -177,7 +177,7 @@ func (s *Store) Meta(key string) ([]byte, error) {
 }
 
 // findKey returns the first key with a prefix, or nil.
-func findKey(db writebuf.Reader, prefix []byte) (found []byte, err error) {
+func findKey(db pebbledb.Reader, prefix []byte) (found []byte, err error) {
 	err = each(db, prefix, after(prefix), func(key, _ []byte) (bool, error) {
 		found = slices.Clone(key)
 		return false, nil

@@ -8,12 +8,11 @@ import (
 	"os"
 	"slices"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
+	"github.com/mqadmin/mqadmin/internal/storage/journal"
 	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
-	"github.com/mqadmin/mqadmin/internal/storage/writebuf"
 )
 
 // rebuild makes a new database from the readable part of a damaged one. A replica that is behind supplies the keys in the
@@ -27,8 +26,12 @@ type rebuild struct {
 	salvage         *pebbledb.Salvage
 	lineage         Lineage // the last readable one
 	needsLineage    bool    // the result has to open as a Replica
+	// journal is what is left of that of the damaged database.
+	journal salvagedJournal
+	// copied reads the replica, with its young messages.
+	copied *view
 
-	db  writebuf.Reader // the new database
+	db  pebbledb.Reader // the new database
 	out *pebbledb.Loader
 	// lost is the number of messages that queue headers count, but that were not found.
 	lost uint64
@@ -73,7 +76,7 @@ func (r *rebuild) run(from, to string) (isComplete bool, err error) {
 	if r.salvage, err = pebbledb.NewSalvage(r.fs, from); err != nil {
 		return false, err
 	}
-	isLast, err := r.findLineage()
+	isLast, err := r.findLineage(from)
 	if err != nil {
 		return false, err
 	}
@@ -96,29 +99,49 @@ func hasUncountedKeys(r pebbledb.Range) bool {
 	return !(first == keyMessage && last == keyMessage || first >= keyQueue && last <= keyRef)
 }
 
-// lineageFinder is a pebbledb.Writer that keeps only the lineage.
-type lineageFinder struct{ Lineage }
+// lineageFinder is a pebbledb.Writer that keeps only the lineage and the journalMark.
+type lineageFinder struct {
+	Lineage
+	mark *journalMark
+}
 
 func (f *lineageFinder) Set(key, v []byte) error {
 	if key[0] == keyStore && string(key[1:]) == storeLineage && len(v) == lineageSize {
-		f.Lineage = Lineage{Store: StoreID(numberAt(v, 0)), Position: Position(numberAt(v, 1)), Copied: Position(numberAt(v, 2))}
+		f.Lineage = decodeLineage(v)
+	}
+	if mark, err := decodeMark(v); string(key) == journalMarkKey && err == nil {
+		f.mark = &mark
 	}
 	return nil
 }
 
-func (*lineageFinder) Delete([]byte) error              { return nil }
+func (f *lineageFinder) Delete(key []byte) error {
+	if string(key) == journalMarkKey {
+		f.mark = nil
+	}
+	return nil
+}
+
 func (*lineageFinder) DeleteRange(pebbledb.Range) error { return nil }
 
-// findLineage sets r.lineage, and reports whether no later group is readable.
-func (r *rebuild) findLineage() (isLast bool, err error) {
+// findLineage sets r.lineage, and reports whether no later group is readable. It reads the journal in dir, if there is one.
+func (r *rebuild) findLineage(dir string) (isLast bool, err error) {
 	var f lineageFinder
-	if err := r.salvage.ReplayLogs(&f); err != nil || f.Store != 0 {
-		r.lineage = f.Lineage
-		return true, err
+	if err := r.salvage.ReplayTables(&f, []byte{keyStore + 1}); err != nil {
+		return false, err
 	}
-	err = r.salvage.ReplayTables(&f, []byte{keyStore + 1})
+	inTables := f.Lineage
+	if err := r.salvage.ReplayLogs(&f); err != nil {
+		return false, err
+	}
 	r.lineage = f.Lineage
-	return !r.salvage.IsInHole(appendName(nil, keyStore, storeLineage)), err
+	if f.mark == nil && r.salvage.IsInHole([]byte(journalMarkKey)) && journal.Exists(r.fs, dir) {
+		f.mark = new(journalMark)
+	}
+	if f.mark != nil {
+		return r.readJournal(dir, *f.mark)
+	}
+	return f.Lineage != inTables || !r.salvage.IsInHole(appendName(nil, keyStore, storeLineage)), nil
 }
 
 func (r *rebuild) writeDatabase(dir string) (err error) {
@@ -131,8 +154,10 @@ func (r *rebuild) writeDatabase(dir string) (err error) {
 		return err
 	}
 	defer func() { err = firstError(err, db.Close(), db.Err()) }()
-	r.db, r.out = writebuf.Direct{Reader: db}, pebbledb.NewLoader(db)
-	for _, step := range []func() error{r.fillHoles, r.replayTables, r.replayLogs, r.restoreQueues, r.deleteUnreferenced, r.writeLineage} {
+	r.db, r.out = pebbledb.Direct{Reader: db}, pebbledb.NewLoader(db)
+	for _, step := range []func() error{
+		r.fillHoles, r.deleteRemoved, r.replayTables, r.replayLogs, r.replayJournal, r.promoteYoung, r.restoreQueues, r.deleteUnreferenced, r.writeLineage,
+	} {
 		if err := firstError(step(), r.out.Sync()); err != nil {
 			return err
 		}
@@ -141,16 +166,11 @@ func (r *rebuild) writeDatabase(dir string) (err error) {
 }
 
 // fillHoles copies the keys of the replica that the store may have lost. Readable writes of the store replace them later.
-func (r *rebuild) fillHoles() error {
+func (r *rebuild) fillHoles() (err error) {
 	if r.replica == nil {
 		return nil
 	}
-	pb := r.replica.db.NewBatch()
-	defer func() { _ = pb.Close() }()
-	if err := writebuf.Recover(r.replica.db.DB, keyRedo, pb); err != nil {
-		return err
-	}
-	if err := r.replica.db.Write(pb, pebble.Sync); err != nil {
+	if r.copied, err = r.replica.readAll(); err != nil {
 		return err
 	}
 	holes := r.salvage.Holes
@@ -158,12 +178,22 @@ func (r *rebuild) fillHoles() error {
 		holes = []pebbledb.Range{pebbledb.AllKeys()}
 	}
 	for _, hole := range holes {
-		err := each(writebuf.Direct{Reader: r.replica.db}, hole.Lower, hole.Upper, func(key, v []byte) (bool, error) { return true, r.out.Set(key, v) })
+		err := each(r.copied.db, hole.Lower, hole.Upper, func(key, v []byte) (bool, error) {
+			if key[0] == keyHeader {
+				v = addYoungToHeader(v, r.copied.young)
+			}
+			return true, r.out.Set(key, v)
+		})
 		if err != nil {
 			return err
 		}
 	}
-	return nil
+	return eachYoungKey(r.copied.young, func(key, v []byte) error {
+		if !r.mayLack(key) {
+			return nil
+		}
+		return r.out.Set(key, v)
+	})
 }
 
 // mayLackAnyKey reports whether batches or redo records are lost.

@@ -7,7 +7,6 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
-	"github.com/mqadmin/mqadmin/internal/storage/writebuf"
 )
 
 // This file makes the records of a rebuilt database agree with each other.
@@ -85,7 +84,7 @@ func (r *rebuild) restoreQueue(sid message.SessionID, stored header) error {
 // isDeliverable reports whether a queue record has its message, and is not known to have been consumed.
 func (r *rebuild) isDeliverable(key []byte, rec *record) (bool, error) {
 	if r.isReplicaIntact && rec.position <= r.replica.Position() && r.mayLack(key) { // its deletion may be lost
-		if v, err := value(writebuf.Direct{Reader: r.replica.db}, key); v == nil {
+		if v, err := value(r.copied, key); v == nil {
 			return false, err
 		}
 	}

@@ -36,8 +36,9 @@ const (
 type reclaimer struct {
 	db          *pebbledb.DB
 	tables      *tablePolicy
+	journaled   *atomic.Pointer[journaled]
 	deleted     *atomic.Int64               // bytes since the last flush
-	flushBuffer func(context.Context) error // nil for a replica, which has no write buffer
+	flushBuffer func(context.Context) error // nil for a replica, which promotes nothing
 	isTight     func() bool
 	compactions *metrics.Counter // may be nil
 	log         *slog.Logger
@@ -47,6 +48,7 @@ func (r reclaimer) run(ctx context.Context) {
 	t := time.NewTicker(reclaimInterval)
 	defer t.Stop()
 	var flushes int64
+	var records uint64
 	for {
 		select {
 		case <-t.C:
@@ -54,14 +56,34 @@ func (r reclaimer) run(ctx context.Context) {
 			return
 		}
 		isBusy := r.db.Metrics().Flush.Count > flushes
-		if err := r.reclaimOnce(ctx, isBusy); err != nil && ctx.Err() == nil && !r.db.IsStarved() { // the database logs that
+		if err := firstError(r.reclaimJournal(ctx, &records), r.reclaimOnce(ctx, isBusy)); err != nil && ctx.Err() == nil && !r.db.IsStarved() { // the database logs that
 			r.log.Warn("message store cannot reclaim disk space", "error", err)
 		}
 		flushes = r.db.Metrics().Flush.Count
 	}
 }
 
-// reclaimOnce does not flush a busy database. That flushes by itself, at moments when it has no redo records to write.
+// reclaimJournal empties a journal that has got no record since the last call, if that frees a segment or more. Otherwise an idle
+// store would keep its young messages in memory, and a start would replay them. records is the count of the last call.
+func (r reclaimer) reclaimJournal(ctx context.Context, records *uint64) error {
+	d := r.journaled.Load()
+	if d == nil {
+		return nil
+	}
+	d.releaseFlushed()
+	if count := d.records.Load(); count != *records {
+		*records = count
+		return nil
+	}
+	usage := d.journal.Measure(d.start.Load())
+	if canPromote := r.flushBuffer != nil; usage.Releasable < 1 && (usage.Kept < 1 || !canPromote) {
+		return nil
+	}
+	defer d.releaseFlushed()
+	return r.flushDeletions(ctx)
+}
+
+// reclaimOnce does not flush a busy database, which flushes by itself.
 func (r reclaimer) reclaimOnce(ctx context.Context, isBusy bool) error {
 	isTight := r.isTight()
 	savesTime := isBusy && !isTight && r.tables.hasAmpleSpace()
@@ -102,7 +124,7 @@ func (r reclaimer) flushDeletions(ctx context.Context) error {
 	return r.db.FlushAndWait(ctx)
 }
 
-// flushBuffer passes the deletions in the write buffer to Pebble. It is a group of its own, so that they reach the replica too.
+// flushBuffer gives Pebble everything that is only in memory and in the log. It is a group of its own, so that the replica follows.
 func (s *Store) flushBuffer(ctx context.Context) error {
 	done := make(chan struct{})
 	b := s.NewBatch()

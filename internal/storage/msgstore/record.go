@@ -38,11 +38,15 @@ type record struct {
 	position Position   // see Stored.Position
 }
 
-func (r *record) appendBinary(b []byte) []byte { return r.appendMessage(r.appendEntry(b)) }
+// appendBinary appends the format, the position, the entry and the message.
+func (r *record) appendBinary(b []byte) []byte {
+	b = appendFormat(b, formatRecord, r.position)
+	flagsAt := len(b)
+	return r.appendMessage(r.entry.appendBinary(b), flagsAt)
+}
 
-// appendEntry appends the first part of a record: format, position, flags, state, then the fields that flags announce.
-func (r *record) appendEntry(b []byte) []byte {
-	e := &r.entry
+// appendBinary appends flags, state, and then the fields that the flags announce.
+func (e *Entry) appendBinary(b []byte) []byte {
 	flags := e.QoS & recordQoS
 	set := func(on bool, bit byte) {
 		if on {
@@ -50,12 +54,11 @@ func (r *record) appendEntry(b []byte) []byte {
 		}
 	}
 	set(e.Retain, recordRetain)
-	set(r.shared, recordShared)
 	set(e.PacketID != 0, recordPacket)
 	set(len(e.SubscriptionIDs) > 0, recordSubs)
 	set(e.Group != "" || e.Filter != "", recordGroup)
 	set(e.Order != 0, recordOrder)
-	b = e.appendState(append(appendFormat(b, formatRecord, r.position), flags))
+	b = e.appendState(append(b, flags))
 	if e.PacketID != 0 {
 		b = binary.BigEndian.AppendUint16(b, e.PacketID)
 	}
@@ -75,9 +78,10 @@ func (r *record) appendEntry(b []byte) []byte {
 	return b
 }
 
-// appendMessage appends the rest of a record: the id and size of a shared message, or the message.
-func (r *record) appendMessage(b []byte) []byte {
+// appendMessage appends the rest of a record: the id and size of a shared message, or the message. flagsAt is the offset of the entry in b.
+func (r *record) appendMessage(b []byte, flagsAt int) []byte {
 	if r.shared {
+		b[flagsAt] |= recordShared
 		b = r.id.AppendBinary(b)
 		return binary.AppendUvarint(b, uint64(r.size))
 	}
@@ -113,16 +117,6 @@ func (d *decoder) record() (r record, err error) {
 		return record{}, fmt.Errorf("queue record: %w", d.err)
 	}
 	return r, nil
-}
-
-// decodeWithoutEntry is decodeRecord for a caller that knows where the entry ends, and does not need it.
-func decodeWithoutEntry(b []byte, messageAt int) (r record, err error) {
-	d := decoder{b: b}
-	r.position = d.formatAndPosition(formatRecord)
-	flags := d.byte()
-	d.b = b[messageAt:]
-	d.message(&r, flags)
-	return r, d.err
 }
 
 // message reads what appendMessage has written.

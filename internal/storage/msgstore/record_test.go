@@ -15,6 +15,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+	"github.com/mqadmin/mqadmin/internal/storage/young"
 )
 
 // golden compares a record with the first one of its format: existing data must stay readable.
@@ -166,7 +167,7 @@ func TestKeyFormat(t *testing.T) {
 	keys := [][]byte{
 		appendName(nil, keyStore, storeFormat),
 		appendSessionKey(nil, keyHeader, s),
-		appendInboundKey(nil, 300, 7),
+		appendRecordKey(nil, 300, young.RecordKey{Kind: keyInbound, Number: 7}),
 		appendName(nil, keyMeta, "k"),
 		appendNumbers([]byte("l\x05spool"), 5), // of earlier formats
 		appendMessageKey(nil, id),

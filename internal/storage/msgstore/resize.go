@@ -14,8 +14,9 @@ type cacheLimit struct {
 	release func()     // returns them to the cache; nil before the first Resize
 }
 
-// Resize replaces Config.CacheBytes and Config.PendingBytes. The cache cannot grow beyond the size with which the store was opened.
-func (s *Store) Resize(cacheBytes, pendingBytes int64) {
+// Resize replaces Config.CacheBytes, PendingBytes and WindowBytes. The cache cannot grow beyond the size with which the store was opened.
+func (s *Store) Resize(cacheBytes, pendingBytes, windowBytes int64) {
+	s.limits.memory.Store(cmp.Or(windowBytes, DefaultWindowBytes))
 	s.pending.setLimit(cmp.Or(pendingBytes, DefaultPendingBytes))
 	l := &s.cacheLimit
 	l.mu.Lock()

@@ -16,10 +16,10 @@ func TestResizeShrinksTheCache(t *testing.T) {
 	if err := s.in.db.FlushAndWait(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	s.Resize(small, 0)
+	s.Resize(small, 0, 0)
 	fillCache := func() int64 {
 		for seq := range uint64(messages) {
-			if _, err := value(s.in.records.Committed(), appendMessageKey(nil, msg(seq+1, 0).ID)); err != nil {
+			if _, err := value(s.in.reader, appendMessageKey(nil, msg(seq+1, 0).ID)); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -31,7 +31,7 @@ func TestResizeShrinksTheCache(t *testing.T) {
 	if got := fillCache(); got > 2*small {
 		t.Errorf("the cache has grown to %d bytes", got)
 	}
-	s.Resize(2*DefaultCacheBytes, 0)
+	s.Resize(2*DefaultCacheBytes, 0, 0)
 	if got := fillCache(); got < messages*size/2 {
 		t.Errorf("the cache has only %d bytes after its limit was raised", got)
 	}
@@ -45,7 +45,7 @@ func TestResizeChangesThePendingLimit(t *testing.T) {
 		b := s.NewBatch()
 		b.Enqueue(sid("a"), 1, msg(1, 2000), Entry{})
 		s.Commit(b, nil)
-		if s.Resize(0, 1000); !s.IsCongested() {
+		if s.Resize(0, 1000, 0); !s.IsCongested() {
 			t.Error("the store is not congested above its new limit")
 		}
 		hasRoom := make(chan bool, 1)
@@ -53,7 +53,7 @@ func TestResizeChangesThePendingLimit(t *testing.T) {
 		if synctest.Wait(); len(hasRoom) > 0 {
 			t.Error("a writer does not wait above the new limit")
 		}
-		s.Resize(0, 1<<20)
+		s.Resize(0, 1<<20, 0)
 		if synctest.Wait(); len(hasRoom) == 0 || s.IsCongested() {
 			t.Error("a writer still waits after the limit was raised")
 		}

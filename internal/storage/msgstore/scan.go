@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/storage/writebuf"
+	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
 )
 
 // scanPage is how many pairs are read at a time; between pages the store may
@@ -19,7 +19,7 @@ type pair struct{ key, value []byte }
 func (s *Store) scan(doing string, prefix []byte, fn func(key, value []byte) (bool, error)) error {
 	for next := prefix; next != nil; {
 		var page []pair
-		err := s.read(doing, func(db writebuf.Reader) error {
+		err := s.read(doing, func(db pebbledb.Reader) error {
 			from, size := next, 0
 			next = nil
 			return each(db, from, after(prefix), func(key, v []byte) (bool, error) {

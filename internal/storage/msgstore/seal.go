@@ -5,7 +5,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/mqadmin/mqadmin/internal/storage/writebuf"
+	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
 )
 
 // A seal is the last group that a process writes. It reaches the replica through the Log like any other group, so a
@@ -25,39 +25,39 @@ func (s *Store) Seal(ctx context.Context) error {
 // first Changes of this process then follow that position.
 func (s *Store) SealedAt() Position { return s.sealedAt }
 
-// sealIfRequested adds the seal to a group that asks for it. It leaves no redo record.
+// sealIfRequested adds the seal to a group that asks for it. It leaves nothing young, so the next start has little to do.
 func (in *instance) sealIfRequested(batches []Batch) {
 	if !slices.ContainsFunc(batches, func(b Batch) bool { return b.seals }) {
 		return
 	}
 	in.s.isSealed.Store(true)
 	in.purges = nil
-	if in.changes != nil {
-		in.records.Set(appendName(nil, keyStore, storeSealed), appendNumbers(nil, uint64(in.position)))
+	if in.isCollecting {
+		in.path.Set(appendName(nil, keyStore, storeSealed), appendNumbers(nil, uint64(in.position)))
 	}
-	in.flushRecords()
+	in.path.flush()
 }
 
 // unseal deletes the seal of a store that has just been opened, before anything else is written.
 func (in *instance) unseal() error {
 	position := in.s.Lineage().Position
-	if isSealed, err := hasSeal(in.records, position); !isSealed {
+	if isSealed, err := hasSeal(in.path, position); !isSealed {
 		return err
 	}
 	if !in.s.isOpen.Load() {
 		in.s.sealedAt = in.s.openedAt
 	}
-	in.records.Delete(appendName(nil, keyStore, storeSealed))
-	in.flushRecords()
+	in.path.Delete(appendName(nil, keyStore, storeSealed))
+	in.path.flush()
 	return in.db.Err()
 }
 
 // IsSealed reports whether the replica has the last group that a process of the original has written.
 func (r *Replica) IsSealed() (bool, error) {
-	return hasSeal(writebuf.Direct{Reader: r.db}, r.lineage.Position)
+	return hasSeal(pebbledb.Direct{Reader: r.db}, r.Position())
 }
 
-func hasSeal(db writebuf.Reader, last Position) (bool, error) {
+func hasSeal(db pebbledb.Reader, last Position) (bool, error) {
 	v, err := value(db, appendName(nil, keyStore, storeSealed))
 	return bytes.Equal(v, appendNumbers(nil, uint64(last))), err
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/storage/writebuf"
+	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
 )
 
 // Snapshot is the content of the store at one moment. The disk space of messages that are deleted later is freed only
@@ -18,7 +18,7 @@ import (
 type Snapshot struct {
 	in      *instance
 	pinned  *pebble.Snapshot
-	db      writebuf.Reader // reads pinned
+	db      pebbledb.Reader // reads pinned
 	resume  chan struct{}   // the committer receives from it while it is paused
 	resumed chan struct{}   // closed when the pause has ended
 }
@@ -43,9 +43,9 @@ func (s *Store) Pause(ctx context.Context, limit time.Duration) (*Snapshot, erro
 
 // pause runs on the committer.
 func (in *instance) pause(p pause) {
-	in.flushRecords()
+	in.path.flush()
 	pinned := in.db.NewSnapshot()
-	sn := &Snapshot{in: in, pinned: pinned, db: writebuf.Direct{Reader: pinned}, resume: make(chan struct{}), resumed: make(chan struct{})}
+	sn := &Snapshot{in: in, pinned: pinned, db: pebbledb.Direct{Reader: pinned}, resume: make(chan struct{}), resumed: make(chan struct{})}
 	defer close(sn.resumed)
 	in.mu.Lock()
 	in.snapshots = append(in.snapshots, sn)
@@ -92,7 +92,7 @@ func (in *instance) closeSnapshots() {
 
 // read runs fn without letting the block cache grow.
 func (sn *Snapshot) read(fn func() error) error {
-	return sn.in.s.readOnce("reading a snapshot", func(writebuf.Reader) error {
+	return sn.in.s.readOnce("reading a snapshot", func(pebbledb.Reader) error {
 		if sn.in.s.in != sn.in || sn.in.db.Err() != nil {
 			return ErrUnavailable
 		}

@@ -1,6 +1,7 @@
 package msgstore
 
 import (
+	"cmp"
 	"sync/atomic"
 
 	"github.com/mqadmin/mqadmin/internal/base/latch"
@@ -90,3 +91,26 @@ func (s *Store) IsTight() bool { return s.isTight.Load() || s.loadDiskState() >=
 func (s *Store) RequestShrinking() { s.shouldShrink.Store(true) }
 
 func (s *Store) takeShrinkRequest() bool { return s.shouldShrink.Swap(false) || s.IsTight() }
+
+// windowLimits has the sizes that the window must not exceed. A size of 0 is not known.
+type windowLimits struct{ memory, own, holder atomic.Int64 }
+
+// limitWindow returns the window for a disk with some free space. A journal with its spare files takes up to about three windows.
+func limitWindow(free int64) int64 {
+	const share, minWindow = 32, 1 << 20
+	return max(free/share, minWindow)
+}
+
+// SetHolderSpace tells the store how much is free on the disk of its replica, whose journal is as long as its own.
+func (s *Store) SetHolderSpace(free int64) { s.limits.holder.Store(limitWindow(free)) }
+
+// window returns the number of bytes of the journal for which a message may stay young; see promote.go.
+func (s *Store) window() uint64 {
+	l := &s.limits
+	memory := l.memory.Load()
+	return uint64(min(memory, cmp.Or(l.own.Load(), memory), cmp.Or(l.holder.Load(), memory)))
+}
+
+const segmentsPerWindow = 8
+
+func (s *Store) chooseSegmentBytes() int64 { return int64(s.window() / segmentsPerWindow) }

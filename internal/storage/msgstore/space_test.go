@@ -95,13 +95,13 @@ func TestSpaceOfRecentMessagesComesBack(t *testing.T) {
 	}
 }
 
-// A compaction cannot see the deletions in the write buffer, and this disk has no room for a copy of their messages.
+// A compaction cannot see the deletions in memory, and this disk has no room for a copy of their messages.
 func TestSpaceComesBackOnAFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const messages, size, lateDeletions = 200, 100_000, 20
 		fs := &fillingFS{FS: vfs.NewMem()}
 		fs.free.Store(1 << 30)
-		s := open(t, testConfig(fs))
+		s := open(t, keysConfig(fs))
 		defer closeStore(t, s)
 		for i := range uint64(messages) {
 			m := msg(i, size)

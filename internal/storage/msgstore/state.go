@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/storage/writebuf"
+	"github.com/mqadmin/mqadmin/internal/storage/young"
 )
 
 // Bounds of the committer's caches, in entries. A miss costs a read.
@@ -26,10 +26,11 @@ const (
 
 // state is the state of the committer, which alone uses it. After an error it is read again.
 type state struct {
-	records   *writebuf.Buffer // other goroutines read through its Committed
-	format    byte             // of the store
-	isSynced  bool             // all writes are on the disk
-	syncTime  time.Duration    // of the last write that waited for the disk
+	path      writePath
+	journal   *journalPath  // path, if the store has a journal
+	format    byte          // of the store
+	isSynced  bool          // all writes are on the disk
+	syncTime  time.Duration // of the last write that waited for the disk
 	nextQueue uint64
 	headers   map[message.SessionID]*cachedHeader
 	bodies    bodies
@@ -38,7 +39,7 @@ type state struct {
 	deleted   atomic.Int64  // bytes deleted since Pebble's last flush
 
 	// Of the write being built:
-	touched []*cachedHeader
+	used    []*cachedHeader
 	dropped []uint64 // queues to purge
 	// key, val and body are memory for encoding.
 	key, val, body []byte
@@ -47,50 +48,55 @@ type state struct {
 // cachedHeader is a header in the cache.
 type cachedHeader struct {
 	header
-	sid     message.SessionID
-	exists  bool // false: known to be absent
-	touched bool
-	stray   int // dequeues since then that did not move head
-	seekAt  int // how many of them make the committer look
-	note    pendingNote
-	openIDs openIDs
+	sid    message.SessionID
+	exists bool // false: known to be absent
+	stray  int  // dequeues since then that did not move head
+	seekAt int  // how many of them make the committer look
+	// storedInbound has the packet identifiers of the inbound records in Pebble. It is nil until they are needed.
+	storedInbound map[uint16]struct{}
+
+	// The other fields belong to the write that is being built, and are zero unless the header is in state.used.
+	isUsed, isChanged bool
+	note              pendingNote
+	// ref names the queue in the operations of a journalPath, and hasNewItem says that those have added a message.
+	ref        young.Ref
+	hasNewItem bool
 }
 
 // reset discards the write that is being built, and the caches.
 func (in *instance) reset() {
-	in.records.Discard()
+	in.path.Discard()
 	in.headers = map[message.SessionID]*cachedHeader{}
 	in.bodies = newBodies()
-	in.touched = nil
+	in.used = nil
 	in.dropped = nil
 }
 
 // load reads the state of the committer.
 func (in *instance) load() (err error) {
-	in.records, in.isSynced = writebuf.New(in.db.DB, keyRedo), true
-	if err := in.recoverRecords(); err != nil {
+	path, stored, err := in.openPath()
+	if err != nil {
 		return err
 	}
-	in.reset()
+	in.setPath(path)
+	in.isSynced = true
 	in.busy = make(chan struct{})
 	close(in.busy)
 	if in.nextQueue, err = in.loadNextQueue(); err != nil {
 		return err
 	}
-	if err := in.loadLineage(); err != nil {
-		return err
-	}
+	in.resumeCopying(stored)
 	if err := in.unseal(); err != nil {
 		return err
 	}
-	return each(in.records, []byte{keyPurge}, []byte{keyPurge + 1}, func(key, _ []byte) (bool, error) {
+	return each(in.path, []byte{keyPurge}, []byte{keyPurge + 1}, func(key, _ []byte) (bool, error) {
 		in.purges = append(in.purges, keySeq(key))
 		return true, nil
 	})
 }
 
 func (in *instance) loadNextQueue() (uint64, error) {
-	switch v, err := value(in.records, appendName(nil, keyStore, storeQueue)); {
+	switch v, err := value(in.path, appendName(nil, keyStore, storeQueue)); {
 	case err != nil:
 		return 0, err
 	case v == nil:
@@ -109,7 +115,7 @@ func (in *instance) header(sid message.SessionID, create bool) (*cachedHeader, e
 	if !ok {
 		h = &cachedHeader{sid: sid, seekAt: seekAfter}
 		in.key = appendSessionKey(in.key[:0], keyHeader, sid)
-		v, closer, err := in.records.Get(in.key)
+		v, closer, err := in.path.Get(in.key)
 		switch {
 		case err == nil:
 			h.header, err = decodeHeader(v)
@@ -119,8 +125,6 @@ func (in *instance) header(sid message.SessionID, create bool) (*cachedHeader, e
 			h.exists = true
 		case !errors.Is(err, pebble.ErrNotFound):
 			return nil, err
-		case !create:
-			in.records.MarkAbsent(in.key) // a new session reads its header four times before it has one
 		}
 		in.headers[sid] = h
 	}
@@ -129,30 +133,32 @@ func (in *instance) header(sid message.SessionID, create bool) (*cachedHeader, e
 			return nil, nil //nolint:nilnil // none is no error
 		}
 		h.header = header{queue: in.nextQueue}
-		h.exists, h.stray, h.seekAt = true, 0, seekAfter
+		h.exists, h.stray, h.seekAt, h.storedInbound = true, 0, seekAfter, nil
 		in.nextQueue++
 		in.touch(h)
 	}
 	return h, nil
 }
 
+// use notes that the write which is being built has data in a header.
+func (in *instance) use(h *cachedHeader) {
+	if !h.isUsed {
+		h.isUsed = true
+		in.used = append(in.used, h)
+	}
+}
+
 // touch notes that the header must be written with the batch.
 func (in *instance) touch(h *cachedHeader) {
-	if !h.touched {
-		h.touched = true
-		in.touched = append(in.touched, h)
-	}
+	in.use(h)
+	h.isChanged = true
 }
 
 // findRecord returns the record at seq of a queue, whose entry may be incomplete. Its body is valid until the next call of
 // findRecord or place.
 func (in *instance) findRecord(queue, seq uint64) (r record, exists bool, err error) {
 	in.key = appendQueueKey(in.key[:0], queue, seq)
-	if v, messageAt := in.records.FindHint(in.key); messageAt > 0 {
-		r, err = decodeWithoutEntry(v, messageAt)
-		return r, true, err
-	}
-	v, exists, err := in.records.Find(in.key)
+	v, exists, err := in.path.Find(in.key)
 	if !exists {
 		return r, false, err
 	}
@@ -169,13 +175,13 @@ func (in *instance) finishWrite() {
 	if cap(in.body) > maxScratch || cap(in.val) > maxScratch {
 		in.body, in.val = nil, nil
 	}
-	for _, h := range in.touched {
-		h.touched = false
+	for _, h := range in.used {
+		h.isUsed, h.isChanged, h.ref, h.hasNewItem = false, false, 0, false
 		if !h.exists {
 			delete(in.headers, h.sid)
 		}
 	}
-	in.touched = in.touched[:0]
+	in.used = in.used[:0]
 	in.purges = append(in.purges, in.dropped...)
 	in.dropped = in.dropped[:0]
 	for sid := range in.headers {
@@ -194,7 +200,7 @@ func (in *instance) catchUp(h *cachedHeader) {
 	}
 	lower := appendQueueKey(nil, h.queue, h.head)
 	h.stray, h.seekAt = 0, 2*h.seekAt
-	_ = each(in.records, lower, after(lower[:9]), func(key, _ []byte) (bool, error) { // an error shows again where it matters
+	_ = each(in.path, lower, after(lower[:9]), func(key, _ []byte) (bool, error) { // an error shows again where it matters
 		if keySeq(key) > h.head {
 			h.head, h.seekAt = keySeq(key), seekAfter
 		}

@@ -84,7 +84,7 @@ func TestBoundsOfDrainedQueue(t *testing.T) {
 // last of them; the order and the batching of the dequeues do not matter.
 func TestMessageIsShared(t *testing.T) {
 	const queues = 50
-	s := openMem(t)
+	s := openWithKeys(t)
 	m := msg(1, 4096)
 	commit(t, s, func(b *Batch) {
 		for i := range queues / 2 {
@@ -210,7 +210,7 @@ func TestSessionsDoNotMix(t *testing.T) {
 // The queue of a deleted session is deleted in the background, whatever its length, without shared
 // messages that other queues still have.
 func TestDeleteSessionPurges(t *testing.T) {
-	s := openMem(t)
+	s := openWithKeys(t)
 	const n = 3*purgeChunk + 17
 	for i := range uint64(n) {
 		b := s.NewBatch()
@@ -301,9 +301,8 @@ func TestClosed(t *testing.T) {
 func TestNewerFormat(t *testing.T) {
 	fs := vfs.NewMem()
 	s := open(t, testConfig(fs))
-	if err := s.in.db.Set(appendName(nil, keyStore, storeFormat), []byte{formatTickets + 1}, nil); err != nil {
-		t.Fatal(err)
-	}
+	commit(t, s, func(b *Batch) { b.PutRecord(appendName(nil, keyStore, storeFormat), []byte{formatJournal + 1}) })
+	flushToTables(t, s)
 	closeStore(t, s)
 	if _, err := Open(testConfig(fs)); !errors.Is(err, ErrFormat) {
 		t.Errorf("%v", err)
@@ -396,5 +395,6 @@ func TestNotesEndWithTheirQueue(t *testing.T) {
 	}
 	commit(t, s, func(b *Batch) { b.DeleteSession(sid("c")) })
 	waitPurged(t, s)
+	flushToTables(t, s)
 	equal(t, []int{countKind(t, s, keyNote), countKind(t, s, keyHeader)}, 1, 1)
 }

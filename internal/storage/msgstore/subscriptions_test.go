@@ -63,7 +63,7 @@ func TestSubscriptionFormat(t *testing.T) {
 	s := openMem(t)
 	want := message.Subscription{Filter: "a/#", QoS: 2, NoLocal: true, RetainAsPublished: true, RetainHandling: 2, Identifier: 300}
 	commit(t, s, func(b *Batch) { b.PutSubscriptions(sid("c"), []message.Subscription{want}) })
-	v, err := value(s.in.records.Committed(), append(appendQueueRange(nil, keyFilter, 1), want.Filter...))
+	v, err := value(s.in.reader, append(appendQueueRange(nil, keyFilter, 1), want.Filter...))
 	if err != nil {
 		t.Fatal(err)
 	}

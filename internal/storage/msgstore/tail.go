@@ -5,24 +5,20 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"math"
 	"os"
+	"slices"
 
-	"github.com/cockroachdb/pebble/v2"
-
+	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
-	"github.com/mqadmin/mqadmin/internal/storage/writebuf"
+	"github.com/mqadmin/mqadmin/internal/storage/journal"
+	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
 )
 
-// After a crash, a store and its replica may differ in their last writes, the tail. This file detects that, and gives the store
-// the tail of the replica.
+// After a crash, a store and its replica may differ in their last writes, the tail. This file gives the store the tail of the replica.
 
-const (
-	// storeChanged is written with the first write after a group, and has the position of that group. While this is the last
-	// position, the store has writes that no position describes, such as the first half of a group.
-	storeChanged = "changed"
-	// tailFile has a Tail that the next Open applies.
-	tailFile = "tail"
-)
+// tailFile has a Tail that the next Open applies.
+const tailFile = "tail"
 
 // OpenedAt returns the position that described the whole content of the store when it was opened, or 0 if none did. It requires
 // Config.ContinuesLog. The first Changes of this process follow that position.
@@ -31,138 +27,207 @@ func (s *Store) OpenedAt() Position { return s.openedAt }
 // Halt fails all batches that the committer has not begun with err, and writes none of them.
 func (s *Store) Halt(err error) { s.halted.Store(&err) }
 
-// groupEnd is the value of storeChanged: the position of a group, and the number of the last redo record up to it.
-type groupEnd struct {
-	position Position
-	lastRedo uint64
+// Tail makes a store equal to its replica if the two have the end of a recent group in common. It consists of a checksum, tailOfJournal,
+// and the last records of the replica's journal, each after its key and its size. Its size does not depend on that of the store.
+type Tail []byte
+
+const (
+	tailHeader = 16
+	// tailOfJournal takes the place of the writebuf.Base in the tail of the former write path.
+	tailOfJournal = math.MaxUint64
+	// maxTailBytes limits the writes in a tail.
+	maxTailBytes = 6 << 20
+)
+
+// ErrOtherBase means that a store and its replica differ in more than their tails.
+var ErrOtherBase = errors.New("the store and its second copy differ in more than their last writes")
+
+func (t Tail) checksum() uint64 { return uint64(crc32.ChecksumIEEE(t[8:])) }
+
+// hasBase reports whether the tail is intact, and has some number after its checksum.
+func (t Tail) hasBase(base uint64) bool {
+	return len(t) > tailHeader && numberAt(t, 0) == t.checksum() && numberAt(t, 1) == base
 }
 
-const groupEndSize = 16
-
-func setGroupEnd(pb *pebble.Batch, name string, after groupEnd) error {
-	return pb.Set(appendName(nil, keyStore, name), appendNumbers(nil, uint64(after.position), after.lastRedo), nil)
+func newTail(base uint64, content []byte) Tail {
+	t := Tail(append(appendNumbers(nil, 0, base), content...))
+	binary.BigEndian.PutUint64(t, t.checksum())
+	return t
 }
 
-// readGroupEnd returns false for a store that only older versions have written.
-func readGroupEnd(db writebuf.Reader, name string) (after groupEnd, exists bool, err error) {
-	v, err := value(db, appendName(nil, keyStore, name))
-	if len(v) != groupEndSize {
-		return groupEnd{}, false, err
+// tailRecord is a record of a journal.
+type tailRecord struct {
+	key     uint64
+	summary summary
+	writes  []byte
+}
+
+func encodeTail(records []tailRecord) Tail {
+	var b []byte
+	for _, r := range records {
+		b = append(append(fields.AppendNumbers(b, r.key, uint64(summarySize+len(r.writes))), r.summary.encode()...), r.writes...)
 	}
-	return groupEnd{Position(numberAt(v, 0)), numberAt(v, 1)}, true, err
+	return newTail(tailOfJournal, b)
 }
 
-// markChanged adds storeChanged to the first write after a group.
-func (in *instance) markChanged(pb *pebble.Batch) error {
-	if in.isMarked || in.position == 0 {
+// decode returns nil unless the tail is an intact one of a journal.
+func (t Tail) decode() (records []tailRecord) {
+	if !t.hasBase(tailOfJournal) {
 		return nil
 	}
-	in.isMarked = true
-	return setGroupEnd(pb, storeChanged, in.lastGroup)
+	for r := (fields.Reader{Rest: t[tailHeader:]}); len(r.Rest) > 0; {
+		key, size := r.Number(), r.Count()
+		s, writes, err := splitRecord(r.Rest[:size])
+		if err != nil {
+			return nil
+		}
+		records, r.Rest = append(records, tailRecord{key, s, writes}), r.Rest[size:]
+	}
+	return records
 }
 
-// isAwaitingLog reports whether the store has just been opened, and may get a Log that continues the previous one.
-func (s *Store) isAwaitingLog() bool { return s.c.ContinuesLog && s.changeLog.Load() == nil }
+// readRecords is journal.Journal.Read for decoded records.
+func (d *journaled) readRecords(fn func(journal.Record, tailRecord)) error {
+	return d.journal.Read(func(r journal.Record) error {
+		s, writes, err := splitRecord(r.Data)
+		fn(r, tailRecord{r.Key, s, writes})
+		return err
+	})
+}
 
-// resumeChanges begins to collect the changes of a store whose last write was the end of a group.
-func (in *instance) resumeChanges() error {
-	last := in.s.Lineage().Position
-	after, exists, err := readGroupEnd(in.records, storeChanged)
-	in.changedAtOpening, in.lastGroup = after, groupEnd{last, in.records.LastRedo()}
-	in.isMarked = exists && after.position == last
-	if exists && !in.isMarked && in.s.isAwaitingLog() && !in.s.isOpen.Load() {
-		in.s.openedAt, in.previous, in.changes = last, last, new(pebble.Batch)
+// readTail returns the last records. Only the summary of the first one matters.
+func (d *journaled) readTail() (Tail, error) {
+	var records []tailRecord
+	size := 0
+	err := d.readRecords(func(_ journal.Record, r tailRecord) {
+		if len(records) > 0 {
+			size += summarySize + len(r.writes)
+		}
+		for records = append(records, r); size > maxTailBytes; records = records[1:] {
+			size -= summarySize + len(records[1].writes)
+		}
+	})
+	if err != nil || len(records) == 0 {
+		return nil, firstError(err, ErrCorrupt)
+	}
+	records[0].writes = nil
+	return encodeTail(records), nil
+}
+
+// commonEnd is the end of a group in the journal of a store, with the records that follow it in a tail.
+type commonEnd struct {
+	record journal.Record
+	rest   []tailRecord
+}
+
+// findCommonEnd returns the latest group whose end the journal and a tail both have. It returns ErrOtherBase if there is none, or if
+// the tables have the keys of a later write, which cannot be undone.
+func (d *journaled) findCommonEnd(records []tailRecord, flushed journalMark) (end commonEnd, err error) {
+	type groupEnd struct {
+		store    StoreID
+		position Position
+		key      uint64
+	}
+	ends := map[groupEnd]int{}
+	for i, r := range records {
+		if l := r.summary.lineage; r.summary.isComplete {
+			ends[groupEnd{l.Store, l.Position, r.key}] = i
+		}
+	}
+	err = d.readRecords(func(stored journal.Record, r tailRecord) {
+		l := r.summary.lineage
+		if i, ok := ends[groupEnd{l.Store, l.Position, r.key}]; ok && r.summary.isComplete {
+			end = commonEnd{stored, records[i+1:]}
+		}
+	})
+	if err == nil && (end.record.Data == nil || flushed.applied > end.record.Key+1) {
+		err = ErrOtherBase
+	}
+	return end, err
+}
+
+func (d *journaled) checkTail(t Tail) error {
+	v, err := d.db.GetFlushed([]byte(journalMarkKey))
+	flushed, markErr := decodeMark(v)
+	if err = firstError(err, markErr); err == nil {
+		_, err = d.findCommonEnd(t.decode(), flushed)
 	}
 	return err
 }
 
-// Tail makes a store equal to its replica if both have the same writebuf.Base. It consists of a checksum, that base, and a Pebble
-// batch with the redo records and the lineage. Its size does not depend on that of the store.
-type Tail []byte
-
-const tailHeader = 16
-
-func (t Tail) checksum() uint64 { return uint64(crc32.ChecksumIEEE(t[8:])) }
-
-// fits reports whether the tail is intact and can be applied to a database.
-func (t Tail) fits(db writebuf.Reader) (bool, error) {
-	base, err := writebuf.ReadBase(db, keyRedo)
-	return base != 0 && len(t) > tailHeader && numberAt(t, 0) == t.checksum() && numberAt(t, 1) == uint64(base), err
+// makeOwnTail returns a tail that consists of the end of one of the journal's groups.
+func (d *journaled) makeOwnTail(after Position) (Tail, error) {
+	var found []tailRecord
+	err := d.readRecords(func(_ journal.Record, r tailRecord) {
+		if r.summary.isComplete && r.summary.lineage.Position == after {
+			r.writes, r.summary.lineage.Copied = nil, after
+			found = []tailRecord{r}
+		}
+	})
+	return encodeTail(found), err
 }
 
-// newTail completes a batch that changes the redo records.
-func newTail(pb *pebble.Batch, base writebuf.Base, l Lineage) (Tail, error) {
-	err := firstError(pb.Set(appendName(nil, keyStore, storeLineage), l.appendBinary(nil), nil), setGroupEnd(pb, storeChanged, groupEnd{}))
-	t := Tail(append(appendNumbers(nil, 0, uint64(base)), pb.Repr()...))
-	binary.BigEndian.PutUint64(t, t.checksum())
-	return t, err
+// applyTail changes the journal before its replay. It can be repeated after a crash.
+func (d *journaled) applyTail(t Tail, flushed journalMark) error {
+	records := t.decode()
+	end, err := d.findCommonEnd(records, flushed)
+	if errors.Is(err, ErrOtherBase) {
+		return nil
+	}
+	if err == nil {
+		err = d.journal.Truncate(end.record)
+	}
+	if err != nil {
+		return err
+	}
+	last := records[len(records)-1]
+	last.writes, last.summary.isComplete = nil, true
+	for _, r := range append(slices.Clip(end.rest), last) {
+		r.summary.progress = Progress{}
+		d.appendRecord(r.summary, r.writes, r.key+1)
+	}
+	return d.journal.Sync()
 }
 
 // ReadTail returns the tail of the replica.
-func (r *Replica) ReadTail() (Tail, error) {
-	db, lower, upper := writebuf.Direct{Reader: r.db}, []byte{keyRedo}, []byte{keyRedo + 1}
-	var pb pebble.Batch
-	base, err := writebuf.ReadBase(db, keyRedo)
-	err = firstError(err, r.load(), pb.DeleteRange(lower, upper, nil),
-		each(db, lower, upper, func(key, v []byte) (bool, error) { return true, pb.Set(key, v, nil) }))
+func (r *Replica) ReadTail() (t Tail, err error) {
+	if d := r.journaled.Load(); d != nil {
+		t, err = d.readTail()
+	} else {
+		t, err = r.readFormerTail()
+	}
 	if err != nil {
 		return nil, fmt.Errorf("reading the last writes of the replica: %w", err)
 	}
-	return newTail(&pb, base, r.lineage)
+	return t, nil
 }
 
-// IsComplete reports whether the replica is known to have no write after its position. A checkpoint may have some.
-func (r *Replica) IsComplete() bool {
-	after, exists, _ := readGroupEnd(writebuf.Direct{Reader: r.db}, storeChanged)
-	return exists && after.position != r.lineage.Position
-}
+const readingTail = "reading the last writes of the message store"
 
-// MarkComplete prepares a checkpoint of a replica for replacing the store, whose OpenedAt is then the position of the replica.
-func (r *Replica) MarkComplete() error {
-	pb := r.db.NewBatch()
-	defer func() { _ = pb.Close() }()
-	err := pb.Delete(appendName(nil, keyStore, storeProgress), nil) // a store follows no log
-	return firstError(err, setGroupEnd(pb, storeChanged, groupEnd{}), r.db.Write(pb, pebble.Sync))
-}
-
-// ErrOtherBase means that a store and its replica differ in more than their tails.
-var ErrOtherBase = errors.New("the store and its second copy differ in more than their redo records")
-
-// ReplaceTail makes the next Open apply the tail of the replica, which undoes all writes that the replica lacks. If the write
-// buffer is flushed until then, Open ignores the tail, and OpenedAt still differs from the position of the replica.
+// ReplaceTail makes the next Open apply the tail of the replica, which undoes all writes that the replica lacks. If one of those
+// reaches a table until then, Open ignores the tail, and OpenedAt still differs from the position of the replica.
 func (s *Store) ReplaceTail(t Tail) error {
-	var fits bool
-	err := s.read("reading the last writes of the message store", func(db writebuf.Reader) (err error) {
-		fits, err = t.fits(db)
-		return err
+	err := s.read(readingTail, func(db pebbledb.Reader) error {
+		if d := s.in.journaled.Load(); d != nil {
+			return d.checkTail(t)
+		}
+		return checkFormerTail(db, t)
 	})
-	if err != nil || !fits {
-		return firstError(err, ErrOtherBase)
+	if err != nil {
+		return err
 	}
 	return atomicfile.Replace(s.c.FS, s.path(tailFile), t)
 }
 
-// DropTail is ReplaceTail for a replica at an earlier position, and needs nothing from that replica. It returns ErrOtherBase
-// unless the position is that before the last write of this process or of the previous one, or before the last deferred group.
+// DropTail is ReplaceTail for a replica at an earlier position, and needs nothing from that replica.
 func (s *Store) DropTail(after Position) error {
 	var t Tail
-	err := s.read("reading the last writes of the message store", func(db writebuf.Reader) error {
-		end, _, err := readGroupEnd(db, storeChanged)
-		if end.position != after && err == nil {
-			end, _, err = readGroupEnd(db, storeDeferred)
+	err := s.read(readingTail, func(db pebbledb.Reader) (err error) {
+		if d := s.in.journaled.Load(); d != nil {
+			t, err = d.makeOwnTail(after)
+		} else {
+			t, err = s.in.makeOwnFormerTail(db, after)
 		}
-		if end.position != after {
-			end = s.in.changedAtOpening
-		}
-		base, baseErr := writebuf.ReadBase(db, keyRedo)
-		if err = firstError(err, baseErr); err != nil || end.position != after || end.lastRedo < uint64(base) {
-			return err
-		}
-		var pb pebble.Batch
-		if err := pb.DeleteRange(appendNumbers([]byte{keyRedo}, end.lastRedo+1), []byte{keyRedo + 1}, nil); err != nil {
-			return err
-		}
-		t, err = newTail(&pb, base, Lineage{Store: s.Lineage().Store, Position: after, Copied: after})
 		return err
 	})
 	if err != nil {
@@ -171,22 +236,15 @@ func (s *Store) DropTail(after Position) error {
 	return s.ReplaceTail(t)
 }
 
-// applyTail applies tailFile and deletes it, before anything else is written.
-func (in *instance) applyTail() error {
+// applyTailFile applies tailFile and deletes it, before anything else is written.
+func (in *instance) applyTailFile(apply func(Tail) error) error {
 	fs, path := in.s.c.FS, in.s.path(tailFile)
 	t, err := atomicfile.Read(fs, path)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
-	} else if err != nil {
-		return err
 	}
-	fits, err := Tail(t).fits(writebuf.Direct{Reader: in.db})
-	if fits && err == nil {
-		pb := in.db.NewBatch()
-		defer func() { _ = pb.Close() }()
-		if err = pb.SetRepr(t[tailHeader:]); err == nil {
-			err = in.db.Write(pb, pebble.Sync)
-		}
+	if err == nil {
+		err = apply(t)
 	}
 	if err != nil {
 		return err

@@ -14,18 +14,20 @@ import (
 )
 
 // TestReplaceTail compares key by key after a tail was dropped and the log has continued.
-func TestReplaceTail(t *testing.T) {
+func TestReplaceTail(t *testing.T) { forBothPaths(t, testReplaceTail) }
+
+func testReplaceTail(t *testing.T, hasJournal bool) {
 	var replaced [2]int // by ReplaceTail and by DropTail
 	for seed := range uint64(20) {
 		fs, log := vfs.NewMem(), &recordingLog{}
 		cfg := testConfig(fs)
 		cfg.ContinuesLog = true
 		s := open(t, cfg)
+		usePath(t, s, hasJournal)
 		s.SetLog(log)
-		rng, m := rand.New(rand.NewPCG(seed, 0)), newModel()
-		var next uint64
+		w := workload{rng: rand.New(rand.NewPCG(seed, 0))}
 		for range 20 {
-			commit(t, s, func(b *Batch) { m.step(rng, b, &next) })
+			commit(t, s, w.drawBatch())
 		}
 		waitPurged(t, s)
 		commit(t, s, func(*Batch) {})
@@ -49,15 +51,57 @@ func TestReplaceTail(t *testing.T) {
 			log.changes = nil
 			s.SetLog(log)
 			commit(t, s, func(b *Batch) { b.PutMeta("causes a flush", make([]byte, 1<<20)) })
-			err := r.Apply(log.changes, Progress{Log: 1})
-			if diff := cmp.Diff(dumpRecords(t, s.in.db), dumpRecords(t, r.db)); diff != "" || err != nil {
-				t.Errorf("seed %d: %v (-original +replica):\n%s", seed, err, diff)
+			if err := r.Apply(log.changes, Progress{Log: 1}); err != nil {
+				t.Fatalf("seed %d: %v", seed, err)
 			}
+			expectEqual(t, fs, s, r, w.next)
 		}
 		closeStore(t, s)
 	}
 	if replaced != [2]int{10, 10} {
 		t.Errorf("only %v tails were replaced", replaced)
+	}
+}
+
+// After a power failure, the replica may have groups that the store has lost.
+func TestStoreFetchesTheGroupsThatItLacks(t *testing.T) {
+	fs, log := vfs.NewCrashableMem(), &recordingLog{}
+	c := testConfig(fs)
+	c.ContinuesLog = true
+	s := open(t, c)
+	s.SetLog(log)
+	w := workload{rng: rand.New(rand.NewPCG(1, 0))}
+	for range 20 {
+		commit(t, s, w.drawBatch())
+	}
+	r := openTestReplica(t, fs, s)
+	c.FS = fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: w.rng})
+	for range 2 {
+		commit(t, s, w.drawBatch())
+	}
+	defer closeStore(t, s)
+	err := r.Apply(log.changes, Progress{Log: 1})
+	tail, readErr := r.ReadTail()
+	behind := open(t, c)
+	commit(t, behind, func(b *Batch) { b.PutNote(sid("c0"), 99, []byte{1}) })
+	if err := errors.Join(err, readErr, behind.ReplaceTail(tail), behind.Close()); err != nil {
+		t.Fatal(err)
+	}
+	behind = open(t, c)
+	defer closeStore(t, behind)
+	if diff := cmp.Diff(describeContent(t, s, w.next), describeContent(t, behind, w.next)); diff != "" || behind.OpenedAt() != r.Position() {
+		t.Errorf("positions %d and %d (-original +repaired):\n%s", r.Position(), behind.OpenedAt(), diff)
+	}
+}
+
+func TestGroupInATableCannotBeDropped(t *testing.T) {
+	s := openMem(t)
+	s.SetLog(&recordingLog{})
+	commit(t, s, func(*Batch) {})
+	before := s.Lineage().Position
+	commit(t, s, func(b *Batch) { b.PutMeta("key", []byte("value")) })
+	if err := firstError(s.Database().FlushAndWait(t.Context()), s.DropTail(before)); !errors.Is(err, ErrOtherBase) {
+		t.Errorf("DropTail returns %v", err)
 	}
 }
 
@@ -82,19 +126,20 @@ func TestFailedReadLeavesTheReplicaAsItWas(t *testing.T) {
 	fs := disk.wrap(vfs.NewMem())
 	s := open(t, testConfig(fs))
 	defer func() { _ = s.Close() }()
+	usePath(t, s, false)
 	s.SetLog(&recordingLog{})
 	commit(t, s, func(b *Batch) { b.PutNote(message.SessionID{ClientID: "c"}, 0, []byte("note")) })
 	r := openTestReplica(t, fs, s)
 	if err := r.db.Flush(); err != nil {
 		t.Fatal(err)
 	}
-	want := r.lineage
+	want := r.summary.lineage
 	disk.set(func(op errorfs.Op) bool { return strings.HasSuffix(op.Path, ".sst") })
 	r.cache.Reserve(replicaCacheBytes)() // empties the cache
 	if _, err := r.ReadTail(); err == nil {
 		t.Fatal("the tail was read from a disk that fails")
 	}
-	if r.lineage != want {
-		t.Errorf("the replica has the lineage %+v, want %+v", r.lineage, want)
+	if r.summary.lineage != want {
+		t.Errorf("the replica has the lineage %+v, want %+v", r.summary.lineage, want)
 	}
 }

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/mqadmin/mqadmin/internal/storage/journal"
 )
 
 // errWritesDisabled is the error of an instance that is disconnected from the disk.
@@ -47,6 +49,9 @@ type barrier struct {
 	synced    syncRecorder
 	scratch   scratch
 	spares    spareLogs
+	// journal is nil, and dropsLogs is false, while Pebble uses its own log; see journal.go.
+	journal   atomic.Pointer[journal.Journal]
+	dropsLogs atomic.Bool
 
 	mu    sync.RWMutex // locked for reading during each write; trip excludes none
 	once  sync.Once
@@ -305,6 +310,9 @@ func (f *barrier) Unwrap() vfs.FS { return f.FS }
 
 // syncLogs brings the written logs to the disk.
 func (f *barrier) syncLogs() error {
+	if err := f.syncJournal(); err != nil {
+		return err
+	}
 	f.logMu.Lock()
 	defer f.logMu.Unlock()
 	for file := range f.dirty {

@@ -40,6 +40,9 @@ func (w *barrierFile) write(op func() error) error {
 }
 
 func (w *barrierFile) Write(p []byte) (int, error) {
+	if w.kind == kindManifest {
+		_ = w.f.syncJournal() // after an error, the barrier drops the write
+	}
 	n := 0
 	err := w.write(func() (err error) {
 		if err := w.grow(int64(len(p))); err != nil {
@@ -157,3 +160,12 @@ func (w *barrierFile) Close() error {
 	}
 	return err
 }
+
+// droppedLog is a write-ahead log that stays empty.
+type droppedLog struct{ vfs.File }
+
+func (droppedLog) Write(p []byte) (int, error)    { return len(p), nil }
+func (droppedLog) Preallocate(int64, int64) error { return nil }
+func (droppedLog) Sync() error                    { return nil }
+func (droppedLog) SyncData() error                { return nil }
+func (droppedLog) SyncTo(int64) (bool, error)     { return false, nil }

@@ -76,6 +76,7 @@ type DB struct {
 
 	flushesAfterRanges bool
 	inMemTable         atomic.Int64 // estimated bytes
+	flushes            atomic.Int64 // see Flushes
 
 	jobErr    atomic.Pointer[error] // of the last flush or compaction that has failed
 	onDamage  func(error)
@@ -116,7 +117,7 @@ func Open(dir string, o Options) (db *DB, err error) {
 		MaxOpenFiles:          o.OpenFiles,
 		L0CompactionThreshold: 2,
 		FlushDelayDeleteRange: rangeFlushDelay,
-		// Pebble's own stalls would not end after an I/O error: makeRoom takes their place.
+		// Pebble's own stalls would not end after an I/O error: MakeRoom takes their place.
 		MemTableStopWritesThreshold: 1 << 16,
 		L0StopWritesThreshold:       math.MaxInt32,
 		// Not the newest: with sync chunks in the log, the loss of an interval without fsync would
@@ -127,7 +128,7 @@ func Open(dir string, o Options) (db *DB, err error) {
 			BackgroundError: db.onBackgroundError,
 			DataCorruption:  db.onCorruption,
 			WALCreated:      func(pebble.WALCreateInfo) { db.inMemTable.Store(0) }, // each memory table has its own log
-			FlushEnd:        func(info pebble.FlushInfo) { db.onJobEnd(info.Err) },
+			FlushEnd:        db.onFlushEnd,
 			CompactionEnd:   func(info pebble.CompactionInfo) { db.onJobEnd(info.Err) },
 		},
 	}
@@ -166,6 +167,10 @@ func (db *DB) SyncLogs() error { return db.barrier.syncLogs() }
 // PassWrites waits until the operating system has all earlier writes, so that they outlive the process. The next synced write makes
 // them durable, and must not run at the same time. The error is as for Write.
 func (db *DB) PassWrites() error {
+	if j := db.barrier.journal.Load(); j != nil {
+		_ = j.Write() // an error has tripped the barrier
+		return db.Err()
+	}
 	db.barrier.isPassing.Store(true)
 	defer db.barrier.isPassing.Store(false)
 	if err := db.LogData(nil, pebble.Sync); err != nil {
@@ -176,15 +181,22 @@ func (db *DB) PassWrites() error {
 
 // Write applies a batch. Its error is the first failed write of the database, which
 // may have been another one: whether the batch is on the disk is not known then.
-func (db *DB) Write(b *pebble.Batch, o *pebble.WriteOptions) (err error) {
+func (db *DB) Write(b *pebble.Batch, o *pebble.WriteOptions) error {
+	db.MakeRoom(b.Len())
+	db.delaySync(o)
+	_ = db.WriteAtOnce(b, o) // Err has the error
+	db.delaySync(o)
+	return db.Err()
+}
+
+// WriteAtOnce is Write for a caller that has called MakeRoom, because it holds a lock now.
+func (db *DB) WriteAtOnce(b *pebble.Batch, o *pebble.WriteOptions) (err error) {
 	defer func() {
 		if r := recover(); r != nil { // Pebble panics on some failed writes
 			db.barrier.trip(fmt.Errorf("%v", r))
 			err = db.Err()
 		}
 	}()
-	db.makeRoom(b.Len())
-	db.delaySync(o)
 	endsTable := db.countWritten(b)
 	if err = db.Apply(b, o); err == nil && endsTable {
 		_, err = db.AsyncFlush()
@@ -192,13 +204,11 @@ func (db *DB) Write(b *pebble.Batch, o *pebble.WriteOptions) (err error) {
 	if err != nil {
 		db.barrier.trip(err)
 	}
-	db.delaySync(o)
 	return db.Err()
 }
 
-// Checkpoint writes the present content, including writes that were not synced, to a new directory. Tables become
-// hard links where that is possible, and copies otherwise. A failure in that directory does not affect the database.
-func (db *DB) Checkpoint(dir string) (err error) {
+// checkpointPebble is Checkpoint without the journal.
+func (db *DB) checkpointPebble(dir string) (err error) {
 	defer func() {
 		r := recover() // Pebble panics on some failed writes
 		if cause, ok := r.(error); ok && errors.Is(cause, errOutsideDir) {
@@ -255,10 +265,10 @@ func (db *DB) FlushAndWait(ctx context.Context) error {
 	return db.Err()
 }
 
-// makeRoom is called before n bytes are applied. It waits while Pebble's flushes or
+// MakeRoom is called before n bytes are applied. It waits while Pebble's flushes or
 // compactions lag behind, as Pebble would by itself, but gives up after a failed
 // write.
-func (db *DB) makeRoom(n int) {
+func (db *DB) MakeRoom(n int) {
 	db.mu.Lock()
 	due := db.written >= int(db.memTable)/2
 	if due {
@@ -289,7 +299,13 @@ func (db *DB) Close() error {
 	db.closeMu.Lock()
 	db.isClosed = true
 	db.closeMu.Unlock()
-	defer func() { db.barrier.synced.close(db.Err() == nil) }()
+	defer func() {
+		db.barrier.synced.close(db.Err() == nil)
+		if j := db.barrier.journal.Load(); j != nil { // after Pebble, whose last flush may need it
+			_ = j.Sync() // only records that nobody waits for are left
+			j.Close()
+		}
+	}()
 	if err := db.DB.Close(); err != nil {
 		return fmt.Errorf("closing pebble: %w", err)
 	}
@@ -311,6 +327,11 @@ func (db *DB) Abandon() {
 	if err := db.Close(); err != nil {
 		db.log.Debug("closing a failed database", "error", err)
 	}
+}
+
+func (db *DB) onFlushEnd(info pebble.FlushInfo) {
+	db.flushes.Add(1)
+	db.onJobEnd(info.Err)
 }
 
 func (db *DB) onJobEnd(err error) {

@@ -9,10 +9,11 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
+	"github.com/mqadmin/mqadmin/internal/storage/journal"
 )
 
 // databaseFile matches the names of the files of a database. Its directory may have other entries.
-var databaseFile = regexp.MustCompile(`^(\d+\.(sst|blob|log)|(MANIFEST|OPTIONS)-\d+|marker\..+)$`)
+var databaseFile = regexp.MustCompile(`^(\d+\.(sst|blob|log)|(MANIFEST|OPTIONS)-\d+|marker\..+|` + journal.FilePrefix + `.+)$`)
 
 // Replace moves the database in the directory from to dir, in place of the one there. It does nothing if from does not exist.
 // After a crash or an error it has to be called again before dir is opened.

@@ -186,7 +186,8 @@ func (s *Salvage) surveyLogs(names []string, first uint64, synced syncedSizes) e
 		if err := scanner.scan(s.fs, logPath(s.fs, s.dir, n)); err != nil {
 			return err
 		}
-		isCut := scanner.end < findSize(synced.Logs[:], n) || !scanner.isClosed && i < len(s.logs)-1
+		lacksEnd := !scanner.isClosed && i < len(s.logs)-1 && scanner.offset > 0 // beside a journal, the logs are empty
+		isCut := scanner.end < findSize(synced.Logs[:], n) || lacksEnd
 		s.HasLogGap = s.HasLogGap || isCut || scanner.intact < scanner.end
 		s.HasLostEnd = s.HasLostEnd || isCut || scanner.hasSkipped
 	}

@@ -100,12 +100,15 @@ func (w *scratchFile) Write(p []byte) (int, error) {
 	return w.File.Write(p)
 }
 
-// DiskBytes returns the size of the tables and logs, without the output of a running compaction. A closed database has none.
+// DiskBytes returns the size of the tables, the logs and the journal, without the output of a running compaction. A closed database has none.
 func (db *DB) DiskBytes() (sum int64) {
 	_ = db.whileOpen(func() error {
 		m := db.Metrics()
 		sum = int64(m.DiskSpaceUsage()) - m.Compact.InProgressBytes
 		return nil
 	})
+	if j := db.barrier.journal.Load(); j != nil {
+		sum += j.Bytes()
+	}
 	return sum
 }

@@ -32,9 +32,20 @@ func (db *DB) delaySync(o *pebble.WriteOptions) {
 // SyncWrites waits until all earlier writes are on the disk. The error is as for Write.
 func (db *DB) SyncWrites() error {
 	db.delaySync(pebble.Sync)
-	if err := db.LogData(nil, pebble.Sync); err != nil {
+	if err := db.syncWrites(); err != nil {
 		db.Fail(err)
 	}
 	db.delaySync(pebble.Sync)
 	return db.Err()
+}
+
+func (db *DB) syncWrites() error {
+	switch j := db.barrier.journal.Load(); {
+	case j == nil:
+		return db.LogData(nil, pebble.Sync)
+	case db.barrier.defers:
+		return j.Write()
+	default:
+		return j.Sync()
+	}
 }

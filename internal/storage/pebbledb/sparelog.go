@@ -77,6 +77,10 @@ func (f *barrier) isOwnLog(name string) bool {
 
 // createLog opens a new log, in the file of a spare one if there is one.
 func (f *barrier) createLog(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+	if f.dropsLogs.Load() {
+		file, err := f.open(name, kindLog, func() (vfs.File, error) { return f.FS.Create(name, c) })
+		return droppedLog{file}, err
+	}
 	var allocated int64
 	file, err := f.open(name, kindLog, func() (vfs.File, error) {
 		spare := f.spares.take(f.synced.numberOf(name))
@@ -98,7 +102,7 @@ func (f *barrier) createLog(name string, c vfs.DiskWriteCategory) (vfs.File, err
 
 // retireLog deletes an obsolete log, or keeps it as a spare one.
 func (f *barrier) retireLog(name string) (err error) {
-	for _, path := range f.spares.add(name, f.synced.numberOf(name), f.isRoomy()) {
+	for _, path := range f.spares.add(name, f.synced.numberOf(name), !f.dropsLogs.Load() && f.isRoomy()) {
 		err = errors.Join(err, f.FS.Remove(path))
 	}
 	return err

@@ -13,10 +13,11 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
+	"github.com/mqadmin/mqadmin/internal/storage/journal"
 )
 
 // ErrDamaged means that a file is missing or does not have the content that was written. Unlike an I/O error, it does not pass.
-var ErrDamaged = errors.New("a file is damaged")
+var ErrDamaged = journal.ErrDamaged
 
 // suspectFile makes the next Open verify all tables. It is named like syncedFile, for the same reason.
 const suspectFile = "marker.suspect.000001.verify"
@@ -93,6 +94,9 @@ func (db *DB) onCorruption(info pebble.DataCorruptionInfo) {
 // used meanwhile. If it is closed, Verify returns pebble.ErrClosed.
 func (db *DB) Verify(pace Pace) error {
 	if err := db.verifyLogs(); err != nil {
+		return err
+	}
+	if err := db.verifyJournal(); err != nil {
 		return err
 	}
 	return db.verifyTables(pace)

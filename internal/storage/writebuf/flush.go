@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
 )
 
 // The limits for the records that stay in the buffer after a flush.
@@ -36,7 +38,7 @@ func (b *Buffer) flush(write func(*pebble.Batch) error, setsBase bool) error {
 	if !setsBase || b.isBacklog(kept) {
 		flushed, kept = append(flushed, kept...), nil
 	}
-	pb := NewBatch(b.db, estimateFlushBytes(flushed, kept))
+	pb := pebbledb.NewBatch(b.db, estimateFlushBytes(flushed, kept))
 	defer func() { _ = pb.Close() }()
 	b.appendRecords(pb, flushed)
 	// The new redo records follow this deletion in the batch, so it does not affect them.
@@ -97,9 +99,8 @@ func (b *Buffer) appendRecords(pb *pebble.Batch, records []*record) {
 		switch key = append(key[:0], r.key...); {
 		case r.committed.state == present:
 			_ = pb.Set(key, r.committed.value, nil)
-		case r.isNew: // see MarkAbsent
-		case r.committed.hint > 0:
-			_ = pb.DeleteSized(key, r.committed.hint, nil)
+		case r.committed.size > 0:
+			_ = pb.DeleteSized(key, r.committed.size, nil)
 		default:
 			_ = pb.Delete(key, nil)
 		}

@@ -49,8 +49,8 @@ const isSorted = -1
 // version is the result of a write. Its value never changes.
 type version struct {
 	value []byte
-	// hint is that of SetWithHint. In a deletion it is the size of the removed value, if that is known.
-	hint  uint32
+	// size is that of the value which a deletion has removed, if that is known.
+	size  uint32
 	state state
 }
 
@@ -60,7 +60,6 @@ const (
 	unwritten state = iota // Pebble decides
 	present
 	deleted
-	markedAbsent // see MarkAbsent
 )
 
 // sortedRecord repeats the committed version, so that a copy of the tree shows one moment.

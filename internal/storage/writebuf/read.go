@@ -8,30 +8,11 @@ import (
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
 )
 
-// Reader reads records. The caller must not change keys or values.
-type Reader interface {
-	// Get is that of pebble.Reader. The value is valid until the Closer is closed.
-	Get(key []byte) ([]byte, io.Closer, error)
-	// Scan calls fn with the records from lower up to, but not including, upper, until fn returns false or an error. It
-	// shows the records of one moment. Key and value are valid until fn returns.
-	Scan(lower, upper []byte, backwards bool, fn func(key, value []byte) (bool, error)) error
-}
-
-// Direct reads a database that has no redo records, or a snapshot of one.
-type Direct struct{ pebble.Reader }
-
-// Scan implements Reader.
-func (d Direct) Scan(lower, upper []byte, backwards bool, fn func(key, value []byte) (bool, error)) error {
-	it, err := d.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
-	if err != nil {
-		return err
-	}
-	return layer{entries: slices.Values([]entry{})}.merge(it, backwards, fn)
-}
-
-// Get implements Reader. It includes the writes since the last commit.
+// Get implements pebbledb.Reader. It includes the writes since the last commit.
 func (b *Buffer) Get(key []byte) ([]byte, io.Closer, error) {
 	var v version
 	if r := b.index.byKey[string(key)]; r != nil {
@@ -133,7 +114,7 @@ func (b *Buffer) EndFinds() {
 	}
 }
 
-// Scan implements Reader. It includes the writes since the last commit, and fn may write.
+// Scan implements pebbledb.Reader. It includes the writes since the last commit, and fn may write.
 func (b *Buffer) Scan(lower, upper []byte, backwards bool, fn func(key, value []byte) (bool, error)) error {
 	it, err := b.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 	if err != nil {
@@ -143,7 +124,7 @@ func (b *Buffer) Scan(lower, upper []byte, backwards bool, fn func(key, value []
 }
 
 // Committed returns a Reader for any goroutine. It shows the writes up to the last commit, and never waits for a write to the disk.
-func (b *Buffer) Committed() Reader { return committedReader{b} }
+func (b *Buffer) Committed() pebbledb.Reader { return committedReader{b} }
 
 type committedReader struct{ b *Buffer }
 
@@ -171,16 +152,11 @@ func (c committedReader) Scan(lower, upper []byte, backwards bool, fn func(key, 
 	return l.merge(it, backwards, fn)
 }
 
-// inMemory is the Closer of a buffered value.
-type inMemory struct{}
-
-func (inMemory) Close() error { return nil }
-
 // resolve returns the value of a key of which the buffer has version v.
 func (b *Buffer) resolve(key []byte, v version, ranges keyRanges) ([]byte, io.Closer, error) {
 	switch {
 	case v.state == present:
-		return v.value, inMemory{}, nil
+		return v.value, pebbledb.InMemory{}, nil
 	case v.state != unwritten || ranges.contain(key):
 		return nil, nil, pebble.ErrNotFound
 	}

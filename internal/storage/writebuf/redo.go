@@ -8,6 +8,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/batchrepr"
+
+	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
 )
 
 // Base identifies the flush that the redo records of a database follow. A database and a copy of it that have the same
@@ -15,7 +17,7 @@ import (
 type Base uint64
 
 // ReadBase returns the Base of a database.
-func ReadBase(db Reader, prefix byte) (base Base, err error) {
+func ReadBase(db pebbledb.Reader, prefix byte) (base Base, err error) {
 	err = db.Scan([]byte{prefix}, []byte{prefix + 1}, false, func(key, _ []byte) (bool, error) {
 		if n := binary.BigEndian.Uint64(key[1:]); n > 1 { // older versions begin with 1 after every flush
 			base = Base(n)
@@ -82,7 +84,7 @@ func sumRedoBytes(records []*record) (sum int) {
 // Load reads the redo records of the database into an empty buffer. Unlike Recover, it writes nothing.
 func (b *Buffer) Load() error {
 	defer b.publish()
-	return Direct{b.db}.Scan([]byte{b.prefix}, []byte{b.prefix + 1}, false, func(key, value []byte) (bool, error) {
+	return pebbledb.Direct{Reader: b.db}.Scan([]byte{b.prefix}, []byte{b.prefix + 1}, false, func(key, value []byte) (bool, error) {
 		b.hasRedo, b.lastRedo = true, binary.BigEndian.Uint64(key[1:])
 		if err := b.replay(value); err != nil {
 			return false, fmt.Errorf("redo record %x: %w", key[1:], err)

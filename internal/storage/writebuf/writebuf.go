@@ -16,6 +16,8 @@ import (
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
 )
 
 // A buffer is flushed when it exceeds one of these limits. They bound its memory, the work of Recover, and the disk
@@ -71,7 +73,7 @@ func New(db *pebble.DB, prefix byte) *Buffer {
 // Recover adds the writes of all redo records in db to pb, and then the deletion of these records.
 func Recover(db *pebble.DB, prefix byte, pb *pebble.Batch) error {
 	found := false
-	err := Direct{db}.Scan([]byte{prefix}, []byte{prefix + 1}, false, func(key, value []byte) (bool, error) {
+	err := pebbledb.Direct{Reader: db}.Scan([]byte{prefix}, []byte{prefix + 1}, false, func(key, value []byte) (bool, error) {
 		found = true
 		var writes pebble.Batch
 		err := writes.SetRepr(value)
@@ -92,27 +94,13 @@ func Recover(db *pebble.DB, prefix byte, pb *pebble.Batch) error {
 // The methods that write copy their arguments. A pebble.Batch without an index returns no errors.
 
 // Set writes a record.
-func (b *Buffer) Set(key, value []byte) { b.SetWithHint(key, value, 0) }
+func (b *Buffer) Set(key, value []byte) {
+	b.write(key, version{value: b.arena.copyValue(value), state: present}, false)
+}
 
 // Insert is Set for a key that is known not to exist. If the record is deleted before the next flush, Pebble never sees it.
-func (b *Buffer) Insert(key, value []byte) { b.InsertWithHint(key, value, 0) }
-
-// SetWithHint is Set, and keeps a number for FindHint, such as an offset that saves the caller from parsing the value.
-func (b *Buffer) SetWithHint(key, value []byte, hint int) {
-	b.write(key, version{b.arena.copyValue(value), uint32(hint), present}, false)
-}
-
-// InsertWithHint combines Insert and SetWithHint.
-func (b *Buffer) InsertWithHint(key, value []byte, hint int) {
-	b.write(key, version{b.arena.copyValue(value), uint32(hint), present}, true)
-}
-
-// FindHint returns a value with its hint. The hint is 0 if the value has none, or is not in the buffer.
-func (b *Buffer) FindHint(key []byte) (value []byte, hint int) {
-	if r := b.index.byKey[string(key)]; r != nil && r.latest.state == present {
-		return r.latest.value, int(r.latest.hint)
-	}
-	return nil, 0
+func (b *Buffer) Insert(key, value []byte) {
+	b.write(key, version{value: b.arena.copyValue(value), state: present}, true)
 }
 
 // framingBytes is about what a write takes in a redo record besides its key and value.
@@ -132,19 +120,12 @@ func (b *Buffer) write(key []byte, v version, isNew bool) *record {
 	return r
 }
 
-// MarkAbsent records that Get has not found a key. Until the next flush, no reader searches Pebble's tables for it again.
-func (b *Buffer) MarkAbsent(key []byte) {
-	if b.index.byKey[string(key)] == nil {
-		b.write(key, version{state: markedAbsent}, true)
-	}
-}
-
 // Delete deletes a record, which need not exist.
 func (b *Buffer) Delete(key []byte) { b.DeleteSized(key, 0) }
 
 // DeleteSized is Delete for a value of a known size, which tells Pebble how much a compaction would free.
 func (b *Buffer) DeleteSized(key []byte, size int) {
-	if r := b.write(key, version{hint: uint32(size), state: deleted}, false); !r.isNew {
+	if r := b.write(key, version{size: uint32(size), state: deleted}, false); !r.isNew {
 		b.freedBytes += size
 	}
 }
@@ -189,7 +170,7 @@ func (b *Buffer) Commit(write func(*pebble.Batch) error) error {
 	if isFull || b.isFlushRequested || len(b.deleted) > 0 || b.changedBytes > maxRedoBytes {
 		return b.flush(write, true)
 	}
-	pb := NewBatch(b.db, 0) // its one write sets the size
+	pb := pebbledb.NewBatch(b.db, 0) // its one write sets the size
 	defer func() { _ = pb.Close() }()
 	// The redo record comes before publish, which forgets the former versions that needsRedo compares.
 	if slices.ContainsFunc(b.changed, (*record).needsRedo) {
@@ -211,12 +192,4 @@ func (b *Buffer) publish() {
 func (b *Buffer) forgetChanges() {
 	clear(b.changed)
 	b.changed, b.changedBytes = b.changed[:0], 0
-}
-
-// maxReusedBytes is the size up to which the memory of a batch is used again. Pebble keeps a larger batch as a memory table.
-const maxReusedBytes = 4 << 20
-
-// NewBatch returns a batch with room for size bytes. Unlike Pebble's default, it reuses the memory of large batches too.
-func NewBatch(db *pebble.DB, size int) *pebble.Batch {
-	return db.NewBatchWithSize(size, pebble.WithMaxRetainedSizeBytes(maxReusedBytes))
 }

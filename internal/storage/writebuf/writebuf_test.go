@@ -14,6 +14,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"pgregory.net/rapid"
+
+	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
 )
 
 const redoPrefix = 'z'
@@ -40,7 +42,7 @@ func must(t fataler, err error) {
 }
 
 // scan returns the records of a range as "key=value".
-func scan(t fataler, r Reader, lower, upper string, backwards bool) (list []string) {
+func scan(t fataler, r pebbledb.Reader, lower, upper string, backwards bool) (list []string) {
 	must(t, r.Scan([]byte(lower), []byte(upper), backwards, func(key, value []byte) (bool, error) {
 		list = append(list, string(key)+"="+string(value))
 		return true, nil
@@ -51,7 +53,7 @@ func scan(t fataler, r Reader, lower, upper string, backwards bool) (list []stri
 var keys = strings.Split("abcdefgh", "")
 
 // compare checks every key, and one range in both directions.
-func compare(t *rapid.T, name string, r Reader, model map[string]string) {
+func compare(t *rapid.T, name string, r pebbledb.Reader, model map[string]string) {
 	lower, upper := rapid.SampledFrom(keys[:4]).Draw(t, "lower"), rapid.SampledFrom([]string{"e", "g", "y"}).Draw(t, "upper")
 	var want []string
 	for _, key := range keys {
@@ -107,11 +109,6 @@ func TestBufferBehavesLikeAMap(t *testing.T) {
 				b.DeleteSized([]byte(k), len(work[k]))
 				delete(work, k)
 			},
-			"mark absent": func(t *rapid.T) {
-				if k := key.Draw(t, "key"); work[k] == "" {
-					b.MarkAbsent([]byte(k))
-				}
-			},
 			"delete range": func(t *rapid.T) {
 				lower := key.Draw(t, "lower")
 				upper := string(lower[0] + 2)
@@ -139,8 +136,8 @@ func TestBufferBehavesLikeAMap(t *testing.T) {
 				must(t, Recover(db, redoPrefix, pb))
 				must(t, write(pb))
 				b, work = New(db, redoPrefix), maps.Clone(committed)
-				compare(t, "recovered", Direct{db}, committed)
-				if left := scan(t, Direct{db}, "z", "{", false); len(left) > 0 {
+				compare(t, "recovered", pebbledb.Direct{Reader: db}, committed)
+				if left := scan(t, pebbledb.Direct{Reader: db}, "z", "{", false); len(left) > 0 {
 					t.Fatalf("redo records are left: %q", left)
 				}
 			},
@@ -206,7 +203,7 @@ func TestShortLivedRecordsNeverReachTheIndex(t *testing.T) {
 	if commits != 1000 || writes > 1100 {
 		t.Errorf("%d commits made %d writes to Pebble", commits, writes)
 	}
-	if n := len(scan(t, Direct{db}, "z", "{", false)); n > maxBytes/3000 {
+	if n := len(scan(t, pebbledb.Direct{Reader: db}, "z", "{", false)); n > maxBytes/3000 {
 		t.Errorf("%d redo records are kept", n)
 	}
 }
@@ -218,7 +215,7 @@ func TestFlushKeepsYoungRecordsOnce(t *testing.T) {
 	commitAndExpect := func(inIndex int) {
 		t.Helper()
 		must(t, b.Commit(write))
-		if n := len(scan(t, Direct{db}, "a", "y", false)); n != inIndex {
+		if n := len(scan(t, pebbledb.Direct{Reader: db}, "a", "y", false)); n != inIndex {
 			t.Errorf("Pebble has %d records under their own keys, want %d", n, inIndex)
 		}
 	}
@@ -254,7 +251,7 @@ func TestRedoRecordIsAPebbleBatch(t *testing.T) {
 	}
 	must(t, b.Commit(write))
 	const keyBytes = 9
-	if got := scan(t, Direct{db}, "z", "{", false); len(got) != 1 || got[0][keyBytes:] != "="+string(want.Repr()) {
+	if got := scan(t, pebbledb.Direct{Reader: db}, "z", "{", false); len(got) != 1 || got[0][keyBytes:] != "="+string(want.Repr()) {
 		t.Error("the redo record differs from the batch with the same writes")
 	}
 }

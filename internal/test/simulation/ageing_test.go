@@ -233,4 +233,4 @@ func isStorageBuffer(stack []uintptr) bool {
 	return slices.ContainsFunc(stack, func(pc uintptr) bool { return storageBuffers.MatchString(runtime.FuncForPC(pc).Name()) })
 }
 
-var storageBuffers = regexp.MustCompile(`/pebble/v2|/writebuf\.|/replica\.\(\*changeLog\)`)
+var storageBuffers = regexp.MustCompile(`/pebble/v2|/young\.\(\*Builder\)|/replica\.\(\*changeLog\)`)

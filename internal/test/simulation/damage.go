@@ -22,7 +22,7 @@ func (n *Node) DamageFile(path string, d faultfs.Damage, rng *rand.Rand) error {
 	return d.Apply(n.disk.mem, dataDir+"/"+path, rng)
 }
 
-// hang delays the syncs of the write-ahead logs below a directory.
+// hang delays the syncs of the journals and logs below a directory.
 type hang struct {
 	dir   string
 	ended chan struct{}

@@ -24,18 +24,19 @@ const (
 	ownStore    = `^messages/`
 	storedCopy  = `^messages/replicas/\w+/`
 	metadataLog = `^meta/raft/entries/`
+	segment     = `journal-\d+-\w+\.log`
 )
 
 // fileKinds match the files of a data directory. The first ones are those of the sample. Their number is odd, so that
 // consecutive seeds combine each with every damage.
 var fileKinds = []string{
-	ownStore + `\d+\.sst`, ownStore + `\d+\.log`, ownStore + `MANIFEST`, metadataLog + `\d+\.sst`, metadataLog + `\d+\.log`,
-	`^meta/raft/snapshots/`, storedCopy + `\d+\.log`, ownStore + `marker\.[mf]`, storedCopy + `\d+\.sst`, metadataLog + `MANIFEST`,
+	ownStore + `\d+\.sst`, ownStore + segment, ownStore + `MANIFEST`, metadataLog + `\d+\.sst`, metadataLog + `\d+\.log`,
+	`^meta/raft/snapshots/`, storedCopy + segment, ownStore + `marker\.[mf]`, storedCopy + `\d+\.sst`, metadataLog + `MANIFEST`,
 	`^meta/overlay`, `^meta/node\.id`, `^meta/incarnation`, storedCopy + `MANIFEST`, storedCopy + `marker`, metadataLog + `marker`,
-	`OPTIONS`, `inventory|marker\.synced`, `^[^/]*$|LOCK|raft/log$|replicas/[^/]*$`, ownStore + `\d+\.sst`, ownStore + `\d+\.log`,
+	`OPTIONS`, `inventory|marker\.synced|journal-synced`, `^[^/]*$|LOCK|raft/log$|replicas/[^/]*$`, ownStore + `\d+\.sst`, ownStore + segment,
 }
 
-// damageRun is a node with queues in tables and in its log: one of a shared group, and one of a plain subscription.
+// damageRun is a node with queues in tables and in its journal: one of a shared group, and one of a plain subscription.
 type damageRun struct {
 	c    *simulation.Cluster
 	rng  *rand.Rand

@@ -317,7 +317,7 @@ func TestCopyAtALowRateCompletes(t *testing.T) {
 		publish(c, f.pub, "large", string(incompressible), 1, false)
 		r := tailRun{f, holder}
 		r.pause(true)
-		r.write("tail", 1)
+		r.write("tail")
 		f.home.Kill() // a node that is ahead of its copy sends its whole store
 		startNode(c, f.home)
 		time.Sleep(time.Second)

@@ -2,10 +2,12 @@ package simulation
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"regexp"
 	"runtime"
+	"time"
 )
 
 // Quantity is something that a node keeps.
@@ -13,7 +15,7 @@ type Quantity string
 
 // The quantities of a Footprint.
 const (
-	// StoredRecords and StoredBytes are those of the message store, without its notes and its redo log.
+	// StoredRecords and StoredBytes are those of the message store, without its notes.
 	StoredRecords Quantity = "stored records"
 	StoredBytes   Quantity = "stored bytes"
 	// StoredNotes are the tickets that queues and former members have seen, and the counters of groups.
@@ -75,7 +77,14 @@ func (n *Node) measureFootprint() (Footprint, error) {
 // The first byte of a key names its kind; see package msgstore.
 const redoKind, noteKind = 'j', 'u'
 
-func (n *Node) readRecords(fn func(key, value []byte)) (err error) {
+// readRecords pauses the store for a moment, because that gives the young messages and records their keys.
+func (n *Node) readRecords(fn func(key, value []byte)) error {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	paused, err := n.Parts().Store.Pause(ctx, 0)
+	if err == nil {
+		paused.Close()
+	}
 	for kind := byte('a'); kind <= 'z' && err == nil; kind++ {
 		if kind != redoKind {
 			err = n.Parts().Store.Records([]byte{kind}, func(key, value []byte) error {

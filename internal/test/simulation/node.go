@@ -165,10 +165,11 @@ func (n *Node) system(host *endpoint, disk *Disk) *broker.System {
 			}
 			return conn, nil
 		},
-		Offset:    n.offset,
-		DrawID:    n.c.Net.schedule.newGenerator("id of " + caller).bits,
-		Secret:    func(string) peer.Secret { return secret() },
-		WallClock: func() time.Time { return time.Now().Add(time.Duration(n.clockAhead.Load())) },
+		MaxWindowBytes: n.c.o.WindowBytes,
+		Offset:         n.offset,
+		DrawID:         n.c.Net.schedule.newGenerator("id of " + caller).bits,
+		Secret:         func(string) peer.Secret { return secret() },
+		WallClock:      func() time.Time { return time.Now().Add(time.Duration(n.clockAhead.Load())) },
 	}
 }
 

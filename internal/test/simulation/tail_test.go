@@ -27,10 +27,10 @@ func newTailRun(c *simulation.Cluster) tailRun {
 }
 
 // write commits a batch that sets a key, and returns its future result.
-func (r tailRun) write(key string, size int) <-chan error {
+func (r tailRun) write(key string) <-chan error {
 	s, result := r.home.Parts().Store, make(chan error, 1)
 	b := s.NewBatch()
-	b.PutMeta(key, make([]byte, size))
+	b.PutMeta(key, []byte{0})
 	s.Commit(b, func(err error) { result <- err })
 	time.Sleep(50 * time.Millisecond)
 	return result
@@ -65,10 +65,15 @@ func reopenAfterFence(c *simulation.Cluster, n *simulation.Node) {
 	startNode(c, n)
 }
 
-func (r tailRun) killWithOwnTail(size int) {
+func (r tailRun) killWithOwnTail(isFlushed bool) {
 	r.pause(true)
-	r.write("tail", size)
+	r.write("tail")
 	r.expectKey("tail", true)
+	if isFlushed {
+		if err := r.home.Parts().Store.Database().FlushAndWait(r.c.T.Context()); err != nil {
+			r.c.T.Fatal(err)
+		}
+	}
 	r.home.Kill()
 	r.reconnect(r.holder)
 	startNode(r.c, r.home)
@@ -77,7 +82,7 @@ func (r tailRun) killWithOwnTail(size int) {
 
 func (r tailRun) killWithCopiedTail() {
 	before := r.home.Backup()
-	r.write("tail", 1)
+	r.write("tail")
 	r.home.Kill()
 	r.home.Restore(before)
 	r.reconnect(r.holder)
@@ -99,7 +104,7 @@ func TestStoreThatPrecedesItsCopyTakesTheTail(t *testing.T) {
 
 func (r tailRun) pauseWithOwnTail() {
 	r.pause(true)
-	tail, waiting := r.write("tail", 1), r.write("waiting", 1)
+	tail, waiting := r.write("tail"), r.write("waiting")
 	r.takeOverFromSilence()
 	r.pause(false)
 	reopenAfterFence(r.c, r.home)
@@ -113,8 +118,8 @@ func (r tailRun) pauseWithOwnTail() {
 func (r tailRun) pauseWithCopiedTail() {
 	release := r.home.HangDisk("messages")
 	defer release()
-	r.write("tail", 1)
-	waiting := r.write("waiting", 1)
+	r.write("tail")
+	waiting := r.write("waiting")
 	time.Sleep(15 * time.Second)
 	r.reconnect(r.holder)
 	release()
@@ -130,8 +135,8 @@ func TestStoreContinuesFromItsFencedCopy(t *testing.T) {
 	t.Parallel()
 	const large = "kill, flushed tail in the store"
 	for name, fault := range map[string]func(tailRun){
-		"kill, tail in the store":  func(r tailRun) { r.killWithOwnTail(1) },
-		large:                      func(r tailRun) { r.killWithOwnTail(1 << 20) },
+		"kill, tail in the store":  func(r tailRun) { r.killWithOwnTail(false) },
+		large:                      func(r tailRun) { r.killWithOwnTail(true) },
 		"kill, tail in the copy":   tailRun.killWithCopiedTail,
 		"pause, tail in the store": tailRun.pauseWithOwnTail,
 		"pause, tail in the copy":  tailRun.pauseWithCopiedTail,
@@ -178,7 +183,7 @@ func TestStoreThatWasAloneDropsNothing(t *testing.T) {
 	bubble(t, pairWith(), func(c *simulation.Cluster) {
 		r := newTailRun(c)
 		c.Split(c.Nodes[:1], c.Nodes[1:])
-		if err := <-r.write("alone", 1); err != nil {
+		if err := <-r.write("alone"); err != nil {
 			c.T.Fatal(err)
 		}
 		r.home.PowerOff()
@@ -198,7 +203,7 @@ func TestFenceExcludesBehind(t *testing.T) {
 		r := newTailRun(c)
 		record, _ := r.home.Parts().Meta.Replica(r.home.Parts().Node)
 		c.Split(c.Nodes[:1], c.Nodes[1:])
-		tail := r.write("tail", 1)
+		tail := r.write("tail")
 		r.reconnect(r.holder)
 		r.holder.Kill()
 		c.Heal()
@@ -221,7 +226,7 @@ func TestCopyThatHasLostGroupsIsMadeAgain(t *testing.T) {
 	bubble(t, pairWith(), func(c *simulation.Cluster) {
 		r := newTailRun(c)
 		image := r.holder.Backup()
-		if err := <-r.write("confirmed", 1); err != nil {
+		if err := <-r.write("confirmed"); err != nil {
 			c.T.Fatal(err)
 		}
 		r.holder.Kill()
@@ -429,7 +434,7 @@ func TestGivenUpNodeContinuesFromItsCopy(t *testing.T) {
 func (r tailRun) checkGivenUp(isInCopy bool, absence time.Duration) {
 	c, before := r.c, r.home.Backup()
 	r.pause(!isInCopy)
-	r.write("tail", 1)
+	r.write("tail")
 	if r.home.Kill(); isInCopy {
 		r.home.Restore(before)
 	}

@@ -149,7 +149,8 @@ func (p *plan) listOptions() simulation.Options {
 		FreeSpace: freeSpace, Seed: p.seed, Nodes: p.countMembers(), HasWitness: p.hasWitness, Spare: p.count(actionJoin), Settings: settings,
 		Loss: usualLoss, LeaveTimeout: 20 * time.Second, CollectsEvidence: true, ClockErrors: p.clockErrors,
 		PadsPayloads: p.seed%3 == 0, SyncTime: p.findHardware().syncTime, ShiftsTasks: true,
-		Level: slog.LevelDebug, // logging takes locks, so a choice of levels would change the history
+		WindowBytes: []int64{0, 32 << 10, 256 << 10, 0}[p.seed%4],
+		Level:       slog.LevelDebug, // logging takes locks, so a choice of levels would change the history
 	}
 }
 

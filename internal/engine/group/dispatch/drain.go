@@ -2,13 +2,13 @@ package dispatch
 
 import "github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 
-// A backlog fills every window at once. That many jobs wait for each other until they have outlived the stores' write buffers, and
+// A backlog fills every window at once. That many jobs wait for each other until they have outlived the window of a small store, and
 // then cost several times as much. So the fast members of a node share a number of bytes while they get jobs from a backlog.
 
 const (
 	// BacklogAge is the time in its partition from which a job counts as part of a backlog.
 	BacklogAge ticket.Time = 1_000_000
-	// drainBytes is less than a write buffer holds. entryBytes is about what a job takes there besides its message.
+	// drainBytes is less than such a window holds. entryBytes is about what a job takes there besides its message.
 	drainBytes, entryBytes = 4 << 20, 256
 	minDrainPlaces         = 4
 )
