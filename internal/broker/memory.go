@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/mqadmin/mqadmin/internal/base/budget"
+	"github.com/mqadmin/mqadmin/internal/cluster/bodycache"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/observe/logging"
@@ -71,6 +72,8 @@ func (m *memoryLimits) sizePendingWrites() int64 {
 func (m *memoryLimits) sizeWindow() int64 {
 	return min(cmp.Or(m.sys.MaxWindowBytes, msgstore.DefaultWindowBytes), m.budget.BufferBytes())
 }
+
+func (m *memoryLimits) sizeBodyCache() int64 { return min(bodycache.MaxBytes, m.budget.BufferBytes()) }
 
 func (m *memoryLimits) sizeLinkBuffer() int {
 	return int(m.sizeBuffer("outgoing_clustering_buffer_size", m.budget.LinkBytes()))

@@ -38,6 +38,7 @@ func (m *memoryLimits) follow(ctx context.Context, resize func(limit int64)) {
 func (b *Broker) resizeBudget(limit int64) {
 	b.budget.Resize(chooseBudget(b.cfg, limit))
 	b.store.Resize(storeCache(b.cfg, limit), b.memory.sizePendingWrites(), b.memory.sizeWindow())
+	b.bodies.SetLimit(b.memory.sizeBodyCache())
 	b.port.SetBufferSize(b.memory.sizeLinkBuffer())
 	b.live.WithConfig(func(c *config.Config) {
 		b.settings.routing.Store(b.settings.routerSettings(c))

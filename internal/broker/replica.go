@@ -29,7 +29,7 @@ func (b *Broker) openReplicas() (err error) {
 	}
 	cfg := replica.Config{
 		Self: b.id.node, Zone: b.cfg.String("cluster.zone"), Dir: replicasPath(b.cfg),
-		FS: b.sys.Disk.FS(), Store: b.store, Metadata: b.meta, Port: b.port, Stalls: &b.stalls, Host: host,
+		FS: b.sys.Disk.FS(), Store: b.store, Metadata: b.meta, Port: b.port, Bodies: &b.bodies, Stalls: &b.stalls, Host: host,
 		KeepDamagedBytes: b.cfg.Bytes("disk.max_damaged_bytes"), Metrics: b.metrics, Logger: b.log.With("part", "replica"),
 	}
 	if b.holder, err = replica.NewHolder(cfg); err != nil {

@@ -80,6 +80,7 @@ func (e *queuedFrame) appendTo(b []byte, c *compressor) []byte {
 type frameDecoder struct {
 	messages message.Decoder
 	payloads *knownPayloads
+	from     message.NodeID
 	publish  Publish  // the memory of each Publish
 	envelope Envelope // and of each Envelope
 }

@@ -49,7 +49,7 @@ func (d *frameDecoder) decodeEnvelope(typ byte, r *fields.Reader) (_ Frame, err 
 	case typ == typeReference:
 		f.Message, err = d.payloads.find(r)
 	case r.Err == nil && len(r.Rest) >= message.LargeSize:
-		f.Message, err = d.payloads.decodeAndRemember(r)
+		f.Message, err = d.payloads.decodeAndRemember(r, d.from)
 	default:
 		f.Message, err = d.decodeMessage(r)
 	}

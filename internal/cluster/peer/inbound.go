@@ -55,7 +55,7 @@ func (p *Port) serveLink(c *conn) {
 	}
 	// The hello and the first frame each take a round trip, which can be longer than keepAlive.
 	in := &inboundLink{p: p, conn: c, frames: newFrameReader(c, p.cfg.MaxFrame, p.cfg.HandshakeTimeout, p.counters.received)}
-	in.decoder.payloads = &p.payloads
+	in.decoder.payloads, in.decoder.from = &p.payloads, c.peer.Node
 	in.frames.lastReceived, in.frames.arrivedAt = &in.lastReceived, c.below.ArrivedAt
 	defer in.finished.Close()
 	err := in.answerHello()

@@ -30,6 +30,9 @@ func (l *link) encodeBuffered(b []byte) []byte {
 	for l.cursor < l.buffer.Len() && len(b) < maxBatch {
 		e := l.buffer.At(l.cursor)
 		l.recordWritten(e.seq)
+		if e.hasReusablePayload() { // the member may name it in the log for its replica
+			l.p.cfg.Bodies.KeepMessage(e.msg)
+		}
 		b, l.cursor = e.appendTo(b, &l.compressor), l.cursor+1
 	}
 	l.startAckTiming()
@@ -137,6 +140,7 @@ func (l *link) takeRefused(n uint64, code Code) Reply {
 		if e := l.buffer.At(i); e.seq == n {
 			if code == CodeNoPayload {
 				l.sent.forget(e.msg.ID, n)
+				l.p.cfg.Bodies.RecordMiss()
 			}
 			reply := e.reply
 			e.reply = nil

@@ -25,6 +25,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/steady"
+	"github.com/mqadmin/mqadmin/internal/cluster/bodycache"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
@@ -65,6 +66,8 @@ type Config struct {
 	IsDeclaredDown func(node message.NodeID) bool
 	// ReadMessage returns a message that this node has stored, or nil. It may be nil.
 	ReadMessage func(message.ID) *message.Message
+	// Bodies has the messages that this node has recently exchanged, also for a replica. It may be nil.
+	Bodies *bodycache.Cache
 	// MayLackMembers reports whether nodes may have joined that this one does not know. Raft connections of such
 	// nodes are accepted then, because one of them may be the leader. Nil stands for false.
 	MayLackMembers func() bool

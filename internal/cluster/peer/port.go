@@ -91,7 +91,7 @@ func New(c Config) (*Port, error) {
 	}
 	p := &Port{
 		cfg: c, log: c.Logger, server: server, client: client, versions: supportedVersions().limitTo(c.MaxProtocol),
-		payloads:   knownPayloads{readStored: c.ReadMessage},
+		payloads:   knownPayloads{recent: c.Bodies, readStored: c.ReadMessage},
 		handshakes: newHandshakeLimiter(c.Logger, c.Metrics),
 		counters: counters{
 			received: c.Metrics.Counter("cluster_bytes_received", "Bytes received on the connections that carry messages between nodes."),

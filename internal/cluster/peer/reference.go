@@ -6,11 +6,13 @@ import (
 	"errors"
 
 	"github.com/mqadmin/mqadmin/internal/base/fields"
+	"github.com/mqadmin/mqadmin/internal/cluster/bodycache"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
 // A large payload crosses a connection once. Further envelopes with the same message leave it out, and the receiver finds it in
-// its memory or in its store. If the receiver no longer has it, it refuses the envelope, and the next one carries the payload.
+// its memory or in its store. So does an envelope whose message has reached the receiver as the holder of this node's replica. If
+// the receiver no longer has it, it refuses the envelope, and the next one carries the payload.
 
 // rememberedPayloads is the number of payloads of which a link knows at least that it has sent them.
 const rememberedPayloads = 8192
@@ -46,7 +48,10 @@ func (e *queuedFrame) hasReusablePayload() bool {
 
 // omitSentPayload turns a frame into a reference if the member has been sent its payload. The caller has locked mu.
 func (l *link) omitSentPayload(e *queuedFrame) {
-	if e.hasReusablePayload() && l.sent.has(e.msg.ID) {
+	if !e.hasReusablePayload() {
+		return
+	}
+	if _, isShared := l.p.cfg.Bodies.FindShared(e.msg.ID, l.node); isShared || l.sent.has(e.msg.ID) {
 		e.frameType = typeReference
 		e.size -= len(e.msg.Payload)
 	}
@@ -64,6 +69,7 @@ var errNoPayload = errors.New("this node does not have the payload to which the 
 // knownPayloads finds the payloads that references leave out.
 type knownPayloads struct {
 	received   message.Table
+	recent     *bodycache.Cache
 	readStored func(message.ID) *message.Message // see Config.ReadMessage
 }
 
@@ -79,6 +85,9 @@ func (k *knownPayloads) find(r *fields.Reader) (*message.Message, error) {
 		return nil, err
 	}
 	m := k.received.Find(head.ID)
+	if m == nil {
+		m = k.decodeRecent(head.ID)
+	}
 	if m == nil && k.readStored != nil {
 		m = k.readStored(head.ID)
 	}
@@ -88,12 +97,25 @@ func (k *knownPayloads) find(r *fields.Reader) (*message.Message, error) {
 	return m, nil
 }
 
+// maxRepeatedPayload is the size up to which a node may have a payload in memory twice.
+const maxRepeatedPayload = 32 << 10
+
+// decodeRecent returns a message from the cache, or nil. A job arrives once, so only a second envelope is worth an entry in received.
+func (k *knownPayloads) decodeRecent(id message.ID) *message.Message {
+	m, isFirst := k.recent.Decode(id)
+	if m == nil || isFirst && len(m.Payload) <= maxRepeatedPayload {
+		return m
+	}
+	return k.received.Add(m)
+}
+
 // decodeAndRemember decodes the message of an envelope that later ones may refer to.
-func (k *knownPayloads) decodeAndRemember(r *fields.Reader) (*message.Message, error) {
+func (k *knownPayloads) decodeAndRemember(r *fields.Reader, from message.NodeID) (*message.Message, error) {
 	m, err := message.Decode(r.Rest) // not from a Decoder, whose memory may be reused
 	if err == nil && m.IsLarge() {
 		k.received.Remove(m.ID)
 		k.received.Add(m)
+		k.recent.Keep(r.Rest, from)
 	}
 	return m, err
 }

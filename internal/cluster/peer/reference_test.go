@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"fmt"
 	"runtime"
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/cluster/bodycache"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -30,12 +32,15 @@ type payloadPair struct {
 	// keeps says whether the receiver holds its messages in memory, and stores whether it finds them in its store.
 	keeps, stores bool
 	kept          []*message.Message
+	// sent and received are the caches of the two nodes, and may be nil.
+	sent, received *bodycache.Cache
 }
 
 func (p *payloadPair) start(t *testing.T) {
 	p.fabric = newFabric()
-	p.one = startPort(t, p.fabric, 1, func(c *testConfig) { c.Receiver, c.BufferSize = newInbox(), 20*largeSize })
+	p.one = startPort(t, p.fabric, 1, func(c *testConfig) { c.Receiver, c.BufferSize, c.Bodies = newInbox(), 20*largeSize, p.sent })
 	p.two = startPort(t, p.fabric, 2, func(c *testConfig) {
+		c.Bodies = p.received
 		c.ReadMessage = func(id message.ID) *message.Message {
 			time.Sleep(time.Millisecond) // an answer must not reach the sender before offer has sent all its envelopes
 			if !p.stores {
@@ -109,5 +114,27 @@ func TestPayloadCrossesALinkOnce(t *testing.T) {
 		p.fabric.cut(false)
 		pass(5 * time.Second)
 		check("on a new connection", p.offer(10, second), "map[accepted:10] 1")
+	})
+}
+
+func TestPayloadThatTheReplicaHasCarriedStaysOffTheLink(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		p := &payloadPair{sent: new(bodycache.Cache), received: new(bodycache.Cache)}
+		for _, c := range []*bodycache.Cache{p.sent, p.received} {
+			c.SetLimit(bodycache.MaxBytes)
+			defer c.SetLimit(0)
+		}
+		p.start(t)
+		kept, evicted := largeEnvelope(1), largeEnvelope(2)
+		for _, f := range []*Envelope{kept, evicted} {
+			encoded := f.Message.AppendBinary(nil)
+			p.sent.NoteStored(f.Message.ID, len(encoded), bodycache.Checksum(encoded))
+			p.sent.Confirm([]message.ID{f.Message.ID}, 2)
+		}
+		p.received.Keep(kept.Message.AppendBinary(nil), 1)
+		got := []string{p.offer(1, kept), p.offer(1, evicted), p.offer(1, evicted)}
+		if want := []string{"map[accepted:1] 0", "map[no payload:1] 0", "map[accepted:1] 1"}; !slices.Equal(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
 	})
 }

@@ -36,7 +36,7 @@ func runLoanTest(t *testing.T, test func(loanTest)) {
 func TestCommitterSendsAGroupAndReadsTheAnswer(t *testing.T) {
 	runLoanTest(t, func(l loanTest) {
 		r := new(recorder)
-		go serveFrames(l.holder, r)
+		go serveFrames(l.holder, r, restorer{})
 		l.Append(groupAt(2, 100))
 		if err := l.Await(20, func() { panic("stalled") }); err != nil || len(r.requests) != 1 || len(l.stream.appended) != 0 {
 			t.Errorf("error %v after %d requests and %d signals for the stream", err, len(r.requests), len(l.stream.appended))

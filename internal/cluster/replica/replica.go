@@ -9,7 +9,7 @@
 //	placement.go, move.go        which node is the holder, and how a replica moves to another one
 //	gate.go                      when a batch is answered
 //	stream.go                    how the primary sends the log, with log.go and snapshot.go
-//	transport.go                 the requests of a log
+//	transport.go                 the requests of a log, with bodies.go
 //	recover.go                   how the store takes the state of its replica
 //	exposure.go                  which stored work the holder may have handed out
 //	holder.go, holder_step.go    the events and actions of the holder
@@ -25,6 +25,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/mqadmin/mqadmin/internal/base/stall"
+	"github.com/mqadmin/mqadmin/internal/cluster/bodycache"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -90,8 +91,10 @@ type Config struct {
 	Store    *msgstore.Store
 	Metadata *meta.Store
 	Port     *peer.Port
-	Stalls   *stall.Detector
-	Host     Host
+	// Bodies is that of the Port, or nil.
+	Bodies *bodycache.Cache
+	Stalls *stall.Detector
+	Host   Host
 	// KeepDamagedBytes limits the damaged files that are kept.
 	KeepDamagedBytes int64
 	Metrics          *metrics.Registry

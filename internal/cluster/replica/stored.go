@@ -253,7 +253,8 @@ func (f *follower) serve(c net.Conn) {
 	bound := bind(f.ctx, c)
 	defer f.storeDeferred()
 	defer bound.Close()
-	serveFrames(bound, f)
+	cfg := f.stored.cfg
+	serveFrames(bound, f, restorer{cache: cfg.Bodies, primary: f.stored.node, appendStored: cfg.Store.AppendBody})
 }
 
 func (f *follower) applyEntries(after uint64, list []msgstore.Changes) error {

@@ -223,6 +223,9 @@ func (s *stream) sendLog(ctx context.Context) error {
 		if ok && !s.needsSnapshot {
 			err = to.sendEntries(after.index, list)
 		}
+		if errors.Is(err, errNoBody) {
+			continue
+		}
 		if errors.Is(err, errGap) { // either side may have found that the log cannot continue the replica
 			if err = s.sendSnapshot(ctx, to); err == nil {
 				continue

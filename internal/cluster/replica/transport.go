@@ -10,6 +10,7 @@ import (
 	"io"
 	"math"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
@@ -55,6 +56,7 @@ func (s *stream) connect(ctx context.Context) (*frameSender, error) {
 		return nil, err
 	}
 	frames := newFrameSender(bind(ctx, c))
+	frames.bodies = shortener{cache: s.primary.cfg.Bodies, holder: s.holder}
 	frames.timeout = s.requestLimit.Scale(requestTimeout)
 	return frames, nil
 }
@@ -90,20 +92,23 @@ func (c boundConn) Close() error {
 
 // A request is a header and a body. All numbers have eight bytes and are big-endian. The version is that of the cluster port.
 //
-//	kindEntries   the index that the entries follow, the size of the body; then each entry after its size
-//	kindSnapshot  the index of the last entry in the archive, the size of the body; then the archive
-//	kindDeferred  0, the size of the body; then a deferred group. It is answered only if it fails
+//	kindEntries       the index that the entries follow, the size of the body; then each entry after its size
+//	kindSnapshot      the index of the last entry in the archive, the size of the body; then the archive
+//	kindDeferred      0, the size of the body; then a deferred group. It is answered only if it fails
+//	kindShortEntries  like kindEntries, for entries that may lack bodies; see bodies.go
 //
 // An answer is one byte, so a read that is interrupted leaves no part of it. After answerFailed, the holder
 // sends the reason and closes the connection.
 const (
-	kindEntries  = 1
-	kindSnapshot = 2
-	kindDeferred = 3
+	kindEntries      = 1
+	kindSnapshot     = 2
+	kindDeferred     = 3
+	kindShortEntries = 4
 
 	answerStored = 1
 	answerGap    = 2
 	answerFailed = 3 // alone for errHolderDisk; otherwise a text for the log follows
+	answerNoBody = 4
 )
 
 const (
@@ -116,15 +121,17 @@ const (
 
 var errInvalidFrame = errors.New("the node has sent an invalid frame")
 
-// frameSender is the primary's end of a log. After an error other than errGap it can only be closed.
+// frameSender is the primary's end of a log. After an error other than errGap and errNoBody it can only be closed.
 type frameSender struct {
 	conn    net.Conn
 	w       *bufio.Writer // keeps its first error, which Flush returns
 	timeout time.Duration // see requestTimeout
+	bodies  shortener
+	short   []shortEntry // memory for the entries of a request
 }
 
 func newFrameSender(c net.Conn) *frameSender {
-	return &frameSender{c, bufio.NewWriterSize(c, frameBuffer), requestTimeout}
+	return &frameSender{conn: c, w: bufio.NewWriterSize(c, frameBuffer), timeout: requestTimeout}
 }
 
 func (s *frameSender) close() { s.conn.Close() }
@@ -139,6 +146,9 @@ func (s *frameSender) sendEntries(after uint64, list []msgstore.Changes) error {
 }
 
 func (s *frameSender) writeEntries(after uint64, list []msgstore.Changes) error {
+	if len(list) > 0 && !slices.ContainsFunc(list, func(c msgstore.Changes) bool { return !c.IsOfJournal() }) {
+		return s.writeShortEntries(after, list)
+	}
 	var size int64
 	for _, c := range list {
 		size += numberBytes + int64(len(c))
@@ -147,6 +157,26 @@ func (s *frameSender) writeEntries(after uint64, list []msgstore.Changes) error 
 	for _, c := range list {
 		s.writeNumber(uint64(len(c)))
 		_, _ = s.w.Write(c)
+	}
+	return s.w.Flush()
+}
+
+func (s *frameSender) writeShortEntries(after uint64, list []msgstore.Changes) error {
+	s.short = slices.Grow(s.short[:0], len(list))[:len(list)]
+	var size int64
+	for i, c := range list {
+		s.bodies.shorten(&s.short[i], c)
+		size += numberBytes + int64(s.short[i].size())
+	}
+	s.writeHeader(kindShortEntries, after, size)
+	for _, e := range s.short {
+		s.writeNumber(uint64(e.size()))
+		s.writeNumber(uint64(len(e.table)))
+		_, _ = s.w.Write(e.table)
+		for _, part := range e.parts {
+			_, _ = s.w.Write(part)
+		}
+		clear(e.parts) // they would keep the memory of the group
 	}
 	return s.w.Flush()
 }
@@ -187,11 +217,19 @@ func (s *frameSender) readAnswer() error {
 	if _, err := io.ReadFull(s.conn, answer[:]); err != nil {
 		return err
 	}
-	switch answer[0] {
+	err := s.decodeAnswer(answer[0])
+	s.bodies.recordAnswer(err)
+	return err
+}
+
+func (s *frameSender) decodeAnswer(answer byte) error {
+	switch answer {
 	case answerStored:
 		return nil
 	case answerGap:
 		return errGap
+	case answerNoBody:
+		return errNoBody
 	case answerFailed:
 		reason, _ := io.ReadAll(io.LimitReader(s.conn, maxReasonBytes))
 		if len(reason) == 0 {
@@ -207,12 +245,13 @@ type frameServer struct {
 	r  *bufio.Reader
 	to receiver
 	// body is reused for the entries of each request.
-	body bytes.Buffer
+	body   bytes.Buffer
+	bodies restorer
 }
 
 // serveFrames applies and answers requests on the calling goroutine, until one of them or the connection fails.
-func serveFrames(c io.ReadWriter, to receiver) {
-	s := frameServer{r: bufio.NewReaderSize(c, frameBuffer), to: to}
+func serveFrames(c io.ReadWriter, to receiver, bodies restorer) {
+	s := frameServer{r: bufio.NewReaderSize(c, frameBuffer), to: to, bodies: bodies}
 	for {
 		var header [headerBytes]byte
 		if _, err := io.ReadFull(s.r, header[:]); err != nil {
@@ -235,6 +274,8 @@ func encodeAnswer(result error) []byte {
 		return []byte{answerStored}
 	case errors.Is(result, errGap):
 		return []byte{answerGap}
+	case errors.Is(result, errNoBody):
+		return []byte{answerNoBody}
 	case errors.Is(result, errHolderDisk):
 		return []byte{answerFailed}
 	}
@@ -246,8 +287,8 @@ func (s *frameServer) handleRequest(header [headerBytes]byte) error {
 	size := int64(binary.BigEndian.Uint64(header[1+numberBytes:]))
 	switch {
 	case size < 0:
-	case kind == kindEntries:
-		return s.receiveEntries(index, size)
+	case kind == kindEntries || kind == kindShortEntries:
+		return s.receiveEntries(index, size, kind == kindShortEntries)
 	case kind == kindDeferred && size <= maxLoanBytes:
 		c := make(msgstore.Changes, size)
 		_, err := io.ReadFull(s.r, c)
@@ -263,15 +304,19 @@ func (s *frameServer) handleRequest(header [headerBytes]byte) error {
 	return fmt.Errorf("invalid request of kind %d with %d bytes", kind, size)
 }
 
-func (s *frameServer) receiveEntries(after uint64, size int64) error {
+func (s *frameServer) receiveEntries(after uint64, size int64, isShort bool) error {
 	if size == 0 && s.body.Len() == 0 { // after two empty requests the primary is idle, so the memory of its largest one is released
-		s.body = bytes.Buffer{}
+		s.body, s.bodies.restored = bytes.Buffer{}, nil
 	}
 	s.body.Reset()
 	if _, err := io.CopyN(&s.body, s.r, size); err != nil { // the buffer grows with the data, not with the header
 		return err
 	}
 	list, err := splitEntries(s.body.Bytes())
+	s.bodies.restored = s.bodies.restored[:0]
+	for i := 0; isShort && i < len(list) && err == nil; i++ {
+		list[i], err = s.bodies.restore(list[i])
+	}
 	if err != nil {
 		return err
 	}

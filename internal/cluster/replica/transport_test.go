@@ -49,7 +49,7 @@ func withSender(t *testing.T, test func(*testing.T, *frameSender, *recorder)) {
 		defer to.close()
 		go func() {
 			defer holder.Close()
-			serveFrames(holder, r)
+			serveFrames(holder, r, restorer{})
 		}()
 		test(t, to, r)
 	})
@@ -59,7 +59,7 @@ func TestDeferredGroupHasNoAnswer(t *testing.T) {
 	primary, holder := net.Pipe()
 	to, r := newFrameSender(primary), &recorder{result: errGap}
 	defer to.close()
-	go serveFrames(holder, r)
+	go serveFrames(holder, r, restorer{})
 	if err := to.writeDeferred(msgstore.Changes("ab")); err != nil {
 		t.Fatal(err)
 	}
@@ -148,7 +148,7 @@ func FuzzServeFrames(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		c, r := &scriptedConn{in: bytes.NewReader(data)}, new(recorder)
-		serveFrames(c, r)
+		serveFrames(c, r, restorer{})
 		confirmed, _, _ := bytes.Cut(c.out.Bytes(), []byte{answerFailed})
 		if !bytes.Equal(confirmed, bytes.Repeat([]byte{answerStored}, len(r.requests))) {
 			t.Errorf("the answers to %q are %q", r.requests, c.out.Bytes())
