@@ -34,7 +34,7 @@ var costMetrics = map[string]struct {
 }{
 	"queue_transactions":          {"transactions", 1},
 	"message_store_batches":       {"batches", 1},
-	"message_store_written_bytes": {"redo bytes", 1},
+	"message_store_written_bytes": {"journal bytes", 1},
 	"message_store_groups":        {"syncs", 2},
 }
 
@@ -100,6 +100,7 @@ func TestJobCosts(t *testing.T) {
 		{"bursts of 64 bytes", 64, 5, 200, 25 * time.Millisecond},
 		{"bursts of 256 bytes", 256, 5, 200, 25 * time.Millisecond},
 		{"bursts of 1 KB", 1 << 10, 5, 200, 25 * time.Millisecond},
+		{"bursts of 16 KB", 16 << 10, 5, 40, 25 * time.Millisecond},
 	} {
 		run(w.name, func(c *simulation.Cluster) jobCost { return w.measure(c, durableShape, true) })
 	}
@@ -211,7 +212,7 @@ func measureDrain(c *simulation.Cluster) jobCost {
 	}
 	time.Sleep(5 * time.Second)
 	dispatcher := c.Nodes[0]
-	snapshot, err := dispatcher.Parts().Store.Pause(c.T.Context(), time.Second) // flushes the write buffer
+	snapshot, err := dispatcher.Parts().Store.Pause(c.T.Context(), time.Second) // gives the young jobs their keys
 	if err != nil {
 		c.T.Fatal(err)
 	}
@@ -236,7 +237,7 @@ func measureDrain(c *simulation.Cluster) jobCost {
 
 // raiseToNoise hides counts that are so low that they depend on the moments at which timers fire.
 func (sums jobCost) raiseToNoise() jobCost {
-	for name, noise := range (jobCost{"transactions": 1, "batches": 0.5, "syncs": 0.25, "redo bytes": 50, blockReads: 0.4}) {
+	for name, noise := range (jobCost{"transactions": 1, "batches": 0.5, "syncs": 0.25, "journal bytes": 50, blockReads: 0.4}) {
 		if sums[name] > 0 {
 			sums[name] = max(sums[name], noise)
 		}
