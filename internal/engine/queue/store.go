@@ -63,11 +63,19 @@ func (q *Queue) flush(ctx context.Context) error {
 	return q.commitAndWait(ctx, func(*txn.Tx) error { return nil })
 }
 
+// maxUnsyncedChanges is the number of writes above which changePages waits for the disk. Each page is compared with all writes that
+// are not durable, so the time for a message would otherwise grow with the queue.
+const maxUnsyncedChanges = 4096
+
 // changePages calls change under q.mu with the stored messages from first up to, but not including, end. Each page is one
 // transaction. Messages that arrive after the call are left out.
 func (q *Queue) changePages(ctx context.Context, first, end uint64, change func([]Stored) error) (err error) {
+	unsynced := 0
 	for from := max(first, 1); from < end && err == nil; {
 		q.m.cfg.Txns.AwaitRoom(wake.Waker{})
+		if unsynced > maxUnsyncedChanges {
+			_ = q.flush(ctx) // the next page or the last flush has the same error
+		}
 		release := q.preload(from, q.m.pageSize)
 		q.commit(func(*txn.Tx) {
 			defer release()
@@ -83,6 +91,7 @@ func (q *Queue) changePages(ctx context.Context, first, end uint64, change func(
 			}
 			from = page[len(page)-1].Seq + 1
 			err = change(slices.DeleteFunc(page, func(s Stored) bool { return s.Seq >= end }))
+			unsynced = q.writes.list.Len()
 		})
 	}
 	if err != nil {
