@@ -31,7 +31,7 @@ type operation struct {
 	line, page string
 	// isCheck allows the exit code with which a command reports a problem or a difference.
 	isCheck bool
-	// outgrowsMemory selects maxSteppedGrowth. Only the smaller size fits into the store's cache or its write buffer.
+	// outgrowsMemory selects maxSteppedGrowth. Only the smaller size fits into the store's cache.
 	outgrowsMemory bool
 	// prepare is a command line that runs first, and is not measured.
 	prepare string
@@ -57,7 +57,7 @@ func listCollections() []collection {
 			{kind: listsAll, line: "session show client_id={site} --topic --qos --no-limit --format jsonl"},
 			{kind: summarizes, line: "session inspect client-id={site}"},
 			{kind: changes, line: "queue delete client-id={site} position={tenth} --yes"},
-			{kind: changes, line: "queue purge client-id={site} --yes", outgrowsMemory: true},
+			{kind: changes, line: "queue purge client-id={site} --yes"},
 			{kind: reads, line: "losses show by=topic", page: "losses?by=topic"},
 		}},
 		{"retained", 1000, "messages", fillRetained, []operation{
