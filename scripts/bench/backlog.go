@@ -47,7 +47,7 @@ func runBacklog(ctx context.Context, s Spec) (r Result, err error) {
 	if r.Counts, err = s.countPerDelivery(ctx, countsBefore, r.Units); err != nil {
 		return r, err
 	}
-	if r.RSS, err = s.sumPeakBytes(); err != nil || s.KeepsSessions {
+	if r.RSS, err = s.sumOverProcesses(highWaterBytes); err != nil || s.KeepsSessions {
 		return r, err
 	}
 	flow.Close()

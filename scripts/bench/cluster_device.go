@@ -76,5 +76,6 @@ func (c *Cluster) runDevices(ctx context.Context, devices int, answerBad http.Ha
 	if err := fillSink(ctx, nodes, sinkBacklog{each * devices, devices, Payload}, "type=http", "url="+service.URL); err != nil {
 		return 0, err
 	}
-	return measureDelivery(ctx, nodes[0], each*goodDevices)
+	r, err := measureDelivery(ctx, nodes, each*goodDevices)
+	return r.perSecond, err
 }

@@ -26,13 +26,13 @@ func (c *Cluster) measureKafka(ctx context.Context) error { return c.usePostgres
 
 func (c *Cluster) compareKafka(ctx context.Context, db *pgx.Conn) error {
 	b := sinkBacklog{rows: c.Sizes.Rows / 30, devices: 1000, payloadSize: 1 << 10}
-	var rates, unorderedRates, ofPostgres, ofPlain []float64
+	var rates, unorderedRates, ofPostgres, ofPlain, cpu, postgresCPU []float64
 	for range c.Sizes.Rounds {
 		postgres, err := c.runSink(ctx, db, b)
 		if err != nil {
 			return err
 		}
-		rate, err := c.runKafkaSink(ctx, b)
+		kafka, err := c.runKafkaSink(ctx, b)
 		if err != nil {
 			return err
 		}
@@ -44,8 +44,10 @@ func (c *Cluster) compareKafka(ctx context.Context, db *pgx.Conn) error {
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(c.Log, "  Kafka sink: %.0f records/s, without order %.0f; plain franz-go: %.0f\n", rate, unordered, plain)
-		rates, unorderedRates = append(rates, rate), append(unorderedRates, unordered)
+		rate := kafka.perSecond
+		fmt.Fprintf(c.Log, "  Kafka sink: %.0f records/s, without order %.0f; plain franz-go: %.0f\n", rate, unordered.perSecond, plain)
+		rates, unorderedRates = append(rates, rate), append(unorderedRates, unordered.perSecond)
+		cpu, postgresCPU = append(cpu, kafka.cpuMicros), append(postgresCPU, postgres.cpuMicros)
 		ofPostgres, ofPlain = append(ofPostgres, rate/postgres.perSecond), append(ofPlain, rate/plain)
 	}
 	median := func(values []float64) float64 {
@@ -54,33 +56,34 @@ func (c *Cluster) compareKafka(ctx context.Context, db *pgx.Conn) error {
 	}
 	c.note("Kafka sink, records of 1 KB per second", fmt.Sprintf("%.0f", median(rates)))
 	c.note("Kafka sink with prefer_local, records per second", fmt.Sprintf("%.0f", median(unorderedRates)))
+	c.note("Kafka sink, CPU time of both nodes for a record", fmt.Sprintf("%.0f µs", median(cpu)))
+	c.note("PostgreSQL sink, CPU time of both nodes for the same row", fmt.Sprintf("%.0f µs", median(postgresCPU)))
 	c.atLeast("Kafka sink, records per second, of the PostgreSQL sink's", median(ofPostgres), 0.5, "%.2f ×")
 	c.note("Kafka sink, records per second, of a plain franz-go program's", fmt.Sprintf("%.2f ×", median(ofPlain)))
 	return nil
 }
 
-// runKafkaSink is runSink for a new Kafka cluster. It returns the records per second.
-func (c *Cluster) runKafkaSink(ctx context.Context, b sinkBacklog, settings ...string) (float64, error) {
+// runKafkaSink is runSink for a new Kafka cluster.
+func (c *Cluster) runKafkaSink(ctx context.Context, b sinkBacklog, settings ...string) (r sinkResult, err error) {
 	ctx, cancel := context.WithTimeout(ctx, sinkTime)
 	defer cancel()
 	kafka, err := kafkatest.Start(kfake.SeedTopics(kafkaPartitions, kafkaTopic))
 	if err != nil {
-		return 0, err
+		return r, err
 	}
 	defer kafka.Close()
 	nodes, stop, err := c.start(ctx, 2)
 	if err != nil {
-		return 0, err
+		return r, err
 	}
 	defer stop()
 	if err := fillSink(ctx, nodes, b, append(settings, "type=kafka", "url="+kafka.URL(), "kafka-topic="+kafkaTopic)...); err != nil {
-		return 0, err
+		return r, err
 	}
-	rate, err := measureDelivery(ctx, nodes[0], b.rows)
-	if err != nil {
-		return 0, err
+	if r, err = measureDelivery(ctx, nodes, b.rows); err != nil {
+		return r, err
 	}
-	return rate, checkRecordCount(kafka, b.rows)
+	return r, checkRecordCount(kafka, b.rows)
 }
 
 func checkRecordCount(kafka *kafkatest.Cluster, want int) error {

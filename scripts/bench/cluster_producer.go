@@ -78,7 +78,7 @@ func (c *Cluster) measureProducer(ctx context.Context) error {
 	c.atLeast("Go producer and worker, of MQTT clients at QoS 1", middle[0]/middle[1], 0.8, "%.2f ×")
 	if c.NATS != "" {
 		c.atLeast("Go producer and worker, of JetStream with 3 synced replicas", middle[0]/middle[2], 2, "%.2f ×")
-		c.note("Go producer and worker, of JetStream with 3 unsynced replicas", fmt.Sprintf("%.2f ×", middle[0]/middle[3]))
+		c.atLeast("Go producer and worker, of JetStream with 3 unsynced replicas", middle[0]/middle[3], 1.2, "%.2f ×")
 	}
 	return nil
 }

@@ -29,6 +29,7 @@ const (
 // sinkResult describes the delivery of one backlog.
 type sinkResult struct {
 	perSecond float64
+	cpuMicros float64 // of both nodes, for one job
 	peakBytes int64 // of both nodes, while the backlog grew and shrank
 }
 
@@ -114,7 +115,7 @@ func (c *Cluster) runSink(ctx context.Context, db *pgx.Conn, b sinkBacklog) (r s
 	if err := fillSink(ctx, nodes, b, "type=postgres", "url="+db.Config().ConnString(), fmt.Sprint("batch=", sinkBatch)); err != nil {
 		return r, err
 	}
-	if r.perSecond, err = measureDelivery(ctx, nodes[0], b.rows); err != nil {
+	if r, err = measureDelivery(ctx, nodes, b.rows); err != nil {
 		return r, err
 	}
 	var stored int
@@ -174,17 +175,21 @@ func fillSink(ctx context.Context, nodes []*clustertest.Node, b sinkBacklog, set
 	return nil
 }
 
-// measureDelivery resumes the sink, and returns the jobs per second until it has completed all of them. It polls the API, because
-// starting mqadmin would take processor time from the nodes.
-func measureDelivery(ctx context.Context, n *clustertest.Node, rows int) (float64, error) {
-	conn, err := n.DialAdmin()
+// measureDelivery resumes the sink, and measures until it has completed all jobs. It polls the API, because starting mqadmin would
+// take processor time from the nodes.
+func measureDelivery(ctx context.Context, nodes []*clustertest.Node, rows int) (r sinkResult, err error) {
+	conn, err := nodes[0].DialAdmin()
 	if err != nil {
-		return 0, err
+		return r, err
 	}
 	defer conn.Close()
+	cpuBefore, err := cpuOfAll(nodes)
+	if err != nil {
+		return r, err
+	}
 	began := time.Now()
-	if err := runCommand(ctx, n, "sink", "resume", "name=readings"); err != nil {
-		return 0, err
+	if err := runCommand(ctx, nodes[0], "sink", "resume", "name=readings"); err != nil {
+		return r, err
 	}
 	err = clustertest.Await(ctx, func() error {
 		shown, err := pb.NewSinkServiceClient(conn).ShowSinks(ctx, &pb.ShowSinksRequest{})
@@ -193,7 +198,13 @@ func measureDelivery(ctx context.Context, n *clustertest.Node, rows int) (float6
 		}
 		return err
 	})
-	return float64(rows) / time.Since(began).Seconds(), err
+	if err != nil {
+		return r, err
+	}
+	r.perSecond = float64(rows) / time.Since(began).Seconds()
+	cpuAfter, err := cpuOfAll(nodes)
+	r.cpuMicros = 1e6 * (cpuAfter - cpuBefore) / float64(rows)
+	return r, err
 }
 
 // insertPlainly stores the sink's rows in another table with pgx's defaults, and returns the rows per second.

@@ -13,10 +13,14 @@ type count struct {
 	factor        float64
 }
 
+// diskCount is the one count that the kernel keeps. It includes both copies, and their tables.
+const diskCount = "Disk bytes"
+
 var jobCounts = []count{
 	{"Transactions", "queue_transactions", 1},
 	{"Batches", "message_store_batches", 1},
-	{"Redo bytes", "message_store_written_bytes", 1}, // of one copy
+	{"Journal bytes", "message_store_written_bytes", 1}, // of one copy
+	{diskCount, "", 0},
 	{"Allocations", "go_gc_heap_allocs_objects", 1},
 	{"Syncs", "message_store_groups", 2}, // the store and its copy each sync a group once
 }
@@ -35,7 +39,12 @@ func (s Spec) readCounts(ctx context.Context) (map[string]float64, error) {
 			}
 		}
 	}
-	return sums, nil
+	if len(s.Counted) == 0 {
+		return sums, nil
+	}
+	written, err := s.sumOverProcesses(writtenBytes)
+	sums[diskCount] = float64(written)
+	return sums, err
 }
 
 // countPerDelivery returns the work since an earlier reading, divided by the deliveries.

@@ -25,7 +25,7 @@ type Goal struct {
 	Name, title string
 	layout      layout
 	spec        Spec
-	// limit is the target, as a multiple of the CPU time of release 0.6.0.
+	// limit is the target, as a multiple of the CPU time of release 0.9.0.
 	limit float64
 	// stages are those whose share of the CPU time is limited to maxShare.
 	stages []*stage
@@ -66,18 +66,18 @@ func Goals(t Times) []Goal {
 	crowded.Window = 6000 / group.Publishers
 	both, lock := []*stage{lockStage, committerStage}, []*stage{lockStage}
 	goals := []Goal{
-		{"backlog", "Jobs of 1 KB that wait, and then drain", pairWithTwoCopies, backlog, 0.65, nil},
+		{"backlog", "Jobs of 1 KB that wait, and then drain", pairWithTwoCopies, backlog, 0.75, nil},
 		{"jobs-256", "Jobs of 256 bytes, full load", pairWithTwoCopies, sizeJobs(256), maxNoise, both},
-		{"jobs-1k", "Jobs of 1 KB, full load", pairWithTwoCopies, sizeJobs(1 << 10), maxNoise, both},
-		{"jobs-16k", "Jobs of 16 KB, full load", pairWithTwoCopies, sizeJobs(16 << 10), 0.8, both},
-		{"clean-64", "Clean publishers, 64 bytes, full load", pairWithTwoCopies, withCleanPublishers(sizeJobs(Payload)), 0.8, both},
-		{"clean-16k", "Clean publishers, 16 KB, 200 outstanding", pairWithTwoCopies, withCleanPublishers(large), 0.7, both},
-		{"clean-500", "Clean publishers, 1 KB, 500 a second", pairWithTwoCopies, withCleanPublishers(paced), 0.85, nil},
+		{"jobs-1k", "Jobs of 1 KB, full load", pairWithTwoCopies, sizeJobs(1 << 10), 0.55, both},
+		{"jobs-16k", "Jobs of 16 KB, full load", pairWithTwoCopies, sizeJobs(16 << 10), 0.3, both},
+		{"clean-64", "Clean publishers, 64 bytes, full load", pairWithTwoCopies, withCleanPublishers(sizeJobs(Payload)), maxNoise, both},
+		{"clean-16k", "Clean publishers, 16 KB, 200 outstanding", pairWithTwoCopies, withCleanPublishers(large), maxNoise, both},
+		{"clean-500", "Clean publishers, 1 KB, 500 a second", pairWithTwoCopies, withCleanPublishers(paced), maxNoise, nil},
 		{"clean-group", "Clean group", oneNode, group, maxNoise, lock},
 		{"fan-in", "Fan-in at QoS 1", oneNode, find("fan-in 100→1 QoS 1"), maxNoise, nil},
 		{"jobs-lone", "Jobs at 5 a second", pairWithTwoCopies, paceJobs(5), maxNoise, nil},
 		{"jobs-light", "Jobs at 40 a second", pairWithTwoCopies, paceJobs(40), maxNoise, nil},
-		{"jobs-500", "Jobs of 1 KB at 500 a second", pairWithTwoCopies, paced, maxNoise, nil},
+		{"jobs-500", "Jobs of 1 KB at 500 a second", pairWithTwoCopies, paced, 0.8, nil},
 		{"jobs-64", "Jobs of 64 bytes, full load", pairWithTwoCopies, sizeJobs(Payload), maxNoise, both},
 		{"durable-pairs", "Durable pairs across nodes", pairWithOneCopy, find("persistent 10→10 QoS 1"), maxNoise, both},
 		{"clean-6000", "Clean group, 6,000 outstanding", oneNode, crowded, maxNoise, lock},

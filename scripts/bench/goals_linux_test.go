@@ -38,7 +38,7 @@ func TestGoals(t *testing.T) {
 		t.Fatalf("%d results, error %v", len(all), err)
 	}
 	for _, c := range jobCounts {
-		if n := all[0].this[0].Counts[c.title]; n <= 0 {
+		if n := all[0].this[0].Counts[c.title]; n <= 0 && c.title != diskCount { // the data may be in memory
 			t.Errorf("%s for a job: %v", c.title, n)
 		}
 	}
@@ -61,7 +61,7 @@ func TestMarkdownGoals(t *testing.T) {
 	}})
 	expectTexts(t, b.String(),
 		"| Jobs | 500000 | 5.0 µs | 10.0 µs | 0.50 × (0.40–0.90) | 0.60 × | 30 MiB, 1.50 × | 1.0 ms, 1.00 × | 10 % | 20 % | memory, committer | 3.0 µs |",
-		"| Jobs | – | 2.00 | – | – | – |", "| The same in the other build | – | 4.00 |")
+		"| Jobs | – | 2.00 | – | – | – | – |", "| The same in the other build | – | 4.00 |")
 }
 
 func TestShares(t *testing.T) {

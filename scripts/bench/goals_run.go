@@ -132,7 +132,7 @@ func (g *GoalRunner) addRound(ctx context.Context, results *series, d deployment
 		err = checkCounts(r)
 	}
 	if err == nil {
-		r.RSS, err = d.spec.sumPeakBytes()
+		r.RSS, err = d.spec.sumOverProcesses(highWaterBytes)
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", d.nodes[0].Bin, err)

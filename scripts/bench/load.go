@@ -144,10 +144,10 @@ func (s Spec) cpu() (sum float64, err error) {
 	return sum, nil
 }
 
-// sumPeakBytes adds up the most memory that each of the broker's processes has had.
-func (s Spec) sumPeakBytes() (sum int64, err error) {
+// sumOverProcesses adds up a figure of each of the broker's processes.
+func (s Spec) sumOverProcesses(read func(pid int) (int64, error)) (sum int64, err error) {
 	for _, pid := range append([]int{s.PID}, s.Also...) {
-		n, err := highWaterBytes(pid)
+		n, err := read(pid)
 		if err != nil {
 			return 0, err
 		}

@@ -40,14 +40,22 @@ func residentBytes(pid int) (int64, error) {
 
 // highWaterBytes is the most memory that a running process has had in RAM.
 func highWaterBytes(pid int) (int64, error) {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	kib, err := readProcNumber(pid, "status", "VmHWM:")
+	return kib << 10, err
+}
+
+// writtenBytes is what a running process has written to disks. It stays 0 on a file system in memory.
+func writtenBytes(pid int) (int64, error) { return readProcNumber(pid, "io", "\nwrite_bytes:") }
+
+// readProcNumber returns the number after a label in one of the files of a process.
+func readProcNumber(pid int, file, label string) (n int64, err error) {
+	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, file))
 	if err != nil {
 		return 0, err
 	}
-	_, rest, _ := bytes.Cut(b, []byte("VmHWM:"))
-	var kib int64
-	_, err = fmt.Sscan(string(rest), &kib)
-	return kib << 10, err
+	_, rest, _ := bytes.Cut(b, []byte(label))
+	_, err = fmt.Sscan(string(rest), &n)
+	return n, err
 }
 
 // peakBytes is the most memory that a process had which has ended.

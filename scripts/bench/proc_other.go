@@ -16,6 +16,8 @@ func residentBytes(int) (int64, error) { return 0, errNoProc }
 
 func highWaterBytes(int) (int64, error) { return 0, errNoProc }
 
+func writtenBytes(int) (int64, error) { return 0, errNoProc }
+
 func peakBytes(*os.ProcessState) int64 { return 0 }
 
 func dieWithUs(*exec.Cmd) {}
