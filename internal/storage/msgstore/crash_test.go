@@ -101,18 +101,26 @@ func (m model) step(rng *rand.Rand, b *Batch, next *uint64) {
 	}
 }
 
-// moveFirst sometimes moves the store's own copy of a message to another queue, as the dispatch of a job does.
-func (m model) moveFirst(rng *rand.Rand, s *Store, b *Batch, next *uint64) {
-	from, to := fmt.Sprint("c", rng.IntN(10)), fmt.Sprint("c", rng.IntN(5))
-	page, _ := s.ReadQueue(sid(from), 0, 1)
-	if len(page) == 0 || m.queues[to] == nil || m.queues[from][page[0].Seq] != page[0].Message.ID { // the store lags behind the model
+// moveOne sometimes moves the store's own copy of a message to another queue, as the dispatch of a job does. It takes the oldest one,
+// which probably has keys, or one that is probably young.
+func (m model) moveOne(rng *rand.Rand, s *Store, b *Batch, next *uint64) {
+	from, to := fmt.Sprint("c", rng.IntN(6)), fmt.Sprint("c", rng.IntN(5))
+	all, _ := s.ReadQueue(sid(from), 0, 1<<20)
+	if len(all) == 0 || m.queues[to] == nil {
+		return
+	}
+	moved := all[0]
+	if rng.IntN(3) > 0 {
+		moved = all[max(0, len(all)-1-rng.IntN(3))]
+	}
+	if m.queues[from][moved.Seq] != moved.Message.ID { // the store lags behind the model
 		return
 	}
 	*next++
-	b.Dequeue(sid(from), page[0].Seq)
-	b.Enqueue(sid(to), *next, page[0].Message, Entry{QoS: 1})
-	delete(m.queues[from], page[0].Seq)
-	m.queues[to][*next] = page[0].Message.ID
+	b.Dequeue(sid(from), moved.Seq)
+	b.Enqueue(sid(to), *next, moved.Message, Entry{QoS: 1})
+	delete(m.queues[from], moved.Seq)
+	m.queues[to][*next] = moved.Message.ID
 }
 
 // matches compares the store with the model.
@@ -192,7 +200,7 @@ func runToCrash(t *testing.T, seed uint64, mode SyncMode) crashRun {
 	for i := range batches {
 		m := r.models[i].clone()
 		b := s.NewBatch()
-		m.moveFirst(rng, s, b, &next)
+		m.moveOne(rng, s, b, &next)
 		m.step(rng, b, &next)
 		r.models = append(r.models, m)
 		s.Commit(b, func(err error) {
