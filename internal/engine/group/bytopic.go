@@ -3,6 +3,7 @@ package group
 import (
 	"slices"
 
+	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
 	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/group/order"
@@ -21,7 +22,9 @@ func (p *partition) useOrder() {
 		p.isOrdered = true
 		p.topics.NumberRequestsFrom(uint64(p.m.cfg.Txns.Run()))
 		p.m.peers.start()
-		p.awaitsQueues = p.m.peers.awaitsQueues(p.key)
+		if p.awaitsQueues = len(p.m.peers.covered) > 0; p.awaitsQueues { // the caller may have locked a queue, so releaseFetched asks them
+			latch.Signal(p.m.peers.woken)
+		}
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 )
 
 const byTopic = string(dispatch.ByTopic)
@@ -71,6 +72,25 @@ func TestTopicWaitsForARetry(t *testing.T) {
 			w.expect(job)
 			w.acknowledge(job)
 		}
+	})
+}
+
+// A queue reports a failed job while it is locked. If that is the partition's first sign of the policy, it must not ask that queue.
+func TestFirstOrderedJobIsAFailedOneAfterATakeover(t *testing.T) {
+	withPair(t, func(c *testCluster, a, b *node) {
+		c.declare(groupinfo.Declaration{Policy: byTopic, Window: 5, RetriesRejected: true, RetryDelay: time.Second})
+		w := a.join("w", durable2)
+		b.publish("t:1")
+		w.expect("t:1")
+		b.set(func(c *conditions) { c.isAwaited = true })
+		b.crash()
+		a.adopt(b)
+		awaitTicks(2)
+		a.cfg.Txns.Do(func(*txn.Tx) { a.findPartition(workKey).isOrdered = false })
+		w.reject("t:1")
+		a.publish("t:2")
+		awaitTicks(3)
+		w.complete("t:1", "t:2")
 	})
 }
 
