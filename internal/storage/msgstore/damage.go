@@ -68,13 +68,25 @@ func (s *Store) Damage() error {
 // Database returns the latest opening of the database, for its verification. It may be closed at any time.
 func (s *Store) Database() *pebbledb.DB { return s.latest.Load() }
 
-// Verify reads all files of the store. It does not begin a repair; see ReportFailure.
+// ErrRepaired is added to damage that Verify has repaired already.
+var ErrRepaired = errors.New("it was repaired from memory")
+
+// Verify reads all files of the store. It repairs only the journal; see ReportFailure for other damage.
 func (s *Store) Verify(pace pebbledb.Pace) error {
 	if err := s.Damage(); err != nil {
 		return err
 	}
 	db := s.Database()
-	return s.repairJournal(db, func() error { return db.Verify(pace) })
+	var damage error
+	err := s.repairJournal(db, func() error {
+		err := db.Verify(pace)
+		damage = cmp.Or(damage, err)
+		return err
+	})
+	if err == nil && damage != nil {
+		return fmt.Errorf("%w; %w", damage, ErrRepaired)
+	}
+	return err
 }
 
 // journalRepairTime limits the wait for the group of repairJournal. The group may be waiting for the very checkpoint that has failed.
@@ -105,7 +117,7 @@ func (s *Store) repairJournal(db *pebbledb.DB, step func() error) error {
 	if d := in.journaled.Load(); err == nil && d != nil {
 		d.releaseFlushed()
 		if err = step(); err == nil {
-			s.log.Warn("a damaged journal was repaired from memory; check the disk", "error", damage)
+			s.log.Error("a damaged journal was repaired from memory; check the disk", "error", damage)
 			return nil
 		}
 	}
@@ -115,7 +127,7 @@ func (s *Store) repairJournal(db *pebbledb.DB, step func() error) error {
 
 // ReportFailure begins a repair if err says that the store, or a checkpoint of it, is damaged.
 func (s *Store) ReportFailure(err error) {
-	if IsFileDamaged(err) && s.Damage() == nil {
+	if IsFileDamaged(err) && !errors.Is(err, ErrRepaired) && s.Damage() == nil {
 		s.Database().ReportDamage(err)
 	}
 }

@@ -41,8 +41,8 @@ func fillForDamage(t *testing.T) *vfs.MemFS {
 				}
 			})
 		}
-		if part < 2 {
-			flushToTables(t, s)
+		if part == 2 { // an orderly end would empty the journal
+			fs = fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rand.New(rand.NewPCG(1, 1))})
 		}
 		closeStore(t, s)
 	}
@@ -167,6 +167,11 @@ func TestDamagedLogIsRepairedFromMemory(t *testing.T) {
 	s := open(t, testConfig(fs))
 	commit(t, s, func(b *Batch) { b.Enqueue(sid("a"), 1, randomMessage(1), Entry{QoS: 2}) })
 	flipPayload(t, fs, ".log", 1)
+	damage := s.Verify(pebbledb.Unpaced)
+	if !IsDamaged(damage) || !errors.Is(damage, ErrRepaired) {
+		t.Errorf("the damage is reported as %v", damage)
+	}
+	s.ReportFailure(damage)
 	if err := s.Verify(pebbledb.Unpaced); err != nil {
 		t.Error(err)
 	}
