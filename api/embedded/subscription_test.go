@@ -55,6 +55,9 @@ func TestHandlerMayPanicAndChangeItsSubscription(t *testing.T) {
 	}))
 	must(t, errors.Join(s.Publish("a/panic", nil, false, 1), s.Publish("a/change", nil, false, 1)))
 	got.await(t, "changed")
+	if out := runMqadmin(t, s, "losses", "show"); !strings.Contains(out, "handler_failed") {
+		t.Errorf("the message of the panic is not among the losses:\n%s", out)
+	}
 	must(t, errors.Join(s.Publish("a/end", nil, false, 1), s.Close()))
 	if want := []string{"changed <nil>", "a/end="}; !slices.Equal(got.list(""), want) {
 		t.Errorf("got %q, want %q", got.list(""), want)

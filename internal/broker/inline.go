@@ -15,6 +15,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
@@ -35,6 +36,7 @@ type Inline struct {
 	cluster  *cluster.Cluster
 	local    *localDialer
 	queues   *queue.Manager
+	losses   *loss.Ledger
 }
 
 // Inline returns the client of the program.

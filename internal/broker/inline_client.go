@@ -10,6 +10,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
 )
 
 var errPostponed = errors.New("the program cannot take the next message at the moment")
@@ -21,6 +22,8 @@ type inlineClient struct {
 	in        *Inline
 	close     func()
 	isResumed bool
+	// isMember says that the messages are jobs, for which a refusal is a failed attempt and no loss.
+	isMember bool
 	// onSubscribed is called for SUBACK. isSpent reports whether DISCONNECT deletes the session.
 	onSubscribed func()
 	isSpent      func() bool
@@ -158,6 +161,9 @@ func (c *inlineClient) handlePublish(m InlineMessage) {
 		return
 	case InlineRefused:
 		ack.Reason = packet.ImplementationSpecificError
+		if !c.isMember {
+			c.in.losses.Add(loss.Loss{Reason: loss.HandlerFailed, Client: c.in.nameSession(c.Name), Topic: m.Packet.Topic, Message: m.Original})
+		}
 	case InlineHandled:
 	}
 	if m.Packet.QoS > 0 {

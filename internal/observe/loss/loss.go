@@ -53,6 +53,8 @@ const (
 	PublishRefused
 	// DeadLetterDropped: a group deleted another dead letter, because of a limit or its expiry.
 	DeadLetterDropped
+	// HandlerFailed: the handler of an embedding program panicked.
+	HandlerFailed
 
 	reasons = iota
 )
@@ -60,6 +62,7 @@ const (
 var names = [reasons]string{
 	"queue_full", "expired", "offline", "session_ended", "purged", "too_large", "not_authorized", "no_member", "publish_denied", "publish_failed",
 	"node_unreachable", "spool_full", "not_retained", "bridge_dropped", "dead_letter", "unconfirmed_dropped", "publish_refused", "dead_letter_dropped",
+	"handler_failed",
 }
 
 func (r Reason) String() string { return names[r] }
