@@ -28,6 +28,14 @@ def test_key_travels_as_a_property(site: Site) -> None:
         producer.publish(group.name)
 
 
+def test_wrong_types_are_named(site: Site) -> None:
+    with mqadmin.Producer(site.broker.config) as producer:
+        with pytest.raises(TypeError, match="must be bytes or str, not dict"):
+            producer.publish("jobs", {"a": 1})
+        with pytest.raises(TypeError, match="property 'a'"):
+            producer.publish("jobs", properties={"a": 1})
+
+
 def test_threads_share_a_producer(site: Site) -> None:
     group = Group(site)
     with mqadmin.Producer(site.broker.config) as producer, ThreadPoolExecutor(8) as threads:

@@ -1,7 +1,7 @@
 """The jobs that a producer publishes."""
 
 import math
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Buffer, Iterable, Mapping, Sequence
 from concurrent.futures import Future
 from dataclasses import KW_ONLY, dataclass
 from typing import TypedDict
@@ -99,13 +99,17 @@ class Batch:
 
 
 def _encode(job: NewJob) -> tuple[work_pb2.NewJob, bytes]:
-    """Raise ValueError for a job that would end the call."""
+    """Raise ValueError for a job that would end the call, and TypeError for a mistake in the program."""
+    if not isinstance(job.payload, str | Buffer):
+        raise TypeError(f"the payload of a job must be bytes or str, not {type(job.payload).__name__}; encode it, as with json.dumps")
     payload = job.payload.encode() if isinstance(job.payload, str) else bytes(memoryview(job.payload))
     if not job.delay <= _MAX_DELAY_SECONDS:
         raise ValueError("the delay of a job can be at most a year")
     head = work_pb2.NewJob(topic=job.topic, payload_size=len(payload), delay_seconds=math.ceil(max(job.delay, 0)))
     pairs = job.properties.items() if isinstance(job.properties, Mapping) else job.properties
     for name, value in [("job-key", job.key), *pairs] if job.key else pairs:
+        if not (isinstance(name, str) and isinstance(value, str)):
+            raise TypeError(f"the name and the value of the property {name!r} must both be str")
         head.properties.user_properties.add(name=name, value=value)
     for name in ("content_type", "response_topic", "correlation_data"):
         if getattr(job, name):

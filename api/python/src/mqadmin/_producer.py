@@ -27,7 +27,8 @@ class _Publisher:
             self._session.submit(batch)
             yield batch
         finally:
-            self._session.abandon(batch, Error(grpc.StatusCode.DEADLINE_EXCEEDED, "the broker has not answered in time"))
+            reason = "the broker has not answered in time; it may be down, or a group may be full"
+            self._session.abandon(batch, Error(grpc.StatusCode.DEADLINE_EXCEEDED, reason))
 
 
 class Producer(_Publisher):

@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+import shutil
 import subprocess
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
@@ -28,7 +29,7 @@ class Broker:
     """`mqtt` and `http` are the host:port of these listeners."""
 
     def add_group(self, name: str, topic: str, **settings: Any) -> None:  # noqa: ANN401 - they differ in type
-        """Declare a group. The settings are the fields of `GroupSettings`, such as `delivery_limit=1`."""
+        """Declare a group. The settings are the fields of `GroupSettings`, such as `delivery_limit=1`. Durations are timedeltas."""
         with connect(self.config) as channel:
             GroupServiceStub(channel).AddGroup(AddGroupRequest(name=name, topic=topic, settings=GroupSettings(**settings)))
 
@@ -36,6 +37,8 @@ class Broker:
 @contextlib.contextmanager
 def run_broker(settings: Mapping[str, str] | None = None) -> Iterator[Broker]:
     """Run the program `broker` from PATH, with settings such as {"delayed_publish": "on"}, and delete its data afterwards."""
+    if not shutil.which("broker"):
+        raise FileNotFoundError("the program broker is not in PATH; install it as the README of mqadmin says")
     variables = {"BROKER_" + key.upper().replace(".", "__"): value for key, value in (settings or {}).items()}
     with subprocess.Popen(["broker", "console", "--temporary"], stdout=subprocess.PIPE, env=os.environ | variables) as process:
         try:
