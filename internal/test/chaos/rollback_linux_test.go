@@ -42,8 +42,9 @@ func TestRollBackOfASingleNode(t *testing.T) {
 	r.start(ctx, n)
 	mustRun(ctx, t, n, "cluster", "finalize", "--must-change")
 	loads = r.queueOnEachNode(ctx)
-	r.stopToInstall(n, old)
-	if err := n.Start(ctx); !strings.Contains(fmt.Sprint(err), "runs an older version") {
+	r.kill(n) // the messages are then only in the journal, which the former release must leave alone
+	n.Bin = old
+	if err := n.Start(ctx); !strings.Contains(fmt.Sprint(err), "message store has an unknown format") {
 		t.Fatalf("the former release starts after the upgrade is final: %v", err)
 	}
 	n.Bin = clustertest.Bin()
