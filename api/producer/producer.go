@@ -53,6 +53,8 @@ type Config struct {
 type Job struct {
 	Topic   string
 	Payload []byte
+	// Key is optional, and travels as the user property job-key.
+	Key string
 	// Delay is the time for which no worker gets the job. It is rounded up to seconds, and needs the broker's setting delayed_publish.
 	Delay time.Duration
 	// These fields reach a worker in those of the same names in [worker.Job].
@@ -98,8 +100,8 @@ func New(cfg Config) (*Producer, error) {
 
 // Publish stores one job, and returns its ID. While no node can store jobs, it waits until ctx ends.
 //
-// A refusal has a gRPC status: ResourceExhausted if a group stays full, NotFound if nobody subscribes to the topic, PermissionDenied,
-// or InvalidArgument. Publish also fails if no node can be reached for the first job, or if the broker refuses the credentials.
+// A refusal has a gRPC status: ResourceExhausted if a group stays full or drops the job, NotFound if nobody subscribes to the topic,
+// PermissionDenied, or InvalidArgument. Publish also fails if no node can be reached for the first job, or if the broker refuses the credentials.
 func (p *Producer) Publish(ctx context.Context, job Job) (id string, err error) {
 	results, _ := p.PublishBatch(ctx, []Job{job})
 	return results[0].ID, results[0].Err
@@ -148,6 +150,9 @@ func (p *Producer) Close(ctx context.Context) error {
 func encodeJob(job Job) (*pb.NewJob, error) {
 	seconds := math.Ceil(max(job.Delay, 0).Seconds())
 	encoded := &pb.NewJob{Topic: job.Topic, PayloadSize: int64(len(job.Payload)), DelaySeconds: uint32(min(seconds, maxDelaySeconds))}
+	if job.Key != "" {
+		job.Properties = slices.Concat([]Property{{Name: "job-key", Value: job.Key}}, job.Properties)
+	}
 	if len(job.Properties)+len(job.ContentType)+len(job.ResponseTopic)+len(job.CorrelationData) > 0 {
 		encoded.Properties = &pb.MessageProperties{ResponseTopic: job.ResponseTopic, CorrelationData: slices.Clone(job.CorrelationData)}
 		if job.ContentType != "" {

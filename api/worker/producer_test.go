@@ -222,3 +222,17 @@ func TestFullGroupDelaysNoOtherJob(t *testing.T) {
 	}
 	full.awaitFigures(t, figures{Waiting: 10_000})
 }
+
+func TestDroppedJobIsAnError(t *testing.T) {
+	t.Parallel()
+	g, p := newGroup(&pb.GroupSettings{MaxMessages: new(int64(1)), Overflow: new("drop_new")}), newProducer(t, producer.Config{Conn: admin})
+	results, _ := p.PublishBatch(t.Context(), []producer.Job{{Topic: g.name, Key: "order-1"}, {Topic: g.name}})
+	if results[0].Err != nil || results[1].ID != "" || status.Code(results[1].Err) != codes.ResourceExhausted {
+		t.Errorf("got %+v", results)
+	}
+	handle, calls := newRemoteHandler(t)
+	g.start(t, worker.Config{}, handle)
+	if key := receive(t, calls).Property("job-key"); key != "order-1" {
+		t.Errorf("the job has the key %q", key)
+	}
+}

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
@@ -26,7 +28,7 @@ const (
 
 // Messages publishes and subscribes without a login and without ACL rules.
 type Messages interface {
-	Publish(ctx context.Context, mountpoint string, p *packet.Publish, dryRun bool) error
+	Publish(ctx context.Context, mountpoint string, p *packet.Publish, dryRun bool) (session.Receipt, error)
 	// Watch calls fn with nil once it has subscribed, and then with each message, until fn fails or ctx ends.
 	// skipped is the number of messages that fn has missed so far because it was too slow.
 	Watch(ctx context.Context, mountpoint, filter string, fn func(p *packet.Publish, skipped uint64) error) (skipped uint64, err error)
@@ -45,10 +47,12 @@ func (m messageService) checkTopic(name, mountpoint string, validate func(string
 	if err := validate(name, m.s.cfg.MaxTopicDepth()); err != nil {
 		return invalidArgument("topic", fmt.Sprintf("invalid topic: %v", err))
 	}
-	for argument, text := range map[string]string{"topic": name, "mountpoint": mountpoint} {
-		if len(text) > topic.MaxLength || !utf8.ValidString(text) || strings.Contains(text, "\x00") {
-			return invalidArgument(argument, fmt.Sprintf("the %s must be UTF-8 text of at most %d bytes, without null characters", argument, topic.MaxLength))
-		}
+	return cmp.Or(checkMQTTString("topic", name), checkMQTTString("mountpoint", mountpoint))
+}
+
+func checkMQTTString(argument, text string) error {
+	if len(text) > topic.MaxLength || !utf8.ValidString(text) || strings.Contains(text, "\x00") {
+		return invalidArgument(argument, fmt.Sprintf("the %s must be UTF-8 text of at most %d bytes, without null characters", argument, topic.MaxLength))
 	}
 	return nil
 }
@@ -65,7 +69,13 @@ func (m messageService) PublishMessage(ctx context.Context, req *pb.PublishMessa
 		return nil, invalidArgument("qos", "the QoS must be 0, 1 or 2")
 	}
 	p := &packet.Publish{Topic: req.GetTopic(), Payload: req.GetPayload(), QoS: byte(req.GetQos()), Retain: req.GetRetain()}
-	err := m.s.cfg.Jobs.Messages.Publish(ctx, req.GetMountpoint(), p, req.GetDryRun())
+	if key := req.GetJobKey(); key != "" {
+		if err := checkMQTTString("job_key", key); err != nil {
+			return nil, err
+		}
+		p.Properties = &message.Properties{User: []message.UserProperty{{Name: message.JobKeyProperty, Value: key}}}
+	}
+	receipt, err := m.s.cfg.Jobs.Messages.Publish(ctx, req.GetMountpoint(), p, req.GetDryRun())
 	if errors.Is(err, session.ErrMessageTooLarge) {
 		return nil, invalidArgument("message", err.Error())
 	}
@@ -75,7 +85,9 @@ func (m messageService) PublishMessage(ctx context.Context, req *pb.PublishMessa
 	if errors.Is(err, session.ErrDelayInvalid) || errors.Is(err, session.ErrDelayOff) {
 		return nil, invalidArgument("topic", err.Error())
 	}
-	return &pb.PublishMessageResponse{Bytes: uint64(len(req.GetPayload())), DryRun: req.GetDryRun()}, err
+	return &pb.PublishMessageResponse{
+		Bytes: uint64(len(req.GetPayload())), DryRun: req.GetDryRun(), JobId: receipt.FormatJobID(), Discarded: string(receipt.Discarded),
+	}, err
 }
 
 // errEnough ends a subscription that has received the requested number of messages.

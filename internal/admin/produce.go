@@ -32,6 +32,8 @@ import (
 // minProducerSecret makes the session of another producer impossible to guess.
 const minProducerSecret = 16
 
+const droppedJobText = `the group is full, and has dropped the job; start more workers, or raise its limits with "mqadmin group set"`
+
 type produceStream = grpc.BidiStreamingServer[pb.ProduceJobsRequest, pb.ProduceJobsResponse]
 
 // produceCall has one goroutine for the requests and one for the packets. Only the handler sends responses.
@@ -148,10 +150,15 @@ func (c *produceCall) convertPackets(packets []packet.Packet) (*pb.ProduceJobsRe
 			resp.FreedSlots = append(resp.FreedSlots, uint32(ack.PacketID))
 			continue
 		}
-		answer, id := &pb.JobAnswer{Slot: uint32(ack.PacketID), Error: cmp.Or(ack.ReasonString, ack.Reason.String())}, c.producer.TakeID(ack.PacketID)
+		answer := &pb.JobAnswer{Slot: uint32(ack.PacketID), Error: cmp.Or(ack.ReasonString, ack.Reason.String())}
+		receipt := c.producer.TakeReceipt(ack.PacketID)
 		switch ack.Reason { //nolint:exhaustive // all other reasons concern the node
 		case packet.Success:
-			answer.Id, answer.Error = id.String(), ""
+			if receipt.Discarded == session.DiscardedDropped {
+				answer.Code, answer.Error = uint32(codes.ResourceExhausted), droppedJobText
+			} else {
+				answer.Id, answer.Error = receipt.JobID.String(), ""
+			}
 		case packet.NoMatchingSubscribers:
 			answer.Code, answer.Error = uint32(codes.NotFound), `no group or client subscribes to the topic; declare a group with "mqadmin group add"`
 		case packet.QuotaExceeded:
@@ -266,7 +273,7 @@ func (c *produceCall) publishJob(ctx context.Context, job *pb.NewJob) *status.St
 	case hasLongText(p.Properties):
 		return status.Newf(codes.InvalidArgument, "a property can have at most %d bytes", math.MaxUint16)
 	}
-	err := c.s.cfg.Jobs.Messages.Publish(ctx, c.mountpoint, p, true) // checks the limits, from which the session is exempt
+	_, err := c.s.cfg.Jobs.Messages.Publish(ctx, c.mountpoint, p, true) // checks the limits, from which the session is exempt
 	if err == nil {
 		err = c.producer.Publish(p, job.GetNumber(), job.GetSentAt().AsTime().Add(delay))
 	}

@@ -33,9 +33,9 @@ type adminMessages struct {
 }
 
 // Publish implements admin.Messages.
-func (a adminMessages) Publish(ctx context.Context, mountpoint string, p *packet.Publish, dryRun bool) error {
+func (a adminMessages) Publish(ctx context.Context, mountpoint string, p *packet.Publish, dryRun bool) (session.Receipt, error) {
 	if a.cfg.IsWitness() {
-		return newWitnessError(a.name)
+		return session.Receipt{}, newWitnessError(a.name)
 	}
 	return a.sessions.PublishAs(ctx, message.SessionID{Mountpoint: mountpoint, ClientID: adminClientID}, p, dryRun)
 }

@@ -34,15 +34,15 @@ type httpPublisher struct {
 const noClientID = "none"
 
 // publish publishes a message as if its client had connected for it.
-func (p httpPublisher) publish(ctx context.Context, m *web.Publication) error {
+func (p httpPublisher) publish(ctx context.Context, m *web.Publication) (receipt session.Receipt, err error) {
 	if strings.HasPrefix(m.Topic, session.DelayPrefix) && !p.settings.load().DelayedPublish {
-		return web.ErrReserved
+		return receipt, web.ErrReserved
 	}
 	if !p.plugins.has(httppub.Name) {
-		return web.ErrPublishOff
+		return receipt, web.ErrPublishOff
 	}
 	if p.replica.IsRecovering() {
-		return fmt.Errorf("%w: the node is fetching its message store", web.ErrUnavailable)
+		return receipt, fmt.Errorf("%w: the node is fetching its message store", web.ErrUnavailable)
 	}
 	r := session.Request{
 		Register: p.newRegisterHook(ctx, m), LoginChain: p.chain,
@@ -52,16 +52,21 @@ func (p httpPublisher) publish(ctx context.Context, m *web.Publication) error {
 		r.Publish.Properties = &message.Properties{User: m.User}
 	}
 	if len(p.AuthPlugins) > 0 {
-		var err error
 		if r.LoginChain, err = p.hooks.Chain(p.AuthPlugins, nil); err != nil {
-			return fmt.Errorf("vmq_http_pub.mqtt_auth.auth_plugin: %w", err)
+			return receipt, fmt.Errorf("vmq_http_pub.mqtt_auth.auth_plugin: %w", err)
 		}
 	}
-	switch err := p.sessions.PublishRequest(ctx, r); {
+	receipt, err = p.sessions.PublishRequest(ctx, r)
+	return receipt, convertPublishError(err, m.Topic)
+}
+
+// convertPublishError returns the error that has the right HTTP status.
+func convertPublishError(err error, name string) error {
+	switch {
 	case errors.Is(err, session.ErrLoginRefused):
 		return web.ErrLogin // the cause is in the log
 	case errors.Is(err, session.ErrPublishRefused):
-		return fmt.Errorf("%w: %s", web.ErrForbidden, m.Topic)
+		return fmt.Errorf("%w: %s", web.ErrForbidden, name)
 	case errors.Is(err, topic.ErrLevels):
 		return fmt.Errorf("%w: %w", web.ErrForbidden, err)
 	case errors.Is(err, session.ErrMessageTooLarge), errors.Is(err, session.ErrRetainTooLarge):

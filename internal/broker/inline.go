@@ -47,7 +47,8 @@ func (in *Inline) Publish(ctx context.Context, clientID string, p *packet.Publis
 	if in.cfg.IsWitness() {
 		return newWitnessError(in.name)
 	}
-	return in.sessions.PublishAs(ctx, message.SessionID{ClientID: clientID}, p, false)
+	_, err := in.sessions.PublishAs(ctx, message.SessionID{ClientID: clientID}, p, false)
+	return err
 }
 
 // AwaitCurrent returns when the node has caught up with its cluster, so that its answers about sessions are true, or when ctx ends.

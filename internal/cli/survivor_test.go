@@ -24,6 +24,11 @@ func TestJobsScript(t *testing.T) {
 	runPairScript(t, "jobs.txtar")
 }
 
+func TestReceiptScript(t *testing.T) {
+	skipShort(t)
+	runPairScript(t, "receipt.txtar")
+}
+
 func TestHistoryScript(t *testing.T) {
 	skipShort(t)
 	runPairScript(t, "history.txtar")

@@ -38,7 +38,9 @@ type PublishMessageRequest struct {
 	// The mountpoint. It is empty by default.
 	Mountpoint string `protobuf:"bytes,5,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
 	// If true, the call validates the message but does not publish it.
-	DryRun        bool `protobuf:"varint,6,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	DryRun bool `protobuf:"varint,6,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// The key of the job, which becomes the user property job-key. Over REST, the header Idempotency-Key sets it too.
+	JobKey        string `protobuf:"bytes,7,opt,name=job_key,json=jobKey,proto3" json:"job_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -115,13 +117,25 @@ func (x *PublishMessageRequest) GetDryRun() bool {
 	return false
 }
 
+func (x *PublishMessageRequest) GetJobKey() string {
+	if x != nil {
+		return x.JobKey
+	}
+	return ""
+}
+
 // PublishMessageResponse confirms a message.
 type PublishMessageResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Size of the payload in bytes.
 	Bytes uint64 `protobuf:"varint,1,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	// The call was a dry run.
-	DryRun        bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	DryRun bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// The ID under which workers get the job. It is empty unless a group has taken the message as a job, or the message is delayed.
+	JobId string `protobuf:"bytes,3,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	// Why nobody has taken the message: "unmatched" if no group or client subscribes to its topic, or "dropped" if only groups do, and each
+	// has dropped it. It is empty if a group, a subscriber or a history has the message, if the message is retained, and in a dry run.
+	Discarded     string `protobuf:"bytes,4,opt,name=discarded,proto3" json:"discarded,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -168,6 +182,20 @@ func (x *PublishMessageResponse) GetDryRun() bool {
 		return x.DryRun
 	}
 	return false
+}
+
+func (x *PublishMessageResponse) GetJobId() string {
+	if x != nil {
+		return x.JobId
+	}
+	return ""
+}
+
+func (x *PublishMessageResponse) GetDiscarded() string {
+	if x != nil {
+		return x.Discarded
+	}
+	return ""
 }
 
 // WatchMessagesRequest is a subscription.
@@ -370,7 +398,7 @@ var File_mqadmin_v1_message_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_message_proto_rawDesc = "" +
 	"\n" +
 	"\x18mqadmin/v1/message.proto\x12\n" +
-	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x18mqadmin/v1/options.proto\"\xaf\x01\n" +
+	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x18mqadmin/v1/options.proto\"\xc8\x01\n" +
 	"\x15PublishMessageRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1d\n" +
 	"\apayload\x18\x02 \x01(\fB\x03\x80\x01\x01R\apayload\x12\x10\n" +
@@ -379,10 +407,13 @@ const file_mqadmin_v1_message_proto_rawDesc = "" +
 	"\n" +
 	"mountpoint\x18\x05 \x01(\tR\n" +
 	"mountpoint\x12\x17\n" +
-	"\adry_run\x18\x06 \x01(\bR\x06dryRun\"G\n" +
+	"\adry_run\x18\x06 \x01(\bR\x06dryRun\x12\x17\n" +
+	"\ajob_key\x18\a \x01(\tR\x06jobKey\"|\n" +
 	"\x16PublishMessageResponse\x12\x14\n" +
 	"\x05bytes\x18\x01 \x01(\x04R\x05bytes\x12\x17\n" +
-	"\adry_run\x18\x02 \x01(\bR\x06dryRun\"\x99\x01\n" +
+	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12\x15\n" +
+	"\x06job_id\x18\x03 \x01(\tR\x05jobId\x12\x1c\n" +
+	"\tdiscarded\x18\x04 \x01(\tR\tdiscarded\"\x99\x01\n" +
 	"\x14WatchMessagesRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1e\n" +
 	"\n" +

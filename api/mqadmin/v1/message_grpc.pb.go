@@ -30,7 +30,8 @@ const (
 // MessageService publishes and receives MQTT messages without an MQTT login. ACL rules do not apply.
 type MessageServiceClient interface {
 	// PublishMessage publishes one message, and returns when the message has reached all of its
-	// destinations. Repeating the call publishes the message again.
+	// destinations. Repeating the call publishes the message again. The call also succeeds
+	// if nobody takes the message, so check `job_id` or `discarded` in the response.
 	//
 	// The call can fail with these status codes:
 	//
@@ -96,7 +97,8 @@ type MessageService_WatchMessagesClient = grpc.ServerStreamingClient[WatchMessag
 // MessageService publishes and receives MQTT messages without an MQTT login. ACL rules do not apply.
 type MessageServiceServer interface {
 	// PublishMessage publishes one message, and returns when the message has reached all of its
-	// destinations. Repeating the call publishes the message again.
+	// destinations. Repeating the call publishes the message again. The call also succeeds
+	// if nobody takes the message, so check `job_id` or `discarded` in the response.
 	//
 	// The call can fail with these status codes:
 	//

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/callheader"
 )
 
 // badRequest is a request that cannot be read.
@@ -48,6 +49,11 @@ func (e *endpoint) read(w http.ResponseWriter, r *http.Request, req proto.Messag
 	for _, name := range e.Fields {
 		if err := e.setField(req, name, r.PathValue(name)); err != nil {
 			return err
+		}
+	}
+	if message, ok := req.(*pb.PublishMessageRequest); ok {
+		if message.JobKey, err = callheader.ReadJobKey(r.Header, message.GetJobKey()); err != nil {
+			return &badRequest{err.Error()}
 		}
 	}
 	if limited, ok := req.(interface{ GetLimit() uint32 }); ok && limited.GetLimit() > MaxRows {

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/mqadmin/mqadmin/internal/base/callheader"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
@@ -79,16 +80,20 @@ func (h *handler) publish(w http.ResponseWriter, r *http.Request) {
 		return // the sender has left
 	}
 	p, err := readPublication(r, body)
+	if err == nil {
+		err = p.addJobKey(r.Header)
+	}
 	if err != nil {
 		h.count.publishInvalid.Inc()
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
 	p.Remote = r.RemoteAddr
-	err = h.Publish(r.Context(), p)
+	receipt, err := h.Publish(r.Context(), p)
 	switch {
 	case err == nil:
 		h.count.published.Inc()
+		writeReceipt(w.Header(), receipt)
 		w.Header().Set("Content-Type", "text/plain")
 		_, _ = io.WriteString(w, "Published") // fails when the caller has left
 	case errors.Is(err, ErrReserved), errors.Is(err, session.ErrDelayInvalid):
@@ -117,6 +122,27 @@ func (h *handler) publish(w http.ResponseWriter, r *http.Request) {
 		h.Logger.Error("a publish over HTTP failed", "topic", p.Topic, "error", err)
 		http.Error(w, "internal error while publishing; see the broker's log for details", http.StatusInternalServerError)
 	}
+}
+
+// writeReceipt uses headers, because scripts for VerneMQ compare the body.
+func writeReceipt(h http.Header, receipt session.Receipt) {
+	if id := receipt.FormatJobID(); id != "" {
+		h.Set("Mqadmin-Job-Id", id)
+	}
+	if receipt.Discarded != "" {
+		h.Set("Mqadmin-Discarded", string(receipt.Discarded))
+	}
+}
+
+// addJobKey turns the header Idempotency-Key into a user property.
+func (p *Publication) addJobKey(h http.Header) error {
+	inBody := (&message.Properties{User: p.User}).FindJobKey()
+	key, err := callheader.ReadJobKey(h, inBody)
+	if err != nil || key == inBody {
+		return err
+	}
+	p.User = slices.Insert(p.User, 0, message.UserProperty{Name: message.JobKeyProperty, Value: key})
+	return checkTexts(key)
 }
 
 // readPublication reads one of the three forms: the topic is in a header, in the query, or
@@ -228,6 +254,10 @@ func (p *Publication) parseFlags(qos, retain string) error {
 	for _, u := range p.User {
 		texts = append(texts, u.Name, u.Value)
 	}
+	return checkTexts(texts...)
+}
+
+func checkTexts(texts ...string) error {
 	for _, text := range texts {
 		if len(text) > topic.MaxLength || !utf8.ValidString(text) || strings.Contains(text, "\x00") {
 			return fmt.Errorf("%.40q is not a valid MQTT string: it must be UTF-8 without NUL, and at most 65535 bytes long", text)

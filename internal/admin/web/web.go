@@ -20,6 +20,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/admin/console/consoleurl"
 	"github.com/mqadmin/mqadmin/internal/admin/rest"
+	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
@@ -137,7 +138,7 @@ type Config struct {
 	Connect  func(c Caller, remote string) grpc.ClientConnInterface
 	Commands Commands
 	// Publish accepts a message, or returns one of the errors of Publication.
-	Publish func(ctx context.Context, p *Publication) error
+	Publish func(ctx context.Context, p *Publication) (session.Receipt, error)
 	// Console serves the web console, where people log in by themselves; nil: there is none.
 	Console http.Handler
 	// Modules are served. Unknown ones are ignored.

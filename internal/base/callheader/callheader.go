@@ -1,4 +1,4 @@
-// Package callheader names the gRPC headers that the public client packages and the admin server both use.
+// Package callheader names the gRPC and HTTP headers that several clients or servers of the admin API use.
 package callheader
 
 const (

@@ -33,8 +33,11 @@ func NewPub(f *command.Factory) *cobra.Command {
 		Short: "Publish a message",
 		Long: "Publishes one message, and returns when the message is in the queues of all subscribers. The command\n" +
 			"requires the operator role. No MQTT login is needed, and ACL rules do not apply. For a binary or\n" +
-			"empty payload, use --stdin.",
-		Example: "  mqadmin pub topic=plant/oven message=21.5\n  mqadmin pub topic=plant/oven/limit message=250 --retain",
+			"empty payload, use --stdin.\n\n" +
+			"If a group takes the message, the command prints the ID of the job. If nobody takes it, the command\n" +
+			"says so, and fails with --must-change.",
+		Example: "  mqadmin pub topic=plant/oven message=21.5\n  mqadmin pub topic=plant/oven/limit message=250 --retain\n" +
+			"  mqadmin pub topic=jobs/invoice message=4711 key=order-4711",
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if !fromStdin && text == "" && req.GetMountpoint() != "" {
 				return &kv.Error{Message: "give either message= or --stdin", Hint: "-m is the mountpoint here, and not the message as in mosquitto_pub"}
@@ -54,13 +57,12 @@ func NewPub(f *command.Factory) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			f.SetChanged(true)
-			return f.Summary(command.Tense(f.DryRun, "Published", "Would publish")+" 1 message of "+plural.Count(resp.GetBytes(), "byte"),
-				command.Figure{Name: "bytes", Value: resp.GetBytes()}, command.Figure{Name: "dry_run", Value: f.DryRun})
+			return printReceipt(f, resp)
 		},
 	}
 	kv.Bind(cmd, kv.Arg{Key: "topic", Usage: "topic of the message", Value: &req.Topic, Required: true, Bare: true},
-		kv.Arg{Key: "message", Usage: "payload of the message", Value: &text, Bare: true})
+		kv.Arg{Key: "message", Usage: "payload of the message", Value: &text, Bare: true},
+		kv.Arg{Key: "key", Usage: "key of the job, sent as the user property job-key", Value: &req.JobKey})
 	fs := cmd.Flags()
 	fs.Uint32VarP(&req.Qos, "qos", "q", 1, "QoS of the message: 0, 1 or 2")
 	fs.BoolVarP(&req.Retain, "retain", "r", false, "make it the retained message of the topic")
@@ -68,6 +70,31 @@ func NewPub(f *command.Factory) *cobra.Command {
 	fs.BoolVar(&fromStdin, "stdin", false, "read the payload from standard input")
 	command.MarkChanging(cmd)
 	return cmd
+}
+
+func printReceipt(f *command.Factory, resp *pb.PublishMessageResponse) error {
+	sentence := command.Tense(f.DryRun, "Published", "Would publish") + " 1 message of " + plural.Count(resp.GetBytes(), "byte")
+	switch why := explainDiscard(resp.GetDiscarded()); {
+	case why != "" && f.MustChange:
+		return f.Unchanged(sentence, why)
+	case why != "":
+		sentence += ", but " + why
+	case resp.GetJobId() != "":
+		sentence += " as job " + resp.GetJobId()
+	}
+	f.SetChanged(resp.GetDiscarded() == "")
+	return f.Summary(sentence, command.Figure{Name: "bytes", Value: resp.GetBytes()}, command.Figure{Name: "dry_run", Value: f.DryRun},
+		command.Figure{Name: "job_id", Value: output.OrNone(resp.GetJobId())}, command.Figure{Name: "discarded", Value: output.OrNone(resp.GetDiscarded())})
+}
+
+func explainDiscard(reason string) string {
+	switch reason {
+	case "":
+		return ""
+	case "unmatched":
+		return "no group or client subscribes to its topic"
+	}
+	return `its group has dropped it; "mqadmin losses" shows why`
 }
 
 // NewSub returns the command "sub".

@@ -67,6 +67,9 @@ func (r *Router) sendToDestinations(
 ) error {
 	if to.isEmpty() && len(to.histories) == 0 && o.Inbound == nil { // there is nothing to check or to store
 		r.recordAccepted(m, to, p, traced)
+		if o.Receipt != nil {
+			noteDiscard(o.Receipt, m, to, p.matched, 0)
+		}
 		return nil
 	}
 	var a acceptance // a composite literal would copy the options twice
@@ -99,6 +102,9 @@ func (r *Router) sendToDestinations(
 	r.recordAccepted(m, to, p, traced)
 	if o.Inbound == nil {
 		a.sendUnstored(d)
+	}
+	if o.Receipt != nil {
+		noteDiscard(o.Receipt, m, to, p.matched, a.droppedJobs)
 	}
 	return nil
 }
@@ -144,9 +150,10 @@ type acceptance struct {
 	omitsUnreadable       bool        // see checkOutbox
 	jobs                  []*roster   // the first of scratch.groups
 	traced                *tap.Record // usually nil
-	// These are used only if the message goes to a history, or is traced. receivedAt is group.Arrival.ReceivedAt.
+	// These are used only if the message goes to a history, is traced, or gets a receipt. receivedAt is group.Arrival.ReceivedAt.
 	receivedAt    ticket.Time
 	isInHistories bool
+	droppedJobs   int
 	arrival       group.Arrival // see arrivalAt
 }
 
@@ -179,7 +186,7 @@ func (a *acceptance) commit() error {
 	if isTracedJob := a.traced != nil && len(a.jobs) > 0; isTracedJob {
 		a.receivedAt = a.r.groups.IssueReceipt(tx)
 		a.traced.JobID = a.m.FindJobID(int64(a.receivedAt)).String()
-	} else if len(a.histories) > 0 {
+	} else if len(a.histories) > 0 || a.needsReceiptTime() {
 		a.receivedAt = a.r.groups.IssueReceipt(tx)
 	}
 	for i := range a.jobs {
@@ -188,7 +195,9 @@ func (a *acceptance) commit() error {
 			continue
 		}
 		a.p.addDestination()
-		if a.r.groups.Accept(tx, a.arrivalAt(a.groups[i])) {
+		if a.o.Receipt != nil {
+			a.acceptWithReceipt(tx, a.groups[i])
+		} else if a.r.groups.Accept(tx, a.arrivalAt(a.groups[i])) {
 			a.p.matched++
 		}
 	}

@@ -49,7 +49,11 @@ func (r *Router) storeDelayed(m *message.Message, o *session.PublishOptions, p *
 			return err
 		}
 	}
-	r.groups.Delayed().Add(tx, r.recordDelay(m, o.Sender, o.Due), o.Due, cmp.Or(dispatch.Policy(o.SharePolicy), r.cfg.Settings().Policy), o.Resent)
+	m = r.recordDelay(m, o.Sender, o.Due)
+	if o.Receipt != nil {
+		o.Receipt.JobID = m.FindJobID(0)
+	}
+	r.groups.Delayed().Add(tx, m, o.Due, cmp.Or(dispatch.Policy(o.SharePolicy), r.cfg.Settings().Policy), o.Resent)
 	r.counters.delayed.accepted.Inc()
 	p.isAccepted = true
 	p.addMatched(1)

@@ -38,8 +38,9 @@ type Internal struct {
 	OnInline func(m *message.Message)
 	// Worker is nil unless the connection belongs to a built-in member of a group.
 	Worker Worker
-	// FindJobID is nil unless the connection belongs to a producer. It returns the ID for the PUBLISH with a packet identifier.
-	FindJobID func(packetID uint16) message.JobID
+	// FindReceipt is nil unless the connection belongs to a producer. It returns the receipt for the PUBLISH with a packet identifier,
+	// in which the producer has chosen the ID.
+	FindReceipt func(packetID uint16) *Receipt
 
 	parking parking // only for a producer
 }
@@ -47,7 +48,7 @@ type Internal struct {
 // isMovable reports whether the other end of a connection can choose another node.
 func (i *Internal) isMovable() bool { return i == nil || i.Worker != nil || i.isProducer() }
 
-func (i *Internal) isProducer() bool { return i != nil && i.FindJobID != nil }
+func (i *Internal) isProducer() bool { return i != nil && i.FindReceipt != nil }
 
 // findWorker returns nil for a client, whose Internal is nil.
 func (i *Internal) findWorker() Worker {

@@ -204,7 +204,8 @@ func (c *conn) routeMessage(h *hook.Publish, slot *ackSlot, due ticket.Time) {
 	}
 	if slot != nil && slot.kind == packet.TypePubrec {
 		if i := c.listener.Internal; i.isProducer() {
-			id := i.FindJobID(slot.pid)
+			o.Receipt = i.FindReceipt(slot.pid)
+			id := o.Receipt.JobID
 			m.Origin = &message.Origin{Sender: o.Sender, Due: id.UnixMicro, Digest: id.Digest}
 		}
 		c.routeQoS2(m, &o, slot)

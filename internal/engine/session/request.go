@@ -35,11 +35,11 @@ var (
 // PublishRequest applies the rules of a CONNECT and a PUBLISH, and returns when every destination has the
 // message. It opens no session, so a connected client with the same id is not disturbed. Where a connection
 // would be slowed down, a request is refused, because its sender can simply make more requests at once.
-func (m *Manager) PublishRequest(ctx context.Context, r Request) error {
+func (m *Manager) PublishRequest(ctx context.Context, r Request) (Receipt, error) {
 	client, settings := &r.Register.Client, m.cfg.Settings()
 	if res := m.admitRequestClient(ctx, r, settings); !res.Allowed() {
 		m.journal.write(newRequestIncident(clientRefused, client, cmp.Or(res.Cause, res.Reason.String())))
-		return ErrLoginRefused
+		return Receipt{}, ErrLoginRefused
 	}
 	settings = settings.withModifiers(r.Register.Modifiers)
 	err := checkRequestMessage(r.Publish, settings)
@@ -48,18 +48,18 @@ func (m *Manager) PublishRequest(ctx context.Context, r Request) error {
 	}
 	if err != nil {
 		m.tracePublish(client, r.Publish, tap.Refused, err.Error())
-		return err
+		return Receipt{}, err
 	}
 	m.awaitPublishPause(ctx, settings)
 	if ctx.Err() != nil {
-		return ctx.Err()
+		return Receipt{}, ctx.Err()
 	}
 	p := r.Publish
 	name, due, err := m.readDelay(p.Topic)
 	if err != nil {
 		m.reportDeniedPublish(newRequestIncident(publishDenied, client, err.Error()), p.Topic)
 		m.tracePublish(client, p, tap.Denied, err.Error())
-		return err
+		return Receipt{}, err
 	}
 	h := &hook.Publish{Client: *client, Mountpoint: client.ID.Mountpoint, Topic: name, Payload: p.Payload, QoS: p.QoS, Retain: p.Retain, Properties: p.Properties}
 	res := deny(packet.NotAuthorized, "%s", explainReserved(name))
@@ -72,18 +72,19 @@ func (m *Manager) PublishRequest(ctx context.Context, r Request) error {
 	if res.Verdict == hook.Consume {
 		m.tracePublish(client, p, tap.Consumed, "")
 		reportUntracked(m.cfg.Chain, h, true)
-		return nil
+		return Receipt{}, nil
 	}
 	if res.Verdict != hook.OK {
 		m.reportDeniedPublish(newRequestIncident(publishDenied, client, res.Cause), h.Topic)
 		m.tracePublish(client, p, tap.Denied, res.Cause)
-		return ErrPublishRefused
+		return Receipt{}, ErrPublishRefused
 	}
-	if err := m.routeRequest(ctx, h, due, settings); err != nil {
-		return err
+	receipt, err := m.routeRequest(ctx, h, due, settings)
+	if err != nil {
+		return Receipt{}, err
 	}
 	reportUntracked(m.cfg.Chain, h, false)
-	return nil
+	return receipt, nil
 }
 
 func newRequestIncident(event string, c *hook.Client, reason string) incident {
@@ -123,7 +124,7 @@ func checkRequestMessage(p *packet.Publish, s *Settings) error {
 }
 
 // routeRequest routes an authorized message and waits for the result.
-func (m *Manager) routeRequest(ctx context.Context, h *hook.Publish, due ticket.Time, s *Settings) error {
+func (m *Manager) routeRequest(ctx context.Context, h *hook.Publish, due ticket.Time, s *Settings) (Receipt, error) {
 	msg := &message.Message{
 		Mountpoint: h.Mountpoint, Topic: h.Topic, Payload: h.Payload, QoS: h.QoS, Retain: h.Retain,
 		Publisher: h.Client.ID.ClientID, Properties: h.Properties,
@@ -134,16 +135,17 @@ func (m *Manager) routeRequest(ctx context.Context, h *hook.Publish, due ticket.
 		m.postponeExpiry(msg, due)
 	}
 	if err := m.checkMemory(msg, describeSender(&h.Client)); err != nil {
-		return err
+		return Receipt{}, err
 	}
 	done := make(chan error, 1)
 	o := PublishOptions{AllowNetsplit: m.mayPublishAlone(s), SharePolicy: s.SharePolicy, MustRetain: h.QoS > 0, Due: due, Sender: describeSender(&h.Client)}
+	o.Receipt = &Receipt{}
 	m.routeAtReadersPace(ctx, h.Client.ID, msg, o, func(err error) { done <- err })
 	m.cfg.Chain.OnPublish(h)
 	select {
 	case err := <-done:
-		return err
+		return *o.Receipt, err
 	case <-ctx.Done():
-		return ctx.Err()
+		return Receipt{}, ctx.Err()
 	}
 }

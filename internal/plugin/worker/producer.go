@@ -39,8 +39,8 @@ type Producer struct {
 	unread  []byte
 	decoder packet.Decoder
 
-	mu  sync.Mutex // guards ids
-	ids map[uint16]message.JobID
+	mu       sync.Mutex // guards the map receipts
+	receipts map[uint16]*session.Receipt
 }
 
 // OpenProducer opens or continues the session that a secret identifies. ctx limits only this call.
@@ -50,11 +50,11 @@ func (h *Host) OpenProducer(ctx context.Context, mountpoint, username string, se
 	}
 	name := sha256.Sum256(secret) // others can see the client id, and must not continue the session
 	p := &Producer{
-		ClientID: message.ProducerPrefix + hex.EncodeToString(name[:12]), secret: secret, ids: map[uint16]message.JobID{},
+		ClientID: message.ProducerPrefix + hex.EncodeToString(name[:12]), secret: secret, receipts: map[uint16]*session.Receipt{},
 		checker: packet.Decoder{Version: packet.V5}, decoder: packet.Decoder{Version: packet.V5, Client: true},
 	}
 	p.nc = h.Dial(&session.Listener{
-		Name: "producer", Type: "worker", Mountpoint: mountpoint, AllowedVersions: []byte{packet.V5}, Internal: &session.Internal{FindJobID: p.findID},
+		Name: "producer", Type: "worker", Mountpoint: mountpoint, AllowedVersions: []byte{packet.V5}, Internal: &session.Internal{FindReceipt: p.findReceipt},
 	}, p.closed.Close)
 	defer context.AfterFunc(ctx, func() { p.nc.Close() })()
 	p.add(&packet.Connect{
@@ -99,7 +99,7 @@ func (p *Producer) Publish(job *packet.Publish, sequence uint64, at time.Time) e
 	digest := sha256.Sum256(binary.BigEndian.AppendUint64(append(input[:0], p.secret...), sequence))
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.ids[job.PacketID] = message.JobID{UnixMicro: at.UnixMicro(), Digest: binary.BigEndian.Uint64(digest[:])}
+	p.receipts[job.PacketID] = &session.Receipt{JobID: message.JobID{UnixMicro: at.UnixMicro(), Digest: binary.BigEndian.Uint64(digest[:])}}
 	return nil
 }
 
@@ -119,19 +119,24 @@ func (p *Producer) Flush() error {
 	return err
 }
 
-func (p *Producer) findID(packetID uint16) message.JobID {
+func (p *Producer) findReceipt(packetID uint16) *session.Receipt {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.ids[packetID]
+	if receipt := p.receipts[packetID]; receipt != nil {
+		return receipt
+	}
+	return &session.Receipt{} // the caller has used a slot twice
 }
 
-// TakeID returns the ID of a job that has got its PUBREC.
-func (p *Producer) TakeID(packetID uint16) message.JobID {
+// TakeReceipt returns the receipt of a job that has got its PUBREC.
+func (p *Producer) TakeReceipt(packetID uint16) (receipt session.Receipt) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	id := p.ids[packetID]
-	delete(p.ids, packetID)
-	return id
+	if found := p.receipts[packetID]; found != nil {
+		receipt = *found
+	}
+	delete(p.receipts, packetID)
+	return receipt
 }
 
 // Receive waits for packets, and returns all that have arrived. They are valid after an error too.

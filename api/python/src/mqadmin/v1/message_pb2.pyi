@@ -11,28 +11,34 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class PublishMessageRequest(_message.Message):
-    __slots__ = ("topic", "payload", "qos", "retain", "mountpoint", "dry_run")
+    __slots__ = ("topic", "payload", "qos", "retain", "mountpoint", "dry_run", "job_key")
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     PAYLOAD_FIELD_NUMBER: _ClassVar[int]
     QOS_FIELD_NUMBER: _ClassVar[int]
     RETAIN_FIELD_NUMBER: _ClassVar[int]
     MOUNTPOINT_FIELD_NUMBER: _ClassVar[int]
     DRY_RUN_FIELD_NUMBER: _ClassVar[int]
+    JOB_KEY_FIELD_NUMBER: _ClassVar[int]
     topic: str
     payload: bytes
     qos: int
     retain: bool
     mountpoint: str
     dry_run: bool
-    def __init__(self, topic: _Optional[str] = ..., payload: _Optional[bytes] = ..., qos: _Optional[int] = ..., retain: _Optional[bool] = ..., mountpoint: _Optional[str] = ..., dry_run: _Optional[bool] = ...) -> None: ...
+    job_key: str
+    def __init__(self, topic: _Optional[str] = ..., payload: _Optional[bytes] = ..., qos: _Optional[int] = ..., retain: _Optional[bool] = ..., mountpoint: _Optional[str] = ..., dry_run: _Optional[bool] = ..., job_key: _Optional[str] = ...) -> None: ...
 
 class PublishMessageResponse(_message.Message):
-    __slots__ = ("bytes", "dry_run")
+    __slots__ = ("bytes", "dry_run", "job_id", "discarded")
     BYTES_FIELD_NUMBER: _ClassVar[int]
     DRY_RUN_FIELD_NUMBER: _ClassVar[int]
+    JOB_ID_FIELD_NUMBER: _ClassVar[int]
+    DISCARDED_FIELD_NUMBER: _ClassVar[int]
     bytes: int
     dry_run: bool
-    def __init__(self, bytes: _Optional[int] = ..., dry_run: _Optional[bool] = ...) -> None: ...
+    job_id: str
+    discarded: str
+    def __init__(self, bytes: _Optional[int] = ..., dry_run: _Optional[bool] = ..., job_id: _Optional[str] = ..., discarded: _Optional[str] = ...) -> None: ...
 
 class WatchMessagesRequest(_message.Message):
     __slots__ = ("topic", "mountpoint", "count", "duration")
