@@ -1,12 +1,14 @@
 package postgres
 
 import (
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgtype"
 
+	"github.com/mqadmin/mqadmin/internal/base/jsonfield"
 	"github.com/mqadmin/mqadmin/internal/plugin/sink"
 )
 
@@ -30,7 +32,7 @@ const (
 // parameter is the meaning of a placeholder.
 type parameter struct {
 	source      source
-	path        []string // of a field, from the top of the payload
+	path        jsonfield.Path
 	placeholder string
 	token       int // the index in statement.tokens
 }
@@ -49,17 +51,13 @@ func parsePlaceholder(placeholder string) (parameter, error) {
 	if source, ok := sources[name]; ok {
 		return parameter{source: source}, nil
 	}
-	parts := splitName(name)
-	if len(parts) < 2 || parts[0] != "payload" {
+	path := jsonfield.ParsePlaceholder(placeholder)
+	if path == nil {
 		return parameter{}, fmt.Errorf("has the unknown placeholder %s; use ${id}, ${received_at}, ${timestamp}, ${topic}, ${qos}, ${clientid}, "+
 			"${username}, ${peerhost}, ${flags.retain}, ${payload}, or a field such as "+
 			`${payload.room.temperature}, ${payload.values.0} or ${payload."air pressure"}`, placeholder)
 	}
-	p := parameter{source: fromField}
-	for _, part := range parts[1:] {
-		p.path = append(p.path, unquote(part))
-	}
-	return p, nil
+	return parameter{source: fromField, path: path}, nil
 }
 
 // query is a statement with the types that the server expects. Each slice has one element for each parameter.
@@ -86,7 +84,7 @@ func (q *query) addParameter(p parameter, oid uint32, base baseType) {
 // encodeValues returns the parameters for a job. A nil value is NULL. The server converts each value to its type.
 func (q *query) encodeValues(job *sink.Job) ([][]byte, error) {
 	values := make([][]byte, len(q.parameters))
-	var fields *document
+	var fields *jsonfield.Document
 	for i, p := range q.parameters {
 		if p.source != fromField {
 			values[i] = encodeValue(job, p.source, q.baseTypes[i])
@@ -98,9 +96,22 @@ func (q *query) encodeValues(job *sink.Job) ([][]byte, error) {
 				return nil, err
 			}
 		}
-		values[i] = encodeField(fields.findField(p.path), q.baseTypes[i])
+		values[i] = encodeField(fields.Find(p.path), q.baseTypes[i])
 	}
 	return values, nil
+}
+
+var errNoDocument = errors.New("the statement uses fields of the payload, but the payload is not a JSON object or array")
+
+func parseDocument(payload []byte) (*jsonfield.Document, error) {
+	d, err := jsonfield.Parse(payload)
+	switch {
+	case errors.Is(err, jsonfield.ErrPlain):
+		return nil, fmt.Errorf("%w; to leave out such topics, set skip", errNoDocument)
+	case err != nil:
+		return nil, fmt.Errorf("%w: %w", errNoDocument, err)
+	}
+	return d, nil
 }
 
 func encodeValue(job *sink.Job, from source, base baseType) []byte {

@@ -4,39 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgtype"
+
+	"github.com/mqadmin/mqadmin/internal/base/jsonfield"
 )
 
 // maxIdentifierLength is the length, in bytes, at which PostgreSQL cuts a name off.
 const maxIdentifierLength = 63
 
-// namePart matches one part of a dotted name: a text in double quotes, or a word.
-const namePart = `"(?:[^"\x00]|"")+"|[\pL\pN_$@-]+`
-
-var (
-	namePartPattern   = regexp.MustCompile(namePart)
-	dottedNamePattern = regexp.MustCompile(`^(?:` + namePart + `)(?:\.(?:` + namePart + `))*$`)
-)
-
-// splitName returns the parts of a name such as plant."Line 1", with their quotes, or nil if it is malformed.
-func splitName(name string) []string {
-	if !dottedNamePattern.MatchString(name) {
-		return nil
-	}
-	return namePartPattern.FindAllString(name, -1)
-}
-
 func isQuoted(part string) bool { return strings.HasPrefix(part, `"`) }
-
-func unquote(part string) string {
-	if !isQuoted(part) {
-		return part
-	}
-	return strings.ReplaceAll(part[1:len(part)-1], `""`, `"`)
-}
 
 // table is the table of a sink without a statement of its own.
 type table struct {
@@ -45,12 +23,12 @@ type table struct {
 }
 
 func parseTable(name string) (*table, error) {
-	parts := splitName(name)
+	parts := jsonfield.SplitName(name)
 	if len(parts) == 0 || len(parts) > 2 {
 		return nil, errors.New(`must be a name such as readings, plant.readings or "Line 1"`)
 	}
 	for i, part := range parts {
-		if len(unquote(part)) > maxIdentifierLength {
+		if len(jsonfield.Unquote(part)) > maxIdentifierLength {
 			return nil, fmt.Errorf("must have at most %d bytes in each name", maxIdentifierLength)
 		}
 		if !isQuoted(part) {
@@ -59,7 +37,7 @@ func parseTable(name string) (*table, error) {
 	}
 	t := &table{name: strings.Join(parts, ".")}
 	if len(parts) > 1 {
-		t.schema = unquote(parts[0])
+		t.schema = jsonfield.Unquote(parts[0])
 	}
 	return t, nil
 }

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgtype"
+
+	"github.com/mqadmin/mqadmin/internal/base/jsonfield"
 )
 
 // This file rewrites the JSON values that the server would not read as the type of their parameter. It never rounds: a value that
@@ -104,12 +106,12 @@ func convertArray(text []byte, element uint32, dimensions int) []byte {
 	if dimensions == 0 {
 		return nil
 	}
-	d, err := parseDocument(text)
-	if err != nil || d.elements == nil {
+	d, err := jsonfield.Parse(text)
+	if err != nil || d.Elements == nil {
 		return nil
 	}
-	parts := make([]string, len(d.elements))
-	for i, value := range d.elements {
+	parts := make([]string, len(d.Elements))
+	for i, value := range d.Elements {
 		if inner := convertArray(value, element, dimensions-1); inner != nil && !isJSON(element) {
 			parts[i] = string(inner)
 		} else if scalar := encodeField(value, baseType{oid: element}); scalar != nil {
