@@ -1,6 +1,8 @@
 package msgstore
 
 import (
+	"math"
+
 	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
@@ -48,20 +50,45 @@ func (in *instance) writeNote(h *cachedHeader) {
 
 // Notes calls fn with each note of a queue, in the order of the keys. It fails if fn reads past the end of a note.
 func (s *Store) Notes(sid message.SessionID, fn func(key uint64, value *fields.Reader)) error {
-	return s.read("reading the notes of a queue", func(db pebbledb.Reader) error { return readNotes(db, sid, fn) })
+	return s.PageOfNotes(sid, 0, math.MaxInt, fn)
 }
 
-func readNotes(db pebbledb.Reader, sid message.SessionID, fn func(key uint64, value *fields.Reader)) error {
+// PageOfNotes is Notes for a limited number of them, from a key on.
+func (s *Store) PageOfNotes(sid message.SessionID, from uint64, limit int, fn func(key uint64, value *fields.Reader)) error {
+	return s.read("reading the notes of a queue", func(db pebbledb.Reader) error { return readNotes(db, sid, from, limit, fn) })
+}
+
+// Note is Notes for one key. It does not call fn if there is no such note.
+func (s *Store) Note(sid message.SessionID, key uint64, fn func(value *fields.Reader)) error {
+	return s.read("reading a note of a queue", func(db pebbledb.Reader) error {
+		h, ok, err := readHeader(db, sid)
+		if err != nil || !ok {
+			return err
+		}
+		v, err := value(db, appendRecordKey(nil, h.queue, young.RecordKey{Kind: keyNote, Number: key}))
+		if v == nil {
+			return err
+		}
+		r := fields.Reader{Rest: v}
+		if fn(&r); r.Err != nil {
+			return ErrCorrupt
+		}
+		return nil
+	})
+}
+
+func readNotes(db pebbledb.Reader, sid message.SessionID, from uint64, limit int, fn func(key uint64, value *fields.Reader)) error {
 	h, ok, err := readHeader(db, sid)
 	if err != nil || !ok {
 		return err
 	}
-	lower := appendQueueRange(nil, keyNote, h.queue)
-	return each(db, lower, after(lower), func(key, v []byte) (bool, error) {
+	lower := appendRecordKey(nil, h.queue, young.RecordKey{Kind: keyNote, Number: from})
+	return each(db, lower, after(appendQueueRange(nil, keyNote, h.queue)), func(key, v []byte) (bool, error) {
 		r := fields.Reader{Rest: v}
 		if fn(keySeq(key), &r); r.Err != nil {
 			return false, ErrCorrupt
 		}
-		return true, nil
+		limit--
+		return limit > 0, nil
 	})
 }

@@ -3,6 +3,7 @@ package msgstore
 import (
 	"bytes"
 	"context"
+	"math"
 	"slices"
 	"time"
 
@@ -133,7 +134,12 @@ func (sn *Snapshot) decodeQueue(key, v []byte) (q SnapshotQueue, size int, err e
 
 // Notes is like Store.Notes.
 func (sn *Snapshot) Notes(sid message.SessionID, fn func(key uint64, value *fields.Reader)) error {
-	return sn.read(func() error { return readNotes(sn.db, sid, fn) })
+	return sn.PageOfNotes(sid, 0, math.MaxInt, fn)
+}
+
+// PageOfNotes is like Store.PageOfNotes.
+func (sn *Snapshot) PageOfNotes(sid message.SessionID, from uint64, limit int, fn func(key uint64, value *fields.Reader)) error {
+	return sn.read(func() error { return readNotes(sn.db, sid, from, limit, fn) })
 }
 
 // pager reads the records with a prefix, one page at a time. Nothing is locked between its calls.

@@ -42,7 +42,7 @@ func (v *view) Get(key []byte) ([]byte, io.Closer, error) {
 	return stored, closer, err
 }
 
-// findYoung returns a young body or queue record, or nil. The caller has locked mu.
+// findYoung returns a young body, queue record or note, or nil. The caller has locked mu.
 func (v *view) findYoung(key []byte) []byte {
 	switch {
 	case key[0] == keyMessage && len(key) == messageKeyBytes:
@@ -53,6 +53,10 @@ func (v *view) findYoung(key []byte) []byte {
 			for it := range q.Range(keySeq(key), keySeq(key)+1, false) {
 				return appendItem(nil, it, it.Size())
 			}
+		}
+	case key[0] == keyNote:
+		if q := v.young.Find(queueOf(key)); q != nil {
+			return q.FindRecord(young.RecordKey{Kind: keyNote, Number: keySeq(key)})
 		}
 	}
 	return nil
@@ -101,7 +105,7 @@ func (v *view) Scan(lower, upper []byte, backwards bool, fn visitor) error {
 		return v.db.Scan(lower, upper, backwards, func(key, value []byte) (bool, error) { return fn(key, addYoungToHeader(value, v.young)) })
 	case lower[0] == keyQueue && len(lower) >= queueRangeBytes:
 		return v.scanQueue(lower, upper, backwards, fn)
-	case (lower[0] == keyInbound || lower[0] == keyNote) && len(lower) == queueRangeBytes:
+	case (lower[0] == keyInbound || lower[0] == keyNote) && len(lower) >= queueRangeBytes:
 		return v.scanRecords(lower, upper, fn)
 	}
 	return v.db.Scan(lower, upper, backwards, fn)
@@ -185,7 +189,7 @@ func (part *queuePart) visitItems(fn visitor) (more bool, err error) {
 	return true, nil
 }
 
-// scanRecords reads all inbound records or all notes of a queue. A young one replaces the old one with its key.
+// scanRecords reads the inbound records or the notes of a queue, from a key on. A young one replaces the old one with its key.
 func (v *view) scanRecords(lower, upper []byte, fn visitor) error {
 	queue := queueOf(lower)
 	var records []young.Record
@@ -205,8 +209,9 @@ func (v *view) scanRecords(lower, upper []byte, fn visitor) error {
 			if bytes.Compare(key, limit) > 0 {
 				break
 			}
-			isYoung = bytes.Equal(key, limit)
-			more, err = fn(key, records[0].Value)
+			if isYoung = bytes.Equal(key, limit); bytes.Compare(key, lower) >= 0 {
+				more, err = fn(key, records[0].Value)
+			}
 		}
 		return isYoung, more, err
 	}

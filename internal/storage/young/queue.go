@@ -119,6 +119,12 @@ func (q *Queue) Range(from, below uint64, isBackwards bool) iter.Seq[*Item] {
 	}
 }
 
+// FindRecord returns the value of a record, or nil.
+func (q *Queue) FindRecord(k RecordKey) []byte {
+	r, _ := q.records.Get(k)
+	return r.value
+}
+
 // ListRecords returns the records that a function selects by their kind and the number of their write, in the order of their keys.
 func (q *Queue) ListRecords(selects func(k Kind, number uint64) bool) (list []Record) {
 	for k, r := range q.records.All() {
