@@ -231,7 +231,7 @@ func (l *loop) readAnswer(a *pb.JobAnswer) Result {
 	if isEarly && e.call != nil && e.job().GetRepeat() {
 		err = fmt.Errorf("%w: %w", ErrUnconfirmed, err)
 	}
-	return Result{ID: a.GetId(), Err: err}
+	return Result{ID: a.GetId(), IsRepeat: a.GetKeyStatus() == "repeat", IsUnchecked: a.GetKeyStatus() == "unchecked", Err: err}
 }
 
 // resume continues the open exchanges on a new link, in their order.

@@ -3,8 +3,8 @@
 // A [Producer] uses the admin API of a broker, so it needs no MQTT client. [Producer.Publish] returns when the job is on disk, and in
 // a cluster on the disks of two nodes. Calls that run at the same time share their syncs, as do the jobs of [Producer.PublishBatch].
 //
-// When its node fails, a producer continues on another one, and stores no job twice. It cannot recognize a job that the program
-// publishes again, for example after its own crash.
+// When its node fails, a producer continues on another one, and stores no job twice. To cover a job that the program itself
+// publishes again, for example after its own crash, set [Job.Key].
 package producer
 
 import (
@@ -53,7 +53,8 @@ type Config struct {
 type Job struct {
 	Topic   string
 	Payload []byte
-	// Key is optional, and travels as the user property job-key.
+	// Key is optional. A declared group delivers only the first job with a key and topic within its key window, which is a day by
+	// default. The worker gets the key as the user property job-key.
 	Key string
 	// Delay is the time for which no worker gets the job. It is rounded up to seconds, and needs the broker's setting delayed_publish.
 	Delay time.Duration
@@ -68,9 +69,12 @@ type Property = worker.Property
 
 // Result says what has happened to one job of a batch.
 type Result struct {
-	// ID is the [worker.Job.ID] of the job. It is empty after an error.
-	ID  string
-	Err error
+	// ID is the [worker.Job.ID] of the job, or of the first one with its key. It is empty after an error.
+	ID string
+	// IsRepeat says that a job with the same key was stored before. If the broker cannot tell yet, for example because a node is silent,
+	// IsUnchecked is set instead. It then deletes the job later if that is a repeat.
+	IsRepeat, IsUnchecked bool
+	Err                   error
 }
 
 // Producer is safe for concurrent use. A program needs only one.

@@ -223,6 +223,17 @@ func TestFullGroupDelaysNoOtherJob(t *testing.T) {
 	full.awaitFigures(t, figures{Waiting: 10_000})
 }
 
+func TestRepeatGetsTheIDOfTheFirstJob(t *testing.T) {
+	t.Parallel()
+	g, p := newGroup(nil), newProducer(t, producer.Config{Conn: admin})
+	results, err := p.PublishBatch(t.Context(), []producer.Job{{Topic: g.name, Key: "a"}, {Topic: g.name, Key: "b"}, {Topic: g.name, Key: "a"}})
+	must(err)
+	if want := (producer.Result{ID: results[0].ID, IsRepeat: true}); results[0].IsRepeat || results[1].IsRepeat || results[2] != want {
+		t.Errorf("got %+v", results)
+	}
+	g.awaitFigures(t, figures{Waiting: 2})
+}
+
 func TestDroppedJobIsAnError(t *testing.T) {
 	t.Parallel()
 	g, p := newGroup(&pb.GroupSettings{MaxMessages: new(int64(1)), Overflow: new("drop_new")}), newProducer(t, producer.Config{Conn: admin})

@@ -87,6 +87,7 @@ func (m messageService) PublishMessage(ctx context.Context, req *pb.PublishMessa
 	}
 	return &pb.PublishMessageResponse{
 		Bytes: uint64(len(req.GetPayload())), DryRun: req.GetDryRun(), JobId: receipt.FormatJobID(), Discarded: string(receipt.Discarded),
+		KeyStatus: string(receipt.FindKeyStatus()),
 	}, err
 }
 

@@ -157,7 +157,7 @@ func (c *produceCall) convertPackets(packets []packet.Packet) (*pb.ProduceJobsRe
 			if receipt.Discarded == session.DiscardedDropped {
 				answer.Code, answer.Error = uint32(codes.ResourceExhausted), droppedJobText
 			} else {
-				answer.Id, answer.Error = receipt.JobID.String(), ""
+				answer.Id, answer.KeyStatus, answer.Error = receipt.FormatJobID(), string(receipt.FindKeyStatus()), ""
 			}
 		case packet.NoMatchingSubscribers:
 			answer.Code, answer.Error = uint32(codes.NotFound), `no group or client subscribes to the topic; declare a group with "mqadmin group add"`

@@ -24,7 +24,7 @@ func TestHTTPPublishersGetReceipts(t *testing.T) {
 	worker.connect(5, "worker", "", "")
 	worker.watch("$share/g/jobs")
 	for path, secret := range map[string]string{"/api/v3/messages": key(t, b, "", "operator"), "/restmqtt/api/v1/publish": key(t, b, apikey.Publish, "")} {
-		publish := func(topic string) (id, discarded string) {
+		publish := func(topic string) (id, status string) {
 			body := strings.NewReader(`{"topic":"` + topic + `","payload":"eA==","qos":1}`)
 			req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+addressOf(t, b, "listener.http.default")+path, body)
 			failIf(t, err)
@@ -34,11 +34,11 @@ func TestHTTPPublishersGetReceipts(t *testing.T) {
 			defer resp.Body.Close()
 			text, _ := io.ReadAll(resp.Body)
 			if string(text) == "Published" {
-				return resp.Header.Get("Mqadmin-Job-Id"), resp.Header.Get("Mqadmin-Discarded")
+				return resp.Header.Get("Mqadmin-Job-Id"), resp.Header.Get("Mqadmin-Discarded") + resp.Header.Get("Mqadmin-Key-Status")
 			}
 			var answer pb.PublishMessageResponse
 			failIf(t, json.Unmarshal(text, &answer))
-			return answer.GetJobId(), answer.GetDiscarded()
+			return answer.GetJobId(), answer.GetDiscarded() + answer.GetKeyStatus()
 		}
 		if id, discarded := publish("mistyped"); id != "" || discarded != "unmatched" {
 			t.Errorf("%s: a mistyped topic has the ID %q and the reason %q", path, id, discarded)
@@ -50,5 +50,8 @@ func TestHTTPPublishersGetReceipts(t *testing.T) {
 			t.Errorf("%s: got the ID %q and the reason %q for a job with %v", path, id, discarded, job.Properties.User)
 		}
 		worker.write(&packet.Ack{Kind: packet.TypePuback, PacketID: job.PacketID})
+		if again, status := publish("jobs"); again != id || status != "repeat" {
+			t.Errorf("%s: the repeat of %s has the ID %q and the status %q", path, id, again, status)
+		}
 	}
 }

@@ -66,7 +66,13 @@ type GroupSettings struct {
 	UnconfirmedOverflow *string `protobuf:"bytes,15,opt,name=unconfirmed_overflow,json=unconfirmedOverflow,proto3,oneof" json:"unconfirmed_overflow,omitempty"`
 	// Makes a new group a history, which has no members and keeps its messages for this time. Of the
 	// other settings, only max_messages and max_bytes apply to it. The field is absent in other groups.
-	History       *durationpb.Duration `protobuf:"bytes,70,opt,name=history,proto3" json:"history,omitempty"`
+	History *durationpb.Duration `protobuf:"bytes,70,opt,name=history,proto3" json:"history,omitempty"`
+	// The time within which a job with the same key and topic as an earlier one is a repeat, which is
+	// acknowledged but not delivered. With 0, it is a day, and the field is absent in a response.
+	KeyWindow *durationpb.Duration `protobuf:"bytes,80,opt,name=key_window,json=keyWindow,proto3" json:"key_window,omitempty"`
+	// The field of a JSON payload that is the key of a job without the user property job-key, such as
+	// `${payload.order.id}`. An empty text turns that off, and the field is then absent in a response.
+	KeyField      *string `protobuf:"bytes,81,opt,name=key_field,json=keyField,proto3,oneof" json:"key_field,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -213,9 +219,23 @@ func (x *GroupSettings) GetHistory() *durationpb.Duration {
 	return nil
 }
 
+func (x *GroupSettings) GetKeyWindow() *durationpb.Duration {
+	if x != nil {
+		return x.KeyWindow
+	}
+	return nil
+}
+
+func (x *GroupSettings) GetKeyField() string {
+	if x != nil && x.KeyField != nil {
+		return *x.KeyField
+	}
+	return ""
+}
+
 // Group has the figures of a group. Counts survive restarts, and accepted = waiting + retrying +
-// in_flight + completed + dead + dropped + moved. Rates are jobs per second over the last 10
-// seconds.
+// in_flight + completed + dead + dropped + moved + repeated. Rates are jobs per second over the
+// last 10 seconds.
 type Group struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the group.
@@ -276,6 +296,8 @@ type Group struct {
 	RetryingBytes int64 `protobuf:"varint,27,opt,name=retrying_bytes,json=retryingBytes,proto3" json:"retrying_bytes,omitempty"`
 	// Number of jobs that were moved to another group.
 	Moved uint64 `protobuf:"varint,28,opt,name=moved,proto3" json:"moved,omitempty"`
+	// Number of accepted jobs that were not delivered, because an earlier job had the same key.
+	Repeated uint64 `protobuf:"varint,80,opt,name=repeated,proto3" json:"repeated,omitempty"`
 	// Number of jobs that may not have been done, because their QoS 2 exchange was interrupted or
 	// they were sent at QoS 0. Each is also counted as completed or as dead.
 	Unconfirmed uint64 `protobuf:"varint,29,opt,name=unconfirmed,proto3" json:"unconfirmed,omitempty"`
@@ -544,6 +566,13 @@ func (x *Group) GetRetryingBytes() int64 {
 func (x *Group) GetMoved() uint64 {
 	if x != nil {
 		return x.Moved
+	}
+	return 0
+}
+
+func (x *Group) GetRepeated() uint64 {
+	if x != nil {
+		return x.Repeated
 	}
 	return 0
 }
@@ -3863,7 +3892,7 @@ var File_mqadmin_v1_group_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\n" +
 	"\x16mqadmin/v1/group.proto\x12\n" +
-	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/history.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\x1a\x17mqadmin/v1/retain.proto\x1a\x15mqadmin/v1/step.proto\x1a\x15mqadmin/v1/wait.proto\"\x83\a\n" +
+	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/history.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\x1a\x17mqadmin/v1/retain.proto\x1a\x15mqadmin/v1/step.proto\x1a\x15mqadmin/v1/wait.proto\"\xed\a\n" +
 	"\rGroupSettings\x12&\n" +
 	"\fmax_messages\x18\x01 \x01(\x03H\x00R\vmaxMessages\x88\x01\x01\x12 \n" +
 	"\tmax_bytes\x18\x02 \x01(\x03H\x01R\bmaxBytes\x88\x01\x01\x12\x1f\n" +
@@ -3884,7 +3913,10 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\rdead_overflow\x18\x0e \x01(\tH\tR\fdeadOverflow\x88\x01\x01\x126\n" +
 	"\x14unconfirmed_overflow\x18\x0f \x01(\tH\n" +
 	"R\x13unconfirmedOverflow\x88\x01\x01\x123\n" +
-	"\ahistory\x18F \x01(\v2\x19.google.protobuf.DurationR\ahistoryB\x0f\n" +
+	"\ahistory\x18F \x01(\v2\x19.google.protobuf.DurationR\ahistory\x128\n" +
+	"\n" +
+	"key_window\x18P \x01(\v2\x19.google.protobuf.DurationR\tkeyWindow\x12 \n" +
+	"\tkey_field\x18Q \x01(\tH\vR\bkeyField\x88\x01\x01B\x0f\n" +
 	"\r_max_messagesB\f\n" +
 	"\n" +
 	"_max_bytesB\v\n" +
@@ -3897,7 +3929,9 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"_on_rejectB\x0e\n" +
 	"\f_unconfirmedB\x10\n" +
 	"\x0e_dead_overflowB\x17\n" +
-	"\x15_unconfirmed_overflow\"\xf4\x0e\n" +
+	"\x15_unconfirmed_overflowB\f\n" +
+	"\n" +
+	"_key_field\"\x90\x0f\n" +
 	"\x05Group\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -3932,7 +3966,8 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\averdict\x18\x19 \x03(\v2\x18.mqadmin.v1.GroupFindingR\averdict\x12\x1a\n" +
 	"\bretrying\x18\x1a \x01(\x03R\bretrying\x12%\n" +
 	"\x0eretrying_bytes\x18\x1b \x01(\x03R\rretryingBytes\x12\x14\n" +
-	"\x05moved\x18\x1c \x01(\x04R\x05moved\x12 \n" +
+	"\x05moved\x18\x1c \x01(\x04R\x05moved\x12\x1a\n" +
+	"\brepeated\x18P \x01(\x04R\brepeated\x12 \n" +
 	"\vunconfirmed\x18\x1d \x01(\x04R\vunconfirmed\x121\n" +
 	"\x12next_retry_seconds\x18\x1e \x01(\x01H\x02R\x10nextRetrySeconds\x88\x01\x01\x12*\n" +
 	"\x11dead_letter_bytes\x18\x1f \x01(\x03R\x0fdeadLetterBytes\x12=\n" +
@@ -4375,95 +4410,96 @@ var file_mqadmin_v1_group_proto_depIdxs = []int32{
 	35, // 2: mqadmin.v1.GroupSettings.retry_delay:type_name -> google.protobuf.Duration
 	35, // 3: mqadmin.v1.GroupSettings.max_retry_delay:type_name -> google.protobuf.Duration
 	35, // 4: mqadmin.v1.GroupSettings.history:type_name -> google.protobuf.Duration
-	0,  // 5: mqadmin.v1.Group.settings:type_name -> mqadmin.v1.GroupSettings
-	4,  // 6: mqadmin.v1.Group.partitions:type_name -> mqadmin.v1.GroupPartition
-	5,  // 7: mqadmin.v1.Group.stalled_members:type_name -> mqadmin.v1.GroupMember
-	3,  // 8: mqadmin.v1.Group.verdict:type_name -> mqadmin.v1.GroupFinding
-	5,  // 9: mqadmin.v1.Group.qos0_members:type_name -> mqadmin.v1.GroupMember
-	5,  // 10: mqadmin.v1.Group.limited_members:type_name -> mqadmin.v1.GroupMember
-	2,  // 11: mqadmin.v1.Group.sink_runners:type_name -> mqadmin.v1.SinkRunner
-	5,  // 12: mqadmin.v1.Group.failing_members:type_name -> mqadmin.v1.GroupMember
-	36, // 13: mqadmin.v1.Group.history_gap:type_name -> mqadmin.v1.HistoryGap
-	37, // 14: mqadmin.v1.GroupFinding.steps:type_name -> mqadmin.v1.Step
-	38, // 15: mqadmin.v1.GroupPartition.waits:type_name -> mqadmin.v1.Wait
-	39, // 16: mqadmin.v1.GroupJob.accepted_at:type_name -> google.protobuf.Timestamp
-	39, // 17: mqadmin.v1.GroupJob.dead_at:type_name -> google.protobuf.Timestamp
-	39, // 18: mqadmin.v1.GroupJob.expires_at:type_name -> google.protobuf.Timestamp
-	40, // 19: mqadmin.v1.GroupJob.properties:type_name -> mqadmin.v1.MessageProperties
-	39, // 20: mqadmin.v1.GroupJob.due_at:type_name -> google.protobuf.Timestamp
-	1,  // 21: mqadmin.v1.ShowGroupsResponse.groups:type_name -> mqadmin.v1.Group
-	41, // 22: mqadmin.v1.ShowGroupsResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	1,  // 23: mqadmin.v1.InspectGroupResponse.group:type_name -> mqadmin.v1.Group
-	5,  // 24: mqadmin.v1.InspectGroupResponse.members:type_name -> mqadmin.v1.GroupMember
-	6,  // 25: mqadmin.v1.InspectGroupResponse.oldest_jobs:type_name -> mqadmin.v1.GroupJob
-	7,  // 26: mqadmin.v1.InspectGroupResponse.history:type_name -> mqadmin.v1.GroupSample
-	41, // 27: mqadmin.v1.InspectGroupResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	6,  // 28: mqadmin.v1.InspectGroupResponse.retrying_jobs:type_name -> mqadmin.v1.GroupJob
-	0,  // 29: mqadmin.v1.AddGroupRequest.settings:type_name -> mqadmin.v1.GroupSettings
-	42, // 30: mqadmin.v1.AddGroupResponse.effect:type_name -> mqadmin.v1.Effect
-	0,  // 31: mqadmin.v1.SetGroupRequest.settings:type_name -> mqadmin.v1.GroupSettings
-	42, // 32: mqadmin.v1.SetGroupResponse.effect:type_name -> mqadmin.v1.Effect
-	42, // 33: mqadmin.v1.DeleteGroupResponse.effect:type_name -> mqadmin.v1.Effect
-	42, // 34: mqadmin.v1.PurgeGroupResponse.effect:type_name -> mqadmin.v1.Effect
-	41, // 35: mqadmin.v1.PurgeGroupResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	39, // 36: mqadmin.v1.ShowDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	39, // 37: mqadmin.v1.ShowDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	6,  // 38: mqadmin.v1.ShowDeadLettersResponse.dead_letters:type_name -> mqadmin.v1.GroupJob
-	41, // 39: mqadmin.v1.ShowDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	39, // 40: mqadmin.v1.ReplayDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	39, // 41: mqadmin.v1.ReplayDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	42, // 42: mqadmin.v1.ReplayDeadLettersResponse.effect:type_name -> mqadmin.v1.Effect
-	41, // 43: mqadmin.v1.ReplayDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	39, // 44: mqadmin.v1.DeleteDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	39, // 45: mqadmin.v1.DeleteDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	42, // 46: mqadmin.v1.DeleteDeadLettersResponse.effect:type_name -> mqadmin.v1.Effect
-	41, // 47: mqadmin.v1.DeleteDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	39, // 48: mqadmin.v1.SearchDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	39, // 49: mqadmin.v1.SearchDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	6,  // 50: mqadmin.v1.SearchDeadLettersResponse.dead_letters:type_name -> mqadmin.v1.GroupJob
-	41, // 51: mqadmin.v1.SearchDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	42, // 52: mqadmin.v1.MoveJobsResponse.effect:type_name -> mqadmin.v1.Effect
-	41, // 53: mqadmin.v1.MoveJobsResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	42, // 54: mqadmin.v1.ReleaseJobsResponse.effect:type_name -> mqadmin.v1.Effect
-	41, // 55: mqadmin.v1.ReleaseJobsResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	34, // 56: mqadmin.v1.FindJobResponse.places:type_name -> mqadmin.v1.JobPlace
-	41, // 57: mqadmin.v1.FindJobResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	39, // 58: mqadmin.v1.JobPlace.due_at:type_name -> google.protobuf.Timestamp
-	8,  // 59: mqadmin.v1.GroupService.ShowGroups:input_type -> mqadmin.v1.ShowGroupsRequest
-	10, // 60: mqadmin.v1.GroupService.InspectGroup:input_type -> mqadmin.v1.InspectGroupRequest
-	12, // 61: mqadmin.v1.GroupService.AddGroup:input_type -> mqadmin.v1.AddGroupRequest
-	14, // 62: mqadmin.v1.GroupService.SetGroup:input_type -> mqadmin.v1.SetGroupRequest
-	16, // 63: mqadmin.v1.GroupService.DeleteGroup:input_type -> mqadmin.v1.DeleteGroupRequest
-	18, // 64: mqadmin.v1.GroupService.PurgeGroup:input_type -> mqadmin.v1.PurgeGroupRequest
-	28, // 65: mqadmin.v1.GroupService.MoveJobs:input_type -> mqadmin.v1.MoveJobsRequest
-	43, // 66: mqadmin.v1.GroupService.CopyHistory:input_type -> mqadmin.v1.CopyHistoryRequest
-	44, // 67: mqadmin.v1.GroupService.ReadHistory:input_type -> mqadmin.v1.ReadHistoryRequest
-	32, // 68: mqadmin.v1.GroupService.FindJob:input_type -> mqadmin.v1.FindJobRequest
-	30, // 69: mqadmin.v1.GroupService.ReleaseJobs:input_type -> mqadmin.v1.ReleaseJobsRequest
-	26, // 70: mqadmin.v1.GroupService.SearchDeadLetters:input_type -> mqadmin.v1.SearchDeadLettersRequest
-	20, // 71: mqadmin.v1.GroupService.ShowDeadLetters:input_type -> mqadmin.v1.ShowDeadLettersRequest
-	22, // 72: mqadmin.v1.GroupService.ReplayDeadLetters:input_type -> mqadmin.v1.ReplayDeadLettersRequest
-	24, // 73: mqadmin.v1.GroupService.DeleteDeadLetters:input_type -> mqadmin.v1.DeleteDeadLettersRequest
-	9,  // 74: mqadmin.v1.GroupService.ShowGroups:output_type -> mqadmin.v1.ShowGroupsResponse
-	11, // 75: mqadmin.v1.GroupService.InspectGroup:output_type -> mqadmin.v1.InspectGroupResponse
-	13, // 76: mqadmin.v1.GroupService.AddGroup:output_type -> mqadmin.v1.AddGroupResponse
-	15, // 77: mqadmin.v1.GroupService.SetGroup:output_type -> mqadmin.v1.SetGroupResponse
-	17, // 78: mqadmin.v1.GroupService.DeleteGroup:output_type -> mqadmin.v1.DeleteGroupResponse
-	19, // 79: mqadmin.v1.GroupService.PurgeGroup:output_type -> mqadmin.v1.PurgeGroupResponse
-	29, // 80: mqadmin.v1.GroupService.MoveJobs:output_type -> mqadmin.v1.MoveJobsResponse
-	45, // 81: mqadmin.v1.GroupService.CopyHistory:output_type -> mqadmin.v1.CopyHistoryResponse
-	46, // 82: mqadmin.v1.GroupService.ReadHistory:output_type -> mqadmin.v1.ReadHistoryResponse
-	33, // 83: mqadmin.v1.GroupService.FindJob:output_type -> mqadmin.v1.FindJobResponse
-	31, // 84: mqadmin.v1.GroupService.ReleaseJobs:output_type -> mqadmin.v1.ReleaseJobsResponse
-	27, // 85: mqadmin.v1.GroupService.SearchDeadLetters:output_type -> mqadmin.v1.SearchDeadLettersResponse
-	21, // 86: mqadmin.v1.GroupService.ShowDeadLetters:output_type -> mqadmin.v1.ShowDeadLettersResponse
-	23, // 87: mqadmin.v1.GroupService.ReplayDeadLetters:output_type -> mqadmin.v1.ReplayDeadLettersResponse
-	25, // 88: mqadmin.v1.GroupService.DeleteDeadLetters:output_type -> mqadmin.v1.DeleteDeadLettersResponse
-	74, // [74:89] is the sub-list for method output_type
-	59, // [59:74] is the sub-list for method input_type
-	59, // [59:59] is the sub-list for extension type_name
-	59, // [59:59] is the sub-list for extension extendee
-	0,  // [0:59] is the sub-list for field type_name
+	35, // 5: mqadmin.v1.GroupSettings.key_window:type_name -> google.protobuf.Duration
+	0,  // 6: mqadmin.v1.Group.settings:type_name -> mqadmin.v1.GroupSettings
+	4,  // 7: mqadmin.v1.Group.partitions:type_name -> mqadmin.v1.GroupPartition
+	5,  // 8: mqadmin.v1.Group.stalled_members:type_name -> mqadmin.v1.GroupMember
+	3,  // 9: mqadmin.v1.Group.verdict:type_name -> mqadmin.v1.GroupFinding
+	5,  // 10: mqadmin.v1.Group.qos0_members:type_name -> mqadmin.v1.GroupMember
+	5,  // 11: mqadmin.v1.Group.limited_members:type_name -> mqadmin.v1.GroupMember
+	2,  // 12: mqadmin.v1.Group.sink_runners:type_name -> mqadmin.v1.SinkRunner
+	5,  // 13: mqadmin.v1.Group.failing_members:type_name -> mqadmin.v1.GroupMember
+	36, // 14: mqadmin.v1.Group.history_gap:type_name -> mqadmin.v1.HistoryGap
+	37, // 15: mqadmin.v1.GroupFinding.steps:type_name -> mqadmin.v1.Step
+	38, // 16: mqadmin.v1.GroupPartition.waits:type_name -> mqadmin.v1.Wait
+	39, // 17: mqadmin.v1.GroupJob.accepted_at:type_name -> google.protobuf.Timestamp
+	39, // 18: mqadmin.v1.GroupJob.dead_at:type_name -> google.protobuf.Timestamp
+	39, // 19: mqadmin.v1.GroupJob.expires_at:type_name -> google.protobuf.Timestamp
+	40, // 20: mqadmin.v1.GroupJob.properties:type_name -> mqadmin.v1.MessageProperties
+	39, // 21: mqadmin.v1.GroupJob.due_at:type_name -> google.protobuf.Timestamp
+	1,  // 22: mqadmin.v1.ShowGroupsResponse.groups:type_name -> mqadmin.v1.Group
+	41, // 23: mqadmin.v1.ShowGroupsResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	1,  // 24: mqadmin.v1.InspectGroupResponse.group:type_name -> mqadmin.v1.Group
+	5,  // 25: mqadmin.v1.InspectGroupResponse.members:type_name -> mqadmin.v1.GroupMember
+	6,  // 26: mqadmin.v1.InspectGroupResponse.oldest_jobs:type_name -> mqadmin.v1.GroupJob
+	7,  // 27: mqadmin.v1.InspectGroupResponse.history:type_name -> mqadmin.v1.GroupSample
+	41, // 28: mqadmin.v1.InspectGroupResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	6,  // 29: mqadmin.v1.InspectGroupResponse.retrying_jobs:type_name -> mqadmin.v1.GroupJob
+	0,  // 30: mqadmin.v1.AddGroupRequest.settings:type_name -> mqadmin.v1.GroupSettings
+	42, // 31: mqadmin.v1.AddGroupResponse.effect:type_name -> mqadmin.v1.Effect
+	0,  // 32: mqadmin.v1.SetGroupRequest.settings:type_name -> mqadmin.v1.GroupSettings
+	42, // 33: mqadmin.v1.SetGroupResponse.effect:type_name -> mqadmin.v1.Effect
+	42, // 34: mqadmin.v1.DeleteGroupResponse.effect:type_name -> mqadmin.v1.Effect
+	42, // 35: mqadmin.v1.PurgeGroupResponse.effect:type_name -> mqadmin.v1.Effect
+	41, // 36: mqadmin.v1.PurgeGroupResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	39, // 37: mqadmin.v1.ShowDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	39, // 38: mqadmin.v1.ShowDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	6,  // 39: mqadmin.v1.ShowDeadLettersResponse.dead_letters:type_name -> mqadmin.v1.GroupJob
+	41, // 40: mqadmin.v1.ShowDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	39, // 41: mqadmin.v1.ReplayDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	39, // 42: mqadmin.v1.ReplayDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	42, // 43: mqadmin.v1.ReplayDeadLettersResponse.effect:type_name -> mqadmin.v1.Effect
+	41, // 44: mqadmin.v1.ReplayDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	39, // 45: mqadmin.v1.DeleteDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	39, // 46: mqadmin.v1.DeleteDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	42, // 47: mqadmin.v1.DeleteDeadLettersResponse.effect:type_name -> mqadmin.v1.Effect
+	41, // 48: mqadmin.v1.DeleteDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	39, // 49: mqadmin.v1.SearchDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	39, // 50: mqadmin.v1.SearchDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	6,  // 51: mqadmin.v1.SearchDeadLettersResponse.dead_letters:type_name -> mqadmin.v1.GroupJob
+	41, // 52: mqadmin.v1.SearchDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	42, // 53: mqadmin.v1.MoveJobsResponse.effect:type_name -> mqadmin.v1.Effect
+	41, // 54: mqadmin.v1.MoveJobsResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	42, // 55: mqadmin.v1.ReleaseJobsResponse.effect:type_name -> mqadmin.v1.Effect
+	41, // 56: mqadmin.v1.ReleaseJobsResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	34, // 57: mqadmin.v1.FindJobResponse.places:type_name -> mqadmin.v1.JobPlace
+	41, // 58: mqadmin.v1.FindJobResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	39, // 59: mqadmin.v1.JobPlace.due_at:type_name -> google.protobuf.Timestamp
+	8,  // 60: mqadmin.v1.GroupService.ShowGroups:input_type -> mqadmin.v1.ShowGroupsRequest
+	10, // 61: mqadmin.v1.GroupService.InspectGroup:input_type -> mqadmin.v1.InspectGroupRequest
+	12, // 62: mqadmin.v1.GroupService.AddGroup:input_type -> mqadmin.v1.AddGroupRequest
+	14, // 63: mqadmin.v1.GroupService.SetGroup:input_type -> mqadmin.v1.SetGroupRequest
+	16, // 64: mqadmin.v1.GroupService.DeleteGroup:input_type -> mqadmin.v1.DeleteGroupRequest
+	18, // 65: mqadmin.v1.GroupService.PurgeGroup:input_type -> mqadmin.v1.PurgeGroupRequest
+	28, // 66: mqadmin.v1.GroupService.MoveJobs:input_type -> mqadmin.v1.MoveJobsRequest
+	43, // 67: mqadmin.v1.GroupService.CopyHistory:input_type -> mqadmin.v1.CopyHistoryRequest
+	44, // 68: mqadmin.v1.GroupService.ReadHistory:input_type -> mqadmin.v1.ReadHistoryRequest
+	32, // 69: mqadmin.v1.GroupService.FindJob:input_type -> mqadmin.v1.FindJobRequest
+	30, // 70: mqadmin.v1.GroupService.ReleaseJobs:input_type -> mqadmin.v1.ReleaseJobsRequest
+	26, // 71: mqadmin.v1.GroupService.SearchDeadLetters:input_type -> mqadmin.v1.SearchDeadLettersRequest
+	20, // 72: mqadmin.v1.GroupService.ShowDeadLetters:input_type -> mqadmin.v1.ShowDeadLettersRequest
+	22, // 73: mqadmin.v1.GroupService.ReplayDeadLetters:input_type -> mqadmin.v1.ReplayDeadLettersRequest
+	24, // 74: mqadmin.v1.GroupService.DeleteDeadLetters:input_type -> mqadmin.v1.DeleteDeadLettersRequest
+	9,  // 75: mqadmin.v1.GroupService.ShowGroups:output_type -> mqadmin.v1.ShowGroupsResponse
+	11, // 76: mqadmin.v1.GroupService.InspectGroup:output_type -> mqadmin.v1.InspectGroupResponse
+	13, // 77: mqadmin.v1.GroupService.AddGroup:output_type -> mqadmin.v1.AddGroupResponse
+	15, // 78: mqadmin.v1.GroupService.SetGroup:output_type -> mqadmin.v1.SetGroupResponse
+	17, // 79: mqadmin.v1.GroupService.DeleteGroup:output_type -> mqadmin.v1.DeleteGroupResponse
+	19, // 80: mqadmin.v1.GroupService.PurgeGroup:output_type -> mqadmin.v1.PurgeGroupResponse
+	29, // 81: mqadmin.v1.GroupService.MoveJobs:output_type -> mqadmin.v1.MoveJobsResponse
+	45, // 82: mqadmin.v1.GroupService.CopyHistory:output_type -> mqadmin.v1.CopyHistoryResponse
+	46, // 83: mqadmin.v1.GroupService.ReadHistory:output_type -> mqadmin.v1.ReadHistoryResponse
+	33, // 84: mqadmin.v1.GroupService.FindJob:output_type -> mqadmin.v1.FindJobResponse
+	31, // 85: mqadmin.v1.GroupService.ReleaseJobs:output_type -> mqadmin.v1.ReleaseJobsResponse
+	27, // 86: mqadmin.v1.GroupService.SearchDeadLetters:output_type -> mqadmin.v1.SearchDeadLettersResponse
+	21, // 87: mqadmin.v1.GroupService.ShowDeadLetters:output_type -> mqadmin.v1.ShowDeadLettersResponse
+	23, // 88: mqadmin.v1.GroupService.ReplayDeadLetters:output_type -> mqadmin.v1.ReplayDeadLettersResponse
+	25, // 89: mqadmin.v1.GroupService.DeleteDeadLetters:output_type -> mqadmin.v1.DeleteDeadLettersResponse
+	75, // [75:90] is the sub-list for method output_type
+	60, // [60:75] is the sub-list for method input_type
+	60, // [60:60] is the sub-list for extension type_name
+	60, // [60:60] is the sub-list for extension extendee
+	0,  // [0:60] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_group_proto_init() }

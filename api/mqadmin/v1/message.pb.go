@@ -39,7 +39,8 @@ type PublishMessageRequest struct {
 	Mountpoint string `protobuf:"bytes,5,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
 	// If true, the call validates the message but does not publish it.
 	DryRun bool `protobuf:"varint,6,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	// The key of the job, which becomes the user property job-key. Over REST, the header Idempotency-Key sets it too.
+	// The key of the job. A declared group delivers only the first job with a key and topic within its key window.
+	// The key becomes the user property job-key. Over REST, the header Idempotency-Key sets it too.
 	JobKey        string `protobuf:"bytes,7,opt,name=job_key,json=jobKey,proto3" json:"job_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -135,7 +136,10 @@ type PublishMessageResponse struct {
 	JobId string `protobuf:"bytes,3,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	// Why nobody has taken the message: "unmatched" if no group or client subscribes to its topic, or "dropped" if only groups do, and each
 	// has dropped it. It is empty if a group, a subscriber or a history has the message, if the message is retained, and in a dry run.
-	Discarded     string `protobuf:"bytes,4,opt,name=discarded,proto3" json:"discarded,omitempty"`
+	Discarded string `protobuf:"bytes,4,opt,name=discarded,proto3" json:"discarded,omitempty"`
+	// "repeat" if each group of the message has had a job with the same key and topic. `job_id` is then that of the first job.
+	// "unchecked" if the job is stored, and will be deleted if it turns out to be a repeat. Otherwise it is empty.
+	KeyStatus     string `protobuf:"bytes,5,opt,name=key_status,json=keyStatus,proto3" json:"key_status,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -194,6 +198,13 @@ func (x *PublishMessageResponse) GetJobId() string {
 func (x *PublishMessageResponse) GetDiscarded() string {
 	if x != nil {
 		return x.Discarded
+	}
+	return ""
+}
+
+func (x *PublishMessageResponse) GetKeyStatus() string {
+	if x != nil {
+		return x.KeyStatus
 	}
 	return ""
 }
@@ -408,12 +419,14 @@ const file_mqadmin_v1_message_proto_rawDesc = "" +
 	"mountpoint\x18\x05 \x01(\tR\n" +
 	"mountpoint\x12\x17\n" +
 	"\adry_run\x18\x06 \x01(\bR\x06dryRun\x12\x17\n" +
-	"\ajob_key\x18\a \x01(\tR\x06jobKey\"|\n" +
+	"\ajob_key\x18\a \x01(\tR\x06jobKey\"\x9b\x01\n" +
 	"\x16PublishMessageResponse\x12\x14\n" +
 	"\x05bytes\x18\x01 \x01(\x04R\x05bytes\x12\x17\n" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12\x15\n" +
 	"\x06job_id\x18\x03 \x01(\tR\x05jobId\x12\x1c\n" +
-	"\tdiscarded\x18\x04 \x01(\tR\tdiscarded\"\x99\x01\n" +
+	"\tdiscarded\x18\x04 \x01(\tR\tdiscarded\x12\x1d\n" +
+	"\n" +
+	"key_status\x18\x05 \x01(\tR\tkeyStatus\"\x99\x01\n" +
 	"\x14WatchMessagesRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1e\n" +
 	"\n" +

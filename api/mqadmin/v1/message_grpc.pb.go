@@ -30,7 +30,8 @@ const (
 // MessageService publishes and receives MQTT messages without an MQTT login. ACL rules do not apply.
 type MessageServiceClient interface {
 	// PublishMessage publishes one message, and returns when the message has reached all of its
-	// destinations. Repeating the call publishes the message again. The call also succeeds
+	// destinations. Repeating the call publishes the message again, but a declared group
+	// recognizes a job with the same `job_key`. The call also succeeds
 	// if nobody takes the message, so check `job_id` or `discarded` in the response.
 	//
 	// The call can fail with these status codes:
@@ -97,7 +98,8 @@ type MessageService_WatchMessagesClient = grpc.ServerStreamingClient[WatchMessag
 // MessageService publishes and receives MQTT messages without an MQTT login. ACL rules do not apply.
 type MessageServiceServer interface {
 	// PublishMessage publishes one message, and returns when the message has reached all of its
-	// destinations. Repeating the call publishes the message again. The call also succeeds
+	// destinations. Repeating the call publishes the message again, but a declared group
+	// recognizes a job with the same `job_key`. The call also succeeds
 	// if nobody takes the message, so check `job_id` or `discarded` in the response.
 	//
 	// The call can fail with these status codes:

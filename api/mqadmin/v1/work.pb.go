@@ -782,7 +782,9 @@ type JobAnswer struct {
 	// receiver is full, or NOT_FOUND if nobody subscribes to the topic.
 	Code uint32 `protobuf:"varint,3,opt,name=code,proto3" json:"code,omitempty"`
 	// Why the job is not stored.
-	Error         string `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
+	Error string `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
+	// See PublishMessageResponse. For a repeat, `id` is that of the first job.
+	KeyStatus     string `protobuf:"bytes,5,opt,name=key_status,json=keyStatus,proto3" json:"key_status,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -841,6 +843,13 @@ func (x *JobAnswer) GetCode() uint32 {
 func (x *JobAnswer) GetError() string {
 	if x != nil {
 		return x.Error
+	}
+	return ""
+}
+
+func (x *JobAnswer) GetKeyStatus() string {
+	if x != nil {
+		return x.KeyStatus
 	}
 	return ""
 }
@@ -925,12 +934,14 @@ const file_mqadmin_v1_work_proto_rawDesc = "" +
 	"\aresumed\x18\x03 \x01(\bR\aresumed\x12/\n" +
 	"\aanswers\x18\x04 \x03(\v2\x15.mqadmin.v1.JobAnswerR\aanswers\x12\x1f\n" +
 	"\vfreed_slots\x18\x05 \x03(\rR\n" +
-	"freedSlots\"Y\n" +
+	"freedSlots\"x\n" +
 	"\tJobAnswer\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x12\n" +
 	"\x04code\x18\x03 \x01(\rR\x04code\x12\x14\n" +
-	"\x05error\x18\x04 \x01(\tR\x05error2\xb8\x01\n" +
+	"\x05error\x18\x04 \x01(\tR\x05error\x12\x1d\n" +
+	"\n" +
+	"key_status\x18\x05 \x01(\tR\tkeyStatus2\xb8\x01\n" +
 	"\vWorkService\x12O\n" +
 	"\bTakeJobs\x12\x1b.mqadmin.v1.TakeJobsRequest\x1a\x1c.mqadmin.v1.TakeJobsResponse\"\x04\xc8\xc1\x18\x02(\x010\x01\x12X\n" +
 	"\vProduceJobs\x12\x1e.mqadmin.v1.ProduceJobsRequest\x1a\x1f.mqadmin.v1.ProduceJobsResponse\"\x04\xc8\xc1\x18\x02(\x010\x01B5Z3github.com/mqadmin/mqadmin/api/mqadmin/v1;mqadminv1b\x06proto3"

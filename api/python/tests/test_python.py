@@ -18,11 +18,13 @@ from mqadmin._client import guard_method
 from mqadmin.v1 import identity_pb2, identity_pb2_grpc
 
 
-def test_key_travels_as_a_property(site: Site) -> None:
+def test_key_travels_as_a_property_and_marks_a_repeat(site: Site) -> None:
     group, jobs = Group(site), queue.SimpleQueue()
     with mqadmin.Producer(site.broker.config) as producer, run_in_thread(mqadmin.Worker(jobs.put, group.name, site.broker.config)):
         job_id = producer.publish(group.name, "ä", key="order-17", properties={"tenant": "a"})
         job = jobs.get(timeout=PATIENCE)
+        again = producer.publish(group.name, "again", key="order-17")
+    assert (again, again.is_repeat, job_id.is_repeat) == (job_id, True, False)
     assert (job.id, job.payload, job.get_property("job-key"), job.get_property("tenant")) == (job_id, "ä".encode(), "order-17", "a")
     with pytest.raises(mqadmin.Error, match="closed"):
         producer.publish(group.name)

@@ -43,6 +43,7 @@ func (s *series) listMetrics() []metric {
 		{"group_jobs_dropped", "Jobs of a shared group that were dropped at a limit, expired or were purged.", &c.Dropped, nil},
 		{"group_jobs_refused", "Messages that were refused because a shared group was full.", &c.Refused, nil},
 		{"group_jobs_moved", "Jobs that an operator has moved from a shared group to another.", &c.Moved, nil},
+		{"group_jobs_repeated", "Jobs that a shared group has not delivered, because an earlier one had the same key.", &c.Repeated, nil},
 		{"group_jobs_unconfirmed", "Jobs of a shared group that may not have been done, because their worker was interrupted or had QoS 0.", &c.Unconfirmed, nil},
 		{"group_jobs_waiting", "Jobs of a shared group that wait for a member.", nil, &g.waiting},
 		{"group_jobs_retrying", "Jobs of a shared group that wait for the time of their next attempt.", nil, &g.retrying},
@@ -153,6 +154,7 @@ func (m *Monitor) addUnmonitored(g *group, now time.Time) {
 	c.Dropped += increase(last.Dropped, g.Own.Dropped)
 	c.Refused += increase(last.Refused, g.Own.Refused)
 	c.Moved += increase(last.Moved, g.Own.Moved)
+	c.Repeated += increase(last.Repeated, g.Own.Repeated)
 	c.Unconfirmed += increase(last.Unconfirmed, g.Own.Unconfirmed)
 	m.others.gauges.add(g, len(m.listFailing(g)), now)
 }

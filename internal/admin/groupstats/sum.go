@@ -48,6 +48,7 @@ func addFigures(g, part *pb.Group) {
 	g.Retrying += part.GetRetrying()
 	g.RetryingBytes += part.GetRetryingBytes()
 	g.Moved += part.GetMoved()
+	g.Repeated += part.GetRepeated()
 	g.Unconfirmed += part.GetUnconfirmed()
 	g.DeadLetterBytes += part.GetDeadLetterBytes()
 	g.DeadLetters += part.GetDeadLetters()

@@ -132,6 +132,9 @@ func writeReceipt(h http.Header, receipt session.Receipt) {
 	if receipt.Discarded != "" {
 		h.Set("Mqadmin-Discarded", string(receipt.Discarded))
 	}
+	if status := receipt.FindKeyStatus(); status != "" {
+		h.Set("Mqadmin-Key-Status", string(status))
+	}
 }
 
 // addJobKey turns the header Idempotency-Key into a user property.

@@ -88,6 +88,9 @@ func writeFigures(w io.Writer, g *pb.Group) {
 	if g.GetMoved()+g.GetUnconfirmed() > 0 {
 		fmt.Fprintf(w, "          %d moved, %d unconfirmed\n", g.GetMoved(), g.GetUnconfirmed())
 	}
+	if g.GetRepeated() > 0 {
+		fmt.Fprintf(w, "          %d repeated a key, and were not delivered\n", g.GetRepeated())
+	}
 	if g.GetDeadLetters() > 0 {
 		fmt.Fprintf(w, "Dead      %d stored, with %d bytes\n", g.GetDeadLetters(), g.GetDeadLetterBytes())
 	}

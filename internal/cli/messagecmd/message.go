@@ -34,8 +34,8 @@ func NewPub(f *command.Factory) *cobra.Command {
 		Long: "Publishes one message, and returns when the message is in the queues of all subscribers. The command\n" +
 			"requires the operator role. No MQTT login is needed, and ACL rules do not apply. For a binary or\n" +
 			"empty payload, use --stdin.\n\n" +
-			"If a group takes the message, the command prints the ID of the job. If nobody takes it, the command\n" +
-			"says so, and fails with --must-change.",
+			"If a group takes the message, the command prints the ID of the job. If nobody takes it, or if it repeats\n" +
+			"a job with the same key, the command says so, and fails with --must-change.",
 		Example: "  mqadmin pub topic=plant/oven message=21.5\n  mqadmin pub topic=plant/oven/limit message=250 --retain\n" +
 			"  mqadmin pub topic=jobs/invoice message=4711 key=order-4711",
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
@@ -62,7 +62,7 @@ func NewPub(f *command.Factory) *cobra.Command {
 	}
 	kv.Bind(cmd, kv.Arg{Key: "topic", Usage: "topic of the message", Value: &req.Topic, Required: true, Bare: true},
 		kv.Arg{Key: "message", Usage: "payload of the message", Value: &text, Bare: true},
-		kv.Arg{Key: "key", Usage: "key of the job, sent as the user property job-key", Value: &req.JobKey})
+		kv.Arg{Key: "key", Usage: "key of the job; a declared group delivers only the first job with a key and topic", Value: &req.JobKey})
 	fs := cmd.Flags()
 	fs.Uint32VarP(&req.Qos, "qos", "q", 1, "QoS of the message: 0, 1 or 2")
 	fs.BoolVarP(&req.Retain, "retain", "r", false, "make it the retained message of the topic")
@@ -74,17 +74,24 @@ func NewPub(f *command.Factory) *cobra.Command {
 
 func printReceipt(f *command.Factory, resp *pb.PublishMessageResponse) error {
 	sentence := command.Tense(f.DryRun, "Published", "Would publish") + " 1 message of " + plural.Count(resp.GetBytes(), "byte")
-	switch why := explainDiscard(resp.GetDiscarded()); {
+	why := explainDiscard(resp.GetDiscarded())
+	if resp.GetKeyStatus() == "repeat" {
+		why = "it repeats the job " + resp.GetJobId() + ", which has the same key"
+	}
+	switch {
 	case why != "" && f.MustChange:
 		return f.Unchanged(sentence, why)
 	case why != "":
 		sentence += ", but " + why
+	case resp.GetKeyStatus() == "unchecked":
+		sentence += " as job " + resp.GetJobId() + "; its key will be checked later"
 	case resp.GetJobId() != "":
 		sentence += " as job " + resp.GetJobId()
 	}
-	f.SetChanged(resp.GetDiscarded() == "")
+	f.SetChanged(why == "")
 	return f.Summary(sentence, command.Figure{Name: "bytes", Value: resp.GetBytes()}, command.Figure{Name: "dry_run", Value: f.DryRun},
-		command.Figure{Name: "job_id", Value: output.OrNone(resp.GetJobId())}, command.Figure{Name: "discarded", Value: output.OrNone(resp.GetDiscarded())})
+		command.Figure{Name: "job_id", Value: output.OrNone(resp.GetJobId())}, command.Figure{Name: "discarded", Value: output.OrNone(resp.GetDiscarded())},
+		command.Figure{Name: "key_status", Value: output.OrNone(resp.GetKeyStatus())})
 }
 
 func explainDiscard(reason string) string {

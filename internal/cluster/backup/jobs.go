@@ -13,7 +13,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// This file saves the jobs of shared groups that no durable member holds, the dead letters, and the delayed messages.
+// This file saves the jobs of shared groups that no durable member holds, the dead letters, the keys, and the delayed messages.
 
 func (w *saver) saveJobs(ctx context.Context) error {
 	for _, n := range w.cut.nodes {
@@ -25,6 +25,23 @@ func (w *saver) saveJobs(ctx context.Context) error {
 			} else if w.jobs.IsLeft(name, c.entry) {
 				err = w.saveJob(c.entry)
 			}
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// saveKeys precedes the jobs of all nodes, because a restore checks the unchecked ones as they arrive.
+func (w *saver) saveKeys(ctx context.Context) error {
+	if w.cut.view.Level() < state.LevelV10 {
+		return nil
+	}
+	for _, n := range w.cut.nodes {
+		c, err := w.openCursor(ctx, n, clusterpb.SnapshotStep_SNAPSHOT_STEP_KEYS)
+		for ; err == nil && c.entry != nil; err = cmp.Or(err, c.advance(ctx)) {
+			err = w.saveJob(c.entry)
 		}
 		if err != nil {
 			return err

@@ -131,9 +131,22 @@ func (d *snapshotSender) sendQueue(header *clusterpb.SnapshotRecord, parts ...ms
 		if s == nil {
 			return err
 		}
-		entry := msgstore.AppendEntry(make([]byte, 0, s.Message.Size()+recordCost/2), &s.Entry)
-		record = &clusterpb.SnapshotRecord{Sequence: s.Seq, Entry: s.Message.AppendBinary(entry)}
+		record = encodeRecord(s)
 	}
+}
+
+func encodeRecord(s *msgstore.Stored) *clusterpb.SnapshotRecord {
+	entry := msgstore.AppendEntry(make([]byte, 0, s.Message.Size()+recordCost/2), &s.Entry)
+	return &clusterpb.SnapshotRecord{Sequence: s.Seq, Entry: s.Message.AppendBinary(entry)}
+}
+
+func (d *snapshotSender) sendKeys() error {
+	return d.snapshot.Queues(func(q msgstore.SnapshotQueue) error {
+		return group.EachKeyPage(d.snapshot, q.ID, func(page *msgstore.Stored) error {
+			d.next.Records = append(d.next.Records, encodeRecord(page))
+			return d.throttle(len(page.Message.Payload))
+		})
+	})
 }
 
 func takeEarliest(readers []*msgstore.SnapshotReader) (earliest *msgstore.Stored, _ error) {

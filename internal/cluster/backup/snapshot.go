@@ -89,6 +89,8 @@ func (d *snapshotSender) performStep(ctx context.Context, req *clusterpb.Snapsho
 		return d.sendSessions()
 	case step == clusterpb.SnapshotStep_SNAPSHOT_STEP_JOBS:
 		return d.sendJobs()
+	case step == clusterpb.SnapshotStep_SNAPSHOT_STEP_KEYS:
+		return d.sendKeys()
 	}
 	return status.Errorf(codes.Unimplemented, "unknown step %d", req.GetStep())
 }

@@ -41,6 +41,8 @@ const (
 	SnapshotStep_SNAPSHOT_STEP_QUEUES SnapshotStep = 6
 	// Send the loans and the lanes of shared groups.
 	SnapshotStep_SNAPSHOT_STEP_JOBS SnapshotStep = 9
+	// Send the keys of earlier jobs. Only in a cluster that was finalized with release 0.10.
+	SnapshotStep_SNAPSHOT_STEP_KEYS SnapshotStep = 10
 	// Instead of PREPARE: open the second copy of another node, to which all later steps then apply.
 	SnapshotStep_SNAPSHOT_STEP_PREPARE_COPY SnapshotStep = 8
 )
@@ -48,14 +50,15 @@ const (
 // Enum value maps for SnapshotStep.
 var (
 	SnapshotStep_name = map[int32]string{
-		0: "SNAPSHOT_STEP_UNSPECIFIED",
-		1: "SNAPSHOT_STEP_PREPARE",
-		2: "SNAPSHOT_STEP_PAUSE",
-		3: "SNAPSHOT_STEP_RESUME",
-		4: "SNAPSHOT_STEP_COUNT",
-		6: "SNAPSHOT_STEP_QUEUES",
-		9: "SNAPSHOT_STEP_JOBS",
-		8: "SNAPSHOT_STEP_PREPARE_COPY",
+		0:  "SNAPSHOT_STEP_UNSPECIFIED",
+		1:  "SNAPSHOT_STEP_PREPARE",
+		2:  "SNAPSHOT_STEP_PAUSE",
+		3:  "SNAPSHOT_STEP_RESUME",
+		4:  "SNAPSHOT_STEP_COUNT",
+		6:  "SNAPSHOT_STEP_QUEUES",
+		9:  "SNAPSHOT_STEP_JOBS",
+		10: "SNAPSHOT_STEP_KEYS",
+		8:  "SNAPSHOT_STEP_PREPARE_COPY",
 	}
 	SnapshotStep_value = map[string]int32{
 		"SNAPSHOT_STEP_UNSPECIFIED":  0,
@@ -65,6 +68,7 @@ var (
 		"SNAPSHOT_STEP_COUNT":        4,
 		"SNAPSHOT_STEP_QUEUES":       6,
 		"SNAPSHOT_STEP_JOBS":         9,
+		"SNAPSHOT_STEP_KEYS":         10,
 		"SNAPSHOT_STEP_PREPARE_COPY": 8,
 	}
 )
@@ -1275,7 +1279,7 @@ const file_backup_proto_rawDesc = "" +
 	"is_history\x18F \x01(\bR\tisHistory\x12\x17\n" +
 	"\ais_copy\x18G \x01(\bR\x06isCopy\":\n" +
 	"\rBackupTrailer\x12)\n" +
-	"\x10omitted_messages\x18\x01 \x01(\x04R\x0fomittedMessages*\xf2\x01\n" +
+	"\x10omitted_messages\x18\x01 \x01(\x04R\x0fomittedMessages*\x8a\x02\n" +
 	"\fSnapshotStep\x12\x1d\n" +
 	"\x19SNAPSHOT_STEP_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15SNAPSHOT_STEP_PREPARE\x10\x01\x12\x17\n" +
@@ -1283,7 +1287,9 @@ const file_backup_proto_rawDesc = "" +
 	"\x14SNAPSHOT_STEP_RESUME\x10\x03\x12\x17\n" +
 	"\x13SNAPSHOT_STEP_COUNT\x10\x04\x12\x18\n" +
 	"\x14SNAPSHOT_STEP_QUEUES\x10\x06\x12\x16\n" +
-	"\x12SNAPSHOT_STEP_JOBS\x10\t\x12\x1e\n" +
+	"\x12SNAPSHOT_STEP_JOBS\x10\t\x12\x16\n" +
+	"\x12SNAPSHOT_STEP_KEYS\x10\n" +
+	"\x12\x1e\n" +
 	"\x1aSNAPSHOT_STEP_PREPARE_COPY\x10\b\"\x04\b\x05\x10\x05\"\x04\b\a\x10\a2\xb7\x01\n" +
 	"\rBackupService\x12Y\n" +
 	"\bSnapshot\x12#.mqadmin.cluster.v1.SnapshotRequest\x1a$.mqadmin.cluster.v1.SnapshotResponse(\x010\x01\x12K\n" +

@@ -46,6 +46,7 @@ func (f *Failover) ListPeers() (peers []group.Peer) {
 func (f *Failover) describeAbsent(m *state.Member) group.Peer {
 	r, hasRecord := f.cfg.Meta.Replica(m.ID)
 	p := group.Peer{Node: m.ID, Name: m.Name, State: group.Awaited, MayBeServing: r.MayGoAlone && !f.cfg.Port.StateOf(m.ID).HasEnded()}
+	p.IsReleased = f.isReleased(m.ID)
 	role := f.findRole()
 	var isGivenUp bool
 	switch {
@@ -68,6 +69,9 @@ func (f *Failover) expectsTakeoverOf(m *state.Member, role phase.Role) bool {
 	isDownForMajority := !m.Up && (role == phase.Leader || role == phase.Follower)
 	return f.HasReplica(m.ID) && (role == phase.Survivor || isDownForMajority)
 }
+
+// ChecksKeys implements group.Failover.
+func (f *Failover) ChecksKeys() bool { return f.cfg.Meta.Level() >= state.LevelV10 }
 
 // AwaitsQueue implements group.Failover.
 func (f *Failover) AwaitsQueue(id message.SessionID, from message.NodeID) bool {

@@ -212,6 +212,30 @@ func (f optionalWord) format() (string, bool) {
 	return cmp.Or(text, defaultWord), isOff
 }
 
+// noText is the text for an optionalText that is empty.
+const noText = "none"
+
+// optionalText is any text, which the API omits while it is empty.
+type optionalText struct{ word }
+
+func (f optionalText) parse(text string) error {
+	if text == noText {
+		text = ""
+	}
+	return f.word.parse(text)
+}
+
+func (f optionalText) format() (string, bool) {
+	text, isOff := f.word.format()
+	return cmp.Or(text, noText), isOff
+}
+
+func (f optionalText) describe() {
+	if *f.value != "" {
+		f.word.describe()
+	}
+}
+
 // choice is one of two words in text and in the API, and a bool elsewhere.
 type choice struct {
 	value           *bool

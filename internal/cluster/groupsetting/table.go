@@ -12,7 +12,7 @@ import (
 )
 
 // Count is the number of rows in the table.
-const Count = 16
+const Count = 18
 
 // Bind returns the settings in the order in which they are shown. Each one refers to its fields in the three forms: the declaration,
 // the message of the admin API, and the record in the metadata. A form that the caller does not need may be nil.
@@ -82,6 +82,14 @@ func Bind(d *groupinfo.Declaration, api *pb.GroupSettings, stored *metapb.Group)
 		Key: "unconfirmed_overflow", Scope: Workers, Words: []string{"drop_old", "inherit"},
 		Usage:  "action for interrupted jobs at the limit of dead letters",
 		fields: choice{&d.DropsOldUnconfirmed, &api.UnconfirmedOverflow, &stored.DropsOldUnconfirmed, "inherit", "drop_old"},
+	}, {
+		Key: "key_window", Scope: Workers | Sinks,
+		Usage:  "time within which a job with the same key and topic is a repeat; 0 is 1d",
+		fields: retention{duration{&d.KeyWindow, &api.KeyWindow, &stored.KeyWindow}},
+	}, {
+		Key: "key_field", Scope: Workers | Sinks,
+		Usage:  "field of a JSON payload that is the job's key, such as ${payload.id}, or none",
+		fields: optionalText{word{&d.KeyField, &api.KeyField, &stored.KeyField}},
 	}, {
 		Key: "history", Scope: Histories,
 		Usage:  "keep all messages for this time, such as 7d, instead of delivering them",

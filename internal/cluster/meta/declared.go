@@ -2,6 +2,7 @@ package meta
 
 import (
 	"context"
+	"fmt"
 	"iter"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
@@ -14,6 +15,9 @@ import (
 // unknown; the caller then has to read the group again.
 func (s *Store) PutGroup(ctx context.Context, former, d *groupinfo.Declaration) error {
 	put := &metapb.PutGroup{Former: state.DeclarationToPB(former), Group: state.DeclarationToPB(d)}
+	if err := s.checkKeySettings(put.GetGroup()); err != nil {
+		return err
+	}
 	res, err := s.propose(ctx, put, Options{WithoutQuorum: true})
 	switch {
 	case err != nil:
@@ -22,6 +26,16 @@ func (s *Store) PutGroup(ctx context.Context, former, d *groupinfo.Declaration) 
 		return state.ErrGroupChanged
 	}
 	return s.WaitVisible(ctx, res.Index)
+}
+
+// checkKeySettings refuses the settings that a node of the previous release would drop.
+func (s *Store) checkKeySettings(groups ...*metapb.Group) error {
+	for _, g := range groups {
+		if s.Level() < state.LevelV10 && (g.GetKeyWindow() != 0 || g.GetKeyField() != "") {
+			return fmt.Errorf("the group %s has key_window or key_field: %w, and run mqadmin cluster finalize", g.GetName(), state.ErrOldMember)
+		}
+	}
+	return nil
 }
 
 // DropGroup deletes a declaration. It needs a quorum: otherwise it could delete, days later, the jobs that another

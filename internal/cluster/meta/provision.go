@@ -12,6 +12,9 @@ import (
 // Unless it is a revocation, it needs a quorum. It returns state.ErrUserChanged or state.ErrOtherManifest if the condition of the
 // command does not hold, and also if its outcome is unknown. The caller then has to plan the change again.
 func (s *Store) Provision(ctx context.Context, p *metapb.Provision) (index uint64, err error) {
+	if err := s.checkKeySettings(p.GetPutGroups()...); err != nil {
+		return 0, err
+	}
 	o := newOp(p, Options{})
 	if s.View().IsRevocation(p) {
 		o = newRevocation(p)

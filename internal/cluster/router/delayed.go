@@ -52,6 +52,7 @@ func (r *Router) storeDelayed(m *message.Message, o *session.PublishOptions, p *
 	m = r.recordDelay(m, o.Sender, o.Due)
 	if o.Receipt != nil {
 		o.Receipt.JobID = m.FindJobID(0)
+		o.Receipt.Key.IsUnchecked = m.Properties.FindJobKey() != "" // its groups see it when it is due
 	}
 	r.groups.Delayed().Add(tx, m, o.Due, cmp.Or(dispatch.Policy(o.SharePolicy), r.cfg.Settings().Policy), o.Resent)
 	r.counters.delayed.accepted.Inc()

@@ -35,6 +35,8 @@ type Arrival struct {
 	ReceivedAt ticket.Time
 	// Resent is set if the publisher has sent the message before, and this node has no record of that.
 	Resent *queue.Attempt
+	// KeyResult is nil unless the publisher can be told about a repeat. It is complete when Done is called.
+	KeyResult *message.KeyResult
 	// Done is called when the job is on disk or with a member.
 	Done txn.Done
 }
@@ -86,23 +88,35 @@ func (m *Manager) Accept(tx *txn.Tx, a *Arrival) bool {
 		return false
 	}
 	m.cfg.Queues.CountJobIn()
-	if m.mayBeRepeat(a.Resent) {
+	it.Entry.Job.IsUnchecked = p.needsKeyCheck(a.Message)
+	switch isUnchecked := it.Entry.Job.IsUnchecked; {
+	case m.mayBeRepeat(a.Resent):
 		p.addResent(tx, new(it), *a.Resent)
-		return true
-	}
-	if p.measure((*segment).isWaiting).count == 0 && m.isRunning && !p.isPaused() {
-		if w := p.choose(tx, &it); w != nil {
-			p.dispatch(tx, w, &it, a.IsOwned)
-			return true
+		if isUnchecked && a.KeyResult != nil {
+			a.KeyResult.IsUnchecked = true
 		}
-	}
-	if p.makeRoom(tx, a) {
+	case !isUnchecked && p.dispatchAtOnce(tx, &it, a.IsOwned):
+	case !p.makeRoom(tx, a):
+		p.drop(tx, &it, loss.QueueFull)
+	case isUnchecked:
+		p.addUnchecked(tx, new(it), a.KeyResult)
+	default:
 		it.IsStored = it.IsStored || p.pool.Online == 0 || p.hasBacklog(tx)
 		p.add(tx, classNew, new(it))
-	} else {
-		p.drop(tx, &it, loss.QueueFull)
 	}
 	return true
+}
+
+// dispatchAtOnce dispatches a job that is in no segment, if no other one waits and a member has room. It reports whether it did.
+func (p *partition) dispatchAtOnce(tx *txn.Tx, it *disklist.Item, isOwned bool) bool {
+	if p.measure((*segment).isWaiting).count > 0 || !p.m.isRunning || p.isPaused() {
+		return false
+	}
+	w := p.choose(tx, it)
+	if w != nil {
+		p.dispatch(tx, w, it, isOwned)
+	}
+	return w != nil
 }
 
 func (p *partition) newJob(tx *txn.Tx, policy string) (j msgstore.Job) {

@@ -20,6 +20,7 @@ import (
 func (p *partition) advance(tx *txn.Tx) {
 	defer func() { p.isDue, p.hasFreshRoster = false, false }()
 	if !p.m.isRunning {
+		p.keys.releasePublishers(tx, tx.Now())
 		return
 	}
 	if p.isDelayed() {
@@ -27,10 +28,11 @@ func (p *partition) advance(tx *txn.Tx) {
 		return
 	}
 	hasEntries := slices.ContainsFunc(p.segments, func(s *segment) bool { return s.Len() > 0 })
-	if hasEntries {
+	if hasEntries || p.keys.segment != nil { // a round has to end even if its jobs are gone
 		if !p.hasFreshRoster {
 			p.updateMembers(tx, p.m.cfg.Cluster.FindRoster(p.key))
 		}
+		p.checkKeys(tx)
 		// A job that is due joins a segment of classReturned, and these precede the new jobs.
 		mayDispatch := p.advanceClass(tx, classRetry, !p.isPaused())
 		mayDispatch = p.advanceClass(tx, classReturned, mayDispatch)

@@ -8,7 +8,6 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/base/wake"
-	"github.com/mqadmin/mqadmin/internal/engine/disklist"
 	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/group/fate"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
@@ -210,7 +209,7 @@ func TestJobsOnDiskOvertakeThoseThatAMemberHasRefused(t *testing.T) {
 
 // failingStore fails all reads of queues.
 type failingStore struct {
-	disklist.Store
+	Store
 	err *error // guarded by the transaction lock
 }
 

@@ -87,7 +87,7 @@ func (s *Summary) Merge(encoded []byte) error {
 
 // IsLeft reports whether an entry of a segment, or of an outbox for groups, is a job that no other node has taken over.
 func (s *Summary) IsLeft(name message.SessionID, job *msgstore.Stored) bool {
-	return !isTally(&job.Entry) && !s.taken[name].Has(ticket.Time(job.Seq)) && !s.settled.Has(job.Entry.Ticket.ID)
+	return !isTally(&job.Entry) && !job.Entry.Job.IsKeyPage() && !s.taken[name].Has(ticket.Time(job.Seq)) && !s.settled.Has(job.Entry.Ticket.ID)
 }
 
 // Restorer adds the jobs of a backup file to segments of their own. The run in their names stands for the file. Its last hexadecimal
@@ -135,8 +135,15 @@ func (r *Restorer) Restore(page []msgstore.Stored, done func(error)) {
 				m.wheel.store(tx, &job, r.id.Run)
 				continue
 			}
+			if e.Job.IsKeyPage() {
+				p.receiveKeyPage(tx, &job)
+				continue
+			}
 			p.count(tx).Accepted++
 			m.countArrival(&job)
+			if e.Job.IsUnchecked {
+				c = classUnchecked
+			}
 			if e.Job.Death != nil {
 				p.count(tx).Dead++
 				c = classDead
@@ -160,7 +167,7 @@ func (r *Restorer) chooseSegment(tx *txn.Tx, p *partition, c class, j *msgstore.
 		return p.findSegment(nameExpendableSegment(p.key, r.id))
 	}
 	p.updateMembers(tx, r.m.cfg.Cluster.FindRoster(p.key)) // for the policy
-	if c == classNew && p.isByTopic(j) {
+	if c != classDead && p.isByTopic(j) {
 		return p.findSegment(r.nameSortedSegment(tx, p.key, c, j.Since))
 	}
 	return p.findSegment(nameSegment(p.key, c, r.id))

@@ -209,7 +209,7 @@ func (n *node) report() groupinfo.Report {
 }
 
 // figures say where the jobs of workKey are.
-type figures struct{ waiting, retrying, inFlight, completed, dead, dropped, moved int }
+type figures struct{ waiting, retrying, inFlight, completed, dead, dropped, moved, repeated int }
 
 // expect compares the sums of the reachable nodes, and checks that they account for each accepted job.
 func (c *testCluster) expect(want figures) {
@@ -226,7 +226,8 @@ func (c *testCluster) expect(want figures) {
 		}
 	}
 	got.completed, got.dead, got.dropped, got.moved = int(sum.Completed), int(sum.Dead), int(sum.Dropped), int(sum.Moved)
-	total := got.waiting + got.retrying + got.inFlight + got.completed + got.dead + got.dropped + got.moved
+	got.repeated = int(sum.Repeated)
+	total := got.repeated + got.waiting + got.retrying + got.inFlight + got.completed + got.dead + got.dropped + got.moved
 	if got != want || total != int(sum.Accepted) {
 		c.t.Errorf("of %d accepted jobs:\n got %+v\nwant %+v", sum.Accepted, got, want)
 	}

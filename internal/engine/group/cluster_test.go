@@ -299,7 +299,7 @@ func (s surroundings) ListPeers() (list []Peer) {
 		case locked(s.c, func() bool { return s.c.nodes[id-1].conditions.isAwaited }):
 			list = append(list, Peer{Node: id, State: Awaited, Name: id.String()})
 		default:
-			list = append(list, Peer{Node: id, State: GivenUp, Name: id.String()})
+			list = append(list, Peer{Node: id, State: GivenUp, Name: id.String(), IsReleased: true})
 		}
 	}
 	return list

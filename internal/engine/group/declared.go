@@ -57,7 +57,7 @@ func (p *partition) isUnused() bool {
 		return false
 	}
 	c := p.sumCounters()
-	isBalanced := c.Accepted == c.Completed+c.Dead+c.Dropped+c.Moved
+	isBalanced := c.Accepted == c.Completed+c.Dead+c.Dropped+c.Moved+c.Repeated
 	return isBalanced && (p.m.cfg.Cluster.HasCurrentView() || p.m.cfg.Failover.IsLastNode())
 }
 
@@ -68,7 +68,9 @@ func (p *partition) onGroupsChanged(tx *txn.Tx) {
 		p.forgetIfEnded(tx) // sets endedAt, which advance needs
 		p.advance(tx)
 		p.forgetIfEnded(tx)
+		p.expireKeys(tx)
 	}
+	p.keys.isStalled = false
 	p.schedule(tx)
 }
 

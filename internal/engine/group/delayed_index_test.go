@@ -15,7 +15,7 @@ import (
 
 // messageCounter counts the messages that are read from a store.
 type messageCounter struct {
-	disklist.Store
+	Store
 	messages int
 }
 

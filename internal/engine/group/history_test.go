@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/engine/disklist"
 	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
@@ -313,7 +312,7 @@ func TestHistoryIsPurgedAndFollowsANewTopic(t *testing.T) {
 
 // entryCounter counts the entries that are read.
 type entryCounter struct {
-	disklist.Store
+	Store
 	entries atomic.Int64
 }
 

@@ -37,9 +37,11 @@ func (s *segment) readJobs(tx *txn.Tx, limit int) bool {
 	return hasRead
 }
 
-func (s *segment) logRead(err error) {
+func (s *segment) logRead(err error) { s.p.logRead(err) }
+
+func (p *partition) logRead(err error) {
 	if err != nil && !errors.Is(err, msgstore.ErrUnavailable) && !errors.Is(err, msgstore.ErrClosed) {
-		s.p.m.cfg.Logger.Warn("could not read the messages of a shared subscription; retrying", "group", s.p.key.String(), "error", err)
+		p.m.cfg.Logger.Warn("could not read the messages of a shared subscription; retrying", "group", p.key.String(), "error", err)
 	}
 }
 
@@ -60,6 +62,9 @@ func (s *segment) findHead() *disklist.Item {
 
 // isNeededSoon reports whether some member may ask for the jobs of the segment at any moment.
 func (s *segment) isNeededSoon() bool {
+	if s.isUnchecked() {
+		return !s.isHeld && !s.p.keys.isStalled
+	}
 	return s.isWaiting() && !s.mustStay() && s.p.pool.Online > 0 && !s.p.isPaused()
 }
 

@@ -55,12 +55,16 @@ func (m *Manager) moveJobs(
 	}
 }
 
-// EmptyReplica moves all jobs, dead letters and counters from the adopted replica of a removed node into this node's store.
+// EmptyReplica moves all jobs, dead letters, keys and counters from the adopted replica of a removed node into this node's store.
 func (m *Manager) EmptyReplica(ctx context.Context, node message.NodeID, store uint64) error {
 	m.visit(func(p *partition, tx *txn.Tx) { p.inheritCounters(tx, node, store) })
+	flush := func(ctx context.Context) error { return cmp.Or(m.cfg.Txns.Flush(ctx), m.cfg.Txns.Admit()) }
+	if err := m.inheritKeys(ctx, node, flush); err != nil {
+		return err
+	}
 	return m.moveJobs(ctx, func(s *segment) bool { return !s.isOwn() && s.taken.node == node }, func(tx *txn.Tx, s *segment, it *disklist.Item) {
 		s.p.addInherited(tx, s, &it.Stored)
-	}, func(ctx context.Context) error { return cmp.Or(m.cfg.Txns.Flush(ctx), m.cfg.Txns.Admit()) })
+	}, flush)
 }
 
 // InheritNotes reads from the replica of a removed node which jobs have reached it, and which ones it has taken from other replicas.
@@ -82,7 +86,7 @@ func (m *Manager) InheritNotes(node message.NodeID, from disklist.Store) error {
 }
 
 // PassOn moves the waiting jobs to the partitions of another node, before this one leaves, or stops without a node that takes over.
-// With onlyWanted it skips the groups that have no online member on another node. Without it, dead letters and counters move too.
+// With onlyWanted it skips the groups that have no online member on another node. Without it, dead letters, keys and counters move too.
 func (m *Manager) PassOn(ctx context.Context, to message.NodeID, onlyWanted bool) error {
 	isSelected := func(s *segment) bool {
 		isWanted := !s.mustStay() && s.hasJobs() && s.p.pool.Online > s.p.pool.OnlineLocal
@@ -96,6 +100,9 @@ func (m *Manager) PassOn(ctx context.Context, to message.NodeID, onlyWanted bool
 		m.cfg.Outboxes.Add(tx, outbox.Target{Kind: outbox.ToGroups, Node: to}, &disklist.Item{Stored: it.Stored, IsStored: true, Done: it.Done}, 1)
 	}
 	if err := m.moveJobs(ctx, isSelected, send, m.cfg.Outboxes.FlushAll); err != nil || onlyWanted {
+		return err
+	}
+	if err := m.passOnKeys(ctx, to); err != nil {
 		return err
 	}
 	m.visit(func(p *partition, tx *txn.Tx) {

@@ -79,9 +79,9 @@ func (m *Manager) Purge(ctx context.Context, k Key, filter string) (n int, err e
 	return n + inHistory, err
 }
 
-// changeJobs calls change for the retrying jobs, and then for the waiting ones, which a retrying job may have joined meanwhile.
+// changeJobs calls change for the retrying and the unchecked jobs, and then for the waiting ones, which those may have joined meanwhile.
 func (m *Manager) changeJobs(ctx context.Context, k Key, change func(*txn.Tx, *segment, *disklist.Item) error) error {
-	for _, isSelected := range []func(*segment) bool{(*segment).isRetrying, (*segment).isWaiting} {
+	for _, isSelected := range []func(*segment) bool{(*segment).isRetrying, (*segment).isUnchecked, (*segment).isWaiting} {
 		if err := m.changeSegments(ctx, k, isSelected, change); err != nil {
 			return err
 		}

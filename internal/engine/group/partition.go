@@ -35,6 +35,7 @@ type partition struct {
 	surplus   surplus
 	topics    order.Index[*segment]
 	lockstep  lockstep
+	keys      keyCheck
 	// indexBytes is the part of Manager.indexShare that topics uses.
 	indexBytes int
 	// isOrdered is explained at useOrder, and awaitsQueues at peers.awaitsQueues.
@@ -184,7 +185,7 @@ func (p *partition) updateMembers(tx *txn.Tx, r Roster) {
 
 func (p *partition) setDeclaration(d *groupinfo.Declaration) {
 	if d != p.declared { // the policy or the retries may have changed
-		p.declared = d
+		p.declared, p.keys.field = d, d.ParseKeyField()
 		p.updatePromise()
 		p.resetIndex()
 		if p.isByTopic(&msgstore.Job{}) {
@@ -228,7 +229,8 @@ func (p *partition) tick(tx *txn.Tx) {
 	p.updateMembers(tx, p.m.cfg.Cluster.FindRoster(p.key))
 	p.logWarnings(tx)
 	p.segments = slices.DeleteFunc(p.segments, func(s *segment) bool { return s.dropIfUnused(tx) })
-	if p.forgetIfEnded(tx) && len(p.segments) == 0 && p.topics.IsEmpty() {
+	p.tickKeys(tx)
+	if p.forgetIfEnded(tx) && len(p.segments)+len(p.keys.generations) == 0 && p.topics.IsEmpty() {
 		delete(p.m.partitions, p.key)
 		p.m.orderedKeys.Delete(p.key)
 		p.m.recent = nil

@@ -25,6 +25,8 @@ type Peer struct {
 	// Name and MayBeServing describe a node without a link.
 	Name         string
 	MayBeServing bool
+	// IsReleased: an operator accepts that the work of that node may repeat.
+	IsReleased bool
 }
 
 // PeerState says whether jobs wait for a Peer.

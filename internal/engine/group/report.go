@@ -141,7 +141,9 @@ func (s *survey) addPartition(tx *txn.Tx, p *partition) {
 	}
 }
 
-func (s *segment) isReportedAsWaiting() bool { return s.isWaiting() || s.isHistory() }
+func (s *segment) isReportedAsWaiting() bool {
+	return s.isWaiting() || s.isUnchecked() || s.isHistory()
+}
 
 // earlier ignores a if it is zero.
 func earlier(a, b time.Time) time.Time {

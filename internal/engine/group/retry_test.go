@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/engine/disklist"
 	"github.com/mqadmin/mqadmin/internal/engine/group/fate"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
@@ -16,7 +15,7 @@ import (
 )
 
 type countingStore struct {
-	disklist.Store
+	Store
 	reads atomic.Int64
 }
 

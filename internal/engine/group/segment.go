@@ -58,20 +58,21 @@ type segment struct {
 type class byte
 
 const (
-	classReturned class = '0'
-	classNew      class = '1'
-	classDead     class = '2'
-	classRetry    class = '3'
-	classDelayed  class = '4'
-	classBlocked  class = '5'
-	classHistory  class = '6'
+	classReturned  class = '0'
+	classNew       class = '1'
+	classDead      class = '2'
+	classRetry     class = '3'
+	classDelayed   class = '4'
+	classBlocked   class = '5'
+	classHistory   class = '6'
+	classUnchecked class = '7'
 )
 
 func classOf(segment message.SessionID) class { return class(segment.ClientID[len(prefixSegment)]) }
 
 func (s *segment) isOwn() bool      { return s.taken == nil }
 func (s *segment) isDead() bool     { return s.class == classDead }
-func (s *segment) hasJobs() bool    { return s.isWaiting() || s.isRetrying() }
+func (s *segment) hasJobs() bool    { return s.isWaiting() || s.isRetrying() || s.isUnchecked() }
 func (s *segment) isRetrying() bool { return s.class == classRetry }
 func (s *segment) isWaiting() bool  { return s.class == classReturned || s.class == classNew }
 
@@ -98,8 +99,9 @@ func (p *partition) addSegment(store disklist.Store, name message.SessionID, on 
 	return s
 }
 
-// add appends a job. A dead letter, a message of a history, and a job whose time has not come go to segments of their own classes instead of c.
-func (p *partition) add(tx *txn.Tx, c class, it *disklist.Item) {
+// add appends a job, and returns its segment. A dead letter, a message of a history, and a job that is unchecked or not due go to segments of their own classes
+// instead of c.
+func (p *partition) add(tx *txn.Tx, c class, it *disklist.Item) *segment {
 	e := &it.Entry
 	cluster := cmp.Or(e.To.Cluster, p.m.cfg.Cluster.ClusterID()) // see findDropReason
 	*e = msgstore.Entry{Group: e.Group, Filter: e.Filter, Job: e.Job, To: msgstore.Address{Cluster: cluster}}
@@ -124,6 +126,7 @@ func (p *partition) add(tx *txn.Tx, c class, it *disklist.Item) {
 		s.addToIndex(it)
 	}
 	p.schedule(tx)
+	return s
 }
 
 func (p *partition) chooseSegment(tx *txn.Tx, c class, j *msgstore.Job) *segment {
@@ -132,12 +135,16 @@ func (p *partition) chooseSegment(tx *txn.Tx, c class, j *msgstore.Job) *segment
 		return p.openHistorySegment(tx, j.Since)
 	case j.Death != nil:
 		c = classDead
+	case j.IsUnchecked && p.isByTopic(j):
+		return p.openSortedSegment(tx, classUnchecked, j.Since)
+	case j.IsUnchecked:
+		c = classUnchecked
 	case j.Due > tx.Time():
 		return p.openRetrySegment(tx, j.Due, p.m.cfg.Txns.Run())
 	case j.Due != 0:
 		c, j.Due = classReturned, 0
 	case c == classNew && p.isByTopic(j):
-		return p.openSortedSegment(tx, j.Since)
+		return p.openSortedSegment(tx, c, j.Since)
 	}
 	return p.openSegment(tx, c, p.isExpendable(j))
 }
@@ -146,6 +153,10 @@ func (p *partition) chooseSegment(tx *txn.Tx, c class, j *msgstore.Job) *segment
 func (p *partition) addStored(tx *txn.Tx, c class, job *msgstore.Stored) {
 	if isTally(&job.Entry) {
 		p.receiveTally(tx, job)
+		return
+	}
+	if job.Entry.Job.IsKeyPage() {
+		p.receiveKeyPage(tx, job)
 		return
 	}
 	if p.isDelayed() {

@@ -18,6 +18,7 @@ const (
 	prefixCounters = "\x00group"  // group: a note with its counters
 	prefixGap      = "\x00gap"    // group: a note with the gap of a history
 	prefixCopy     = "\x00copy"   // hash of the target, history: a note with a copyRecord
+	prefixKeys     = "\x00keys"   // a generation, group: a note for each key
 	prefixTaken    = "\x00taken"  // name of a segment: a note with takenJobs
 	nameIntake     = "\x00intake" // a note with intake.settled
 	nameFormer     = "\x00former" // a note for each formerMember
@@ -61,12 +62,15 @@ func isTransientSegment(id string) bool { return strings.Contains(id, transientM
 // ParseSegment returns the group whose waiting jobs are in a queue of the message store, and false for any other queue.
 func ParseSegment(name message.SessionID) (Key, bool) { return parseName(prefixSegment, name) }
 
-// readStore returns the segments in a store, and calls onNote for the notes of its other internal records.
+// readStore returns the segments in a store, and calls onNote for the notes of its other internal records. For a
+// generation of keys, it calls onNote once, without content.
 func readStore(store disklist.Store, onNote func(message.SessionID, *fields.Reader)) (segments map[message.SessionID]msgstore.QueueInfo, failure error) {
 	segments = map[message.SessionID]msgstore.QueueInfo{}
 	err := store.Queues(func(name message.SessionID, on msgstore.QueueInfo) bool {
 		if _, ok := ParseSegment(name); ok {
 			segments[name] = on
+		} else if strings.HasPrefix(name.ClientID, prefixKeys) {
+			onNote(name, new(fields.Reader))
 		} else if msgstore.IsInternal(name) {
 			failure = store.Notes(name, func(_ uint64, r *fields.Reader) { onNote(name, r) })
 		}
@@ -98,6 +102,10 @@ func (m *Manager) restoreNote(name message.SessionID, r *fields.Reader) {
 		p.savedGap = p.gap
 	} else if strings.HasPrefix(name.ClientID, prefixCopy) {
 		m.ensureCopy(name).read(r)
+	} else if k, g := parseGeneration(name, m.cfg.Store); g != nil {
+		p := m.findPartition(k)
+		p.keys.generations = append(p.keys.generations, g)
+		m.requestFilters()
 	} else if name.ClientID == nameFormer {
 		m.former.add(readFormerMember(r))
 	} else if name.ClientID == nameIntake {

@@ -64,9 +64,9 @@ func (t *takenJobs) save(tx *txn.Tx, segment message.SessionID) {
 
 // AdoptReplica dispatches the jobs in the replica of a node, until DropReplica. Both functions are called inside the transaction.
 // isDown makes sure that no job is taken after the node has asked. Unless isTrusted, the node may be dispatching its jobs too.
-func (m *Manager) AdoptReplica(node message.NodeID, store disklist.Store, isTrusted, isDown func() bool) error {
+func (m *Manager) AdoptReplica(node message.NodeID, store Store, isTrusted, isDown func() bool) error {
 	counters, gaps := map[Key]tallies{}, map[Key]gap{}
-	copies := map[message.SessionID][]byte{}
+	copies, generations := map[message.SessionID][]byte{}, map[Key][]*generation{}
 	segments, err := readStore(store, func(name message.SessionID, r *fields.Reader) {
 		if k, ok := parseName(prefixCounters, name); ok {
 			own, t := readCounters(r), readTallies(r)
@@ -76,6 +76,8 @@ func (m *Manager) AdoptReplica(node message.NodeID, store disklist.Store, isTrus
 			gaps[k] = readGap(r)
 		} else if strings.HasPrefix(name.ClientID, prefixCopy) {
 			copies[name] = slices.Clone(r.Rest)
+		} else if k, g := parseGeneration(name, store); g != nil {
+			g.node, generations[k] = node, append(generations[k], g)
 		}
 	})
 	maps.DeleteFunc(segments, func(_ message.SessionID, on msgstore.QueueInfo) bool { return on.Messages == 0 })
@@ -88,6 +90,7 @@ func (m *Manager) AdoptReplica(node message.NodeID, store disklist.Store, isTrus
 		}
 		m.dropReplica(tx, node)
 		m.peers.recordAdoption(tx, node)
+		m.adoptKeys(node, generations, isTrusted())
 		for k, c := range counters {
 			m.findPartition(k).adopted[node] = c
 		}
@@ -134,7 +137,10 @@ func (m *Manager) DropReplica(node message.NodeID) {
 
 func (m *Manager) dropReplica(tx *txn.Tx, node message.NodeID) {
 	m.peers.endAdoption(tx, node)
+	m.keyPeers.setCovered(node, false)
 	for _, p := range m.partitions {
+		p.forgetGenerations(func(g *generation) bool { return g.node == node })
+		p.keys.isStalled = false
 		isAdopted := func(s *segment) bool { return !s.isOwn() && s.taken.node == node }
 		for _, s := range p.segments {
 			if isAdopted(s) {

@@ -95,7 +95,7 @@ func (p *partition) findHorizon() (horizon ticket.Time, of *segment) {
 func (p *partition) chooseSegmentToIndex() *segment {
 	horizon, s := p.findHorizon()
 	switch isWanted := p.requestedSince > horizon || p.pool.HasRoom() && !p.isStopped(); {
-	case s == nil || s.isUncertain():
+	case s == nil || s.isUncertain() || s.isUnchecked(): // those jobs enter the index when they are admitted
 		return nil
 	case s.hasAttempted():
 		return s
@@ -179,10 +179,10 @@ func (p *partition) findGrantHorizon() ticket.Time {
 const maxSortedSegments = 16
 
 // openSortedSegment returns the segment for a fresh job with the policy by_topic.
-func (p *partition) openSortedSegment(tx *txn.Tx, since ticket.Time) *segment {
+func (p *partition) openSortedSegment(tx *txn.Tx, c class, since ticket.Time) *segment {
 	open := 0
 	for _, s := range p.segments {
-		if !s.isOpen || s.class != classNew {
+		if !s.isOpen || s.class != c {
 			continue
 		}
 		if s.lastSince <= since {
@@ -190,8 +190,8 @@ func (p *partition) openSortedSegment(tx *txn.Tx, since ticket.Time) *segment {
 		}
 		open++
 	}
-	if open >= maxSortedSegments {
+	if open >= maxSortedSegments && c == classNew {
 		return p.openSegment(tx, classReturned, false)
 	}
-	return p.addOpenSegment(tx, classNew, false)
+	return p.addOpenSegment(tx, c, false)
 }

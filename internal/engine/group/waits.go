@@ -22,12 +22,12 @@ func (m *Manager) DescribeHeldJobs() waits.Wait {
 	return w
 }
 
-// DescribeDoubtful returns the resent jobs, and those that wait in the queues of members because a former node may have delivered them.
+// DescribeDoubtful returns the resent and the unchecked jobs, and those that wait in the queues of members because a former node may have delivered them.
 func (m *Manager) DescribeDoubtful() waits.Wait {
 	w := waits.Wait{Kind: waits.DoubtfulJobs}
 	m.cfg.Txns.Do(func(*txn.Tx) {
 		for _, p := range m.partitions {
-			w.AddGroup(p.key, p.measure(func(s *segment) bool { return s.resent != nil }).count)
+			w.AddGroup(p.key, p.measure(func(s *segment) bool { return s.resent != nil || s.isUnchecked() && s.isOwn() }).count)
 		}
 		m.cfg.Queues.CountJobsInDoubt(func(member message.SessionID, name, filter string) {
 			w.AddGroup(Key{Mountpoint: member.Mountpoint, Name: name, Filter: filter}, 1)

@@ -9,6 +9,9 @@ type Receipt struct {
 	JobID message.JobID
 	// Discarded is empty if a group, a subscriber or a history has taken the message, or if it is retained.
 	Discarded DiscardReason
+	// Groups counts those that have accepted the job, and Key has their verdicts.
+	Groups int
+	Key    message.KeyResult
 }
 
 // DiscardReason says why nobody has taken a message. Its values are a part of the API.
@@ -22,9 +25,34 @@ const (
 	DiscardedDropped DiscardReason = "dropped"
 )
 
-// FormatJobID returns "" if the message is not a job.
+// KeyStatus says what the key of a job has caused. It is empty for a job that is new, or has no key. Its values are a part of the API.
+type KeyStatus string
+
+// The values of KeyStatus.
+const (
+	// KeyRepeat: each group of the message has had a job with that key before.
+	KeyRepeat KeyStatus = "repeat"
+	// KeyUnchecked: the job is stored, and will be deleted if it turns out to be a repeat.
+	KeyUnchecked KeyStatus = "unchecked"
+)
+
+// FindKeyStatus combines the verdicts of the groups.
+func (r Receipt) FindKeyStatus() KeyStatus {
+	switch {
+	case r.Key.IsUnchecked:
+		return KeyUnchecked
+	case r.Groups > 0 && r.Key.Repeats == r.Groups:
+		return KeyRepeat
+	}
+	return ""
+}
+
+// FormatJobID returns the ID of the first job for a repeat, and "" if the message is not a job.
 func (r Receipt) FormatJobID() string {
-	if r.JobID == (message.JobID{}) {
+	switch {
+	case r.FindKeyStatus() == KeyRepeat:
+		return r.Key.First.String()
+	case r.JobID == message.JobID{}:
 		return ""
 	}
 	return r.JobID.String()

@@ -15,3 +15,12 @@ func (p *Properties) FindJobKey() string {
 	}
 	return ""
 }
+
+// KeyResult collects what the groups of a message have found out about its key.
+type KeyResult struct {
+	// Repeats counts the groups that have had the job before. First is the ID that it has got in one of them.
+	Repeats int
+	First   JobID
+	// IsUnchecked says that the job is stored, but is not known yet to be new or a repeat.
+	IsUnchecked bool
+}

@@ -99,7 +99,10 @@ func (p *Producer) Publish(job *packet.Publish, sequence uint64, at time.Time) e
 	digest := sha256.Sum256(binary.BigEndian.AppendUint64(append(input[:0], p.secret...), sequence))
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.receipts[job.PacketID] = &session.Receipt{JobID: message.JobID{UnixMicro: at.UnixMicro(), Digest: binary.BigEndian.Uint64(digest[:])}}
+	p.receipts[job.PacketID] = &session.Receipt{
+		JobID: message.JobID{UnixMicro: at.UnixMicro(), Digest: binary.BigEndian.Uint64(digest[:])},
+		Key:   message.KeyResult{IsUnchecked: job.Dup && job.Properties.FindJobKey() != ""}, // the session does not keep the first verdict
+	}
 	return nil
 }
 

@@ -48,6 +48,8 @@ type Job struct {
 	IsHistory bool
 	// IsCopy: an operator has copied the job from a history, so it repeats an earlier one on purpose.
 	IsCopy bool
+	// IsUnchecked: the job has a key, and no member gets it until the key is known to be new.
+	IsUnchecked bool
 	// Request says whether the member has asked for a retry or a dead letter during the present attempt.
 	Request Request
 	// Death is set in a dead letter.
@@ -71,6 +73,12 @@ func (j Job) WithoutAttempt() Job {
 	j.IsUncounted = false
 	return j
 }
+
+// ReasonKeys marks a dead letter that is none. Its payload has the keys of earlier jobs, for another node or a backup.
+const ReasonKeys = "keys"
+
+// IsKeyPage reports whether the job has ReasonKeys.
+func (j *Job) IsKeyPage() bool { return j.Death != nil && j.Death.Reason == ReasonKeys }
 
 // Request is the stored form of fate.Request. It has two bits, and 0 stands for no request.
 type Request byte
@@ -104,6 +112,7 @@ const (
 	jobHistory
 	jobCopy
 	jobCopiedAt
+	jobUnchecked
 )
 
 // AppendBinary appends the encoding that Read reads.
@@ -139,6 +148,7 @@ func (j *Job) appendFate(b []byte) []byte {
 		fields.Flag(j.IsUncounted)*jobUncounted |
 		fields.Flag(j.IsHistory)*jobHistory |
 		fields.Flag(j.IsCopy)*jobCopy |
+		fields.Flag(j.IsUnchecked)*jobUnchecked |
 		fields.Flag(j.CopiedAt != 0)*jobCopiedAt |
 		fields.Flag(j.Due != 0)*jobDue |
 		fields.Flag(j.Death != nil && j.Death.Code != 0)*jobCode |
@@ -178,6 +188,7 @@ func (j *Job) readFate(r *fields.Reader) {
 	j.IsUncounted = flags&jobUncounted != 0
 	j.IsHistory = flags&jobHistory != 0
 	j.IsCopy = flags&jobCopy != 0
+	j.IsUnchecked = flags&jobUnchecked != 0
 	j.Request = Request(flags / jobRequest % 4)
 	if flags&jobDue != 0 {
 		j.Due = ticket.Time(r.Number())

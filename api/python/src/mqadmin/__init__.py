@@ -4,7 +4,7 @@ from mqadmin._client import connect
 from mqadmin._config import Config, load_config
 from mqadmin._errors import BatchError, Error, UnconfirmedError
 from mqadmin._job import Job, Reject, RetryAfter, Stop
-from mqadmin._new_job import NewJob
+from mqadmin._new_job import JobId, NewJob
 from mqadmin._producer import AsyncProducer, Producer
 from mqadmin._worker import Worker
 
@@ -14,6 +14,7 @@ __all__ = [
     "Config",
     "Error",
     "Job",
+    "JobId",
     "NewJob",
     "Producer",
     "Reject",

@@ -29,7 +29,7 @@ class NewJob:
     """A string is sent as UTF-8."""
     _: KW_ONLY
     key: str = ""
-    """It travels as the user property `job-key`."""
+    """A declared group delivers only the first job with a key and topic within its key window, which is a day by default."""
     delay: float = 0
     """The seconds for which no worker gets the job. It is rounded up, and needs the broker's setting delayed_publish."""
     properties: Properties = ()
@@ -37,6 +37,23 @@ class NewJob:
     content_type: str = ""
     response_topic: str = ""
     correlation_data: bytes = b""
+
+
+class JobId(str):
+    """The ID of a published job, or of the first one with its key."""
+
+    is_repeat: bool = False
+    """A job with the same key was stored before."""
+    is_unchecked: bool = False
+    """The broker cannot tell yet, for example because a node is silent. It deletes the job later if that is a repeat."""
+
+
+def read_job_id(answer: work_pb2.JobAnswer) -> JobId:
+    """Return the ID in the answer for a job that is stored."""
+    job_id = JobId(answer.id)
+    if answer.key_status:
+        job_id.is_repeat, job_id.is_unchecked = answer.key_status == "repeat", answer.key_status == "unchecked"
+    return job_id
 
 
 class JobOptions(TypedDict, total=False):

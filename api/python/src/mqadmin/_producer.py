@@ -4,13 +4,13 @@ import asyncio
 import concurrent.futures
 import contextlib
 from collections.abc import Iterable, Iterator
-from typing import Self, Unpack
+from typing import Self, Unpack, cast
 
 import grpc
 
 from mqadmin._config import Config
 from mqadmin._errors import BatchError, Error
-from mqadmin._new_job import Batch, JobOptions, NewJob
+from mqadmin._new_job import Batch, JobId, JobOptions, NewJob
 from mqadmin._nodes import Nodes
 from mqadmin._session import Session
 
@@ -38,14 +38,14 @@ class Producer(_Publisher):
     `load_config()`. A process that forks has to create its producer afterwards.
     """
 
-    def publish(self, topic: str, payload: bytes | str = b"", *, timeout: float | None = None, **options: Unpack[JobOptions]) -> str:
+    def publish(self, topic: str, payload: bytes | str = b"", *, timeout: float | None = None, **options: Unpack[JobOptions]) -> JobId:
         """Store one job on disk, and return its ID. While no node can store jobs, wait for up to `timeout` seconds.
 
         The options are those of `NewJob`. It raises `Error` if the job was not stored, and `UnconfirmedError` if it may have been.
         """
         return _take_id(self._publish([NewJob(topic, payload, **options)], timeout))
 
-    def publish_batch(self, jobs: Iterable[NewJob], *, timeout: float | None = None) -> list[str]:
+    def publish_batch(self, jobs: Iterable[NewJob], *, timeout: float | None = None) -> list[JobId]:
         """Store several jobs in their order, and return their IDs. This is not a transaction: `BatchError` has each job's result."""
         return _take_ids(self._publish(jobs, timeout))
 
@@ -68,11 +68,11 @@ class Producer(_Publisher):
 class AsyncProducer(_Publisher):
     """`Producer` for asyncio. The jobs of a cancelled call may have been stored."""
 
-    async def publish(self, topic: str, payload: bytes | str = b"", *, timeout: float | None = None, **options: Unpack[JobOptions]) -> str:
+    async def publish(self, topic: str, payload: bytes | str = b"", *, timeout: float | None = None, **options: Unpack[JobOptions]) -> JobId:
         """See `Producer.publish`."""
         return _take_id(await self._publish([NewJob(topic, payload, **options)], timeout))
 
-    async def publish_batch(self, jobs: Iterable[NewJob], *, timeout: float | None = None) -> list[str]:
+    async def publish_batch(self, jobs: Iterable[NewJob], *, timeout: float | None = None) -> list[JobId]:
         """See `Producer.publish_batch`."""
         return _take_ids(await self._publish(jobs, timeout))
 
@@ -92,15 +92,15 @@ class AsyncProducer(_Publisher):
         await self.close()
 
 
-def _take_id(batch: Batch) -> str:
+def _take_id(batch: Batch) -> JobId:
     [result] = batch.results
     if isinstance(result, Error):
         raise result
-    return result
+    return cast("JobId", result)
 
 
-def _take_ids(batch: Batch) -> list[str]:
-    ids = [result for result in batch.results if isinstance(result, str)]
+def _take_ids(batch: Batch) -> list[JobId]:
+    ids = [result for result in batch.results if isinstance(result, JobId)]
     if len(ids) < len(batch.results):
         raise BatchError(batch.results)
     return ids

@@ -106,6 +106,9 @@ func countSession(c *pb.BackupContents, s Session) {
 }
 
 func countQueued(c *pb.BackupContents, q Queued) {
+	if q.Entry.Job.IsKeyPage() {
+		return
+	}
 	if q.IsDelayed() {
 		c.DelayedMessages++
 		return

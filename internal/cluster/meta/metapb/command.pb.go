@@ -3855,7 +3855,10 @@ type Group struct {
 	// Since level 21.
 	DropsOldUnconfirmed bool `protobuf:"varint,33,opt,name=drops_old_unconfirmed,json=dropsOldUnconfirmed,proto3" json:"drops_old_unconfirmed,omitempty"`
 	// Since level 22. In milliseconds, or 0 unless the group is a history.
-	History       int64 `protobuf:"varint,70,opt,name=history,proto3" json:"history,omitempty"`
+	History int64 `protobuf:"varint,70,opt,name=history,proto3" json:"history,omitempty"`
+	// Only in a cluster that was finalized with release 0.10. The window is in milliseconds.
+	KeyWindow     int64  `protobuf:"varint,80,opt,name=key_window,json=keyWindow,proto3" json:"key_window,omitempty"`
+	KeyField      string `protobuf:"bytes,81,opt,name=key_field,json=keyField,proto3" json:"key_field,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4042,6 +4045,20 @@ func (x *Group) GetHistory() int64 {
 		return x.History
 	}
 	return 0
+}
+
+func (x *Group) GetKeyWindow() int64 {
+	if x != nil {
+		return x.KeyWindow
+	}
+	return 0
+}
+
+func (x *Group) GetKeyField() string {
+	if x != nil {
+		return x.KeyField
+	}
+	return ""
 }
 
 // Sink is the target of a group's jobs. See groupinfo.Sink for the fields. Times are in milliseconds.
@@ -5855,7 +5872,7 @@ const file_command_proto_rawDesc = "" +
 	"\r_if_manifests\"7\n" +
 	"\tOwnership\x12\x14\n" +
 	"\x05entry\x18\x01 \x01(\fR\x05entry\x12\x14\n" +
-	"\x05owner\x18\x02 \x01(\tR\x05owner\"\xde\x05\n" +
+	"\x05owner\x18\x02 \x01(\tR\x05owner\"\x9a\x06\n" +
 	"\x05Group\x12\x1e\n" +
 	"\n" +
 	"mountpoint\x18\x01 \x01(\tR\n" +
@@ -5884,7 +5901,10 @@ const file_command_proto_rawDesc = "" +
 	"new_filter\x18\x1f \x01(\tR\tnewFilter\x12$\n" +
 	"\x0edrops_old_dead\x18  \x01(\bR\fdropsOldDead\x122\n" +
 	"\x15drops_old_unconfirmed\x18! \x01(\bR\x13dropsOldUnconfirmed\x12\x18\n" +
-	"\ahistory\x18F \x01(\x03R\ahistory\"\x91\x04\n" +
+	"\ahistory\x18F \x01(\x03R\ahistory\x12\x1d\n" +
+	"\n" +
+	"key_window\x18P \x01(\x03R\tkeyWindow\x12\x1b\n" +
+	"\tkey_field\x18Q \x01(\tR\bkeyField\"\x91\x04\n" +
 	"\x04Sink\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x15\n" +
 	"\x03url\x18\x02 \x01(\tB\x03\x80\x01\x01R\x03url\x12\x17\n" +

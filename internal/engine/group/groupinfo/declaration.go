@@ -11,6 +11,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/mqadmin/mqadmin/internal/base/jsonfield"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
 
@@ -84,6 +85,10 @@ type Declaration struct {
 	DropsOldDead bool
 	// DropsOldUnconfirmed (unconfirmed-overflow=drop_old): the dead letters of interrupted jobs use only the room that others leave.
 	DropsOldUnconfirmed bool
+	// KeyWindow is the time within which a second job with the same key and topic is a repeat. 0 stands for DefaultKeyWindow.
+	KeyWindow time.Duration
+	// KeyField is a placeholder for the field of a JSON payload that is the key of a job without the property job-key, or "".
+	KeyField string
 	// History is the time for which a history keeps its messages, and 0 for any other group.
 	History time.Duration
 	// Sink is the zero value unless the broker delivers the jobs itself.
@@ -97,6 +102,25 @@ const DefaultDeliveryLimit = 20
 
 // DefaultMaxRetryDelay applies if Declaration.MaxRetryDelay is 0.
 const DefaultMaxRetryDelay = 10 * time.Minute
+
+// DefaultKeyWindow applies if Declaration.KeyWindow is 0.
+const DefaultKeyWindow = 24 * time.Hour
+
+// ChooseKeyWindow returns the KeyWindow that applies. d may be nil.
+func (d *Declaration) ChooseKeyWindow() time.Duration {
+	if d == nil || d.KeyWindow == 0 {
+		return DefaultKeyWindow
+	}
+	return d.KeyWindow
+}
+
+// ParseKeyField returns nil if d is nil, or has no valid KeyField.
+func (d *Declaration) ParseKeyField() jsonfield.Path {
+	if d == nil || d.KeyField == "" {
+		return nil
+	}
+	return jsonfield.ParsePlaceholder(d.KeyField)
+}
 
 // HasRetries reports whether the group pauses between attempts, or retries rejected jobs.
 func (d *Declaration) HasRetries() bool { return d.RetryDelay > 0 || d.RetriesRejected }
@@ -159,6 +183,9 @@ func (d Declaration) Validate() error {
 		// An outage of the target would otherwise use up the attempts of the jobs.
 		{d.AckTimeout == 0 || !d.IsSink(), "ack_timeout", "must be 0 for a sink, whose own timeout limits each write"},
 		{isTime(d.MessageExpiry), "message_expiry", timeRule},
+		{isTime(d.KeyWindow), "key_window", timeRule},
+		{d.KeyField == "" || isText(d.KeyField) && d.ParseKeyField() != nil, "key_field",
+			"must name a field of the payload, such as ${payload.order.id}, or be none; in a shell, put it in single quotes"},
 		{isTime(d.History), "history", timeRule},
 		{!d.IsHistory() || !d.IsSink(), "history", "does not apply to a sink"},
 		{isTime(d.RetryDelay), "retry_delay", timeRule},

@@ -7,7 +7,7 @@ import (
 )
 
 // Counters count the events of a group on one node. They are stored, and only their sums over the cluster add up:
-// Accepted = Waiting + Retrying + InFlight + Completed + Dead + Dropped + Moved.
+// Accepted = Waiting + Retrying + InFlight + Completed + Dead + Dropped + Moved + Repeated.
 type Counters struct {
 	// Accepted includes replayed dead letters and the jobs that DropNew has dropped.
 	Accepted  uint64
@@ -20,6 +20,8 @@ type Counters struct {
 	Refused uint64
 	// Moved counts the jobs that an operator has moved to another group, which counts them as accepted.
 	Moved uint64
+	// Repeated counts the jobs that were deleted because an earlier one had the same key.
+	Repeated uint64
 	// Unconfirmed counts the jobs that may not have been done, because their QoS 2 exchange was interrupted or they were sent
 	// at QoS 0. Each is also in Completed or in Dead.
 	Unconfirmed uint64

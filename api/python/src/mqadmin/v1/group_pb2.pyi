@@ -18,7 +18,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class GroupSettings(_message.Message):
-    __slots__ = ("max_messages", "max_bytes", "overflow", "delivery_limit", "ack_timeout", "message_expiry", "window", "policy", "paused", "retry_delay", "max_retry_delay", "on_reject", "unconfirmed", "dead_overflow", "unconfirmed_overflow", "history")
+    __slots__ = ("max_messages", "max_bytes", "overflow", "delivery_limit", "ack_timeout", "message_expiry", "window", "policy", "paused", "retry_delay", "max_retry_delay", "on_reject", "unconfirmed", "dead_overflow", "unconfirmed_overflow", "history", "key_window", "key_field")
     MAX_MESSAGES_FIELD_NUMBER: _ClassVar[int]
     MAX_BYTES_FIELD_NUMBER: _ClassVar[int]
     OVERFLOW_FIELD_NUMBER: _ClassVar[int]
@@ -35,6 +35,8 @@ class GroupSettings(_message.Message):
     DEAD_OVERFLOW_FIELD_NUMBER: _ClassVar[int]
     UNCONFIRMED_OVERFLOW_FIELD_NUMBER: _ClassVar[int]
     HISTORY_FIELD_NUMBER: _ClassVar[int]
+    KEY_WINDOW_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_FIELD_NUMBER: _ClassVar[int]
     max_messages: int
     max_bytes: int
     overflow: str
@@ -51,10 +53,12 @@ class GroupSettings(_message.Message):
     dead_overflow: str
     unconfirmed_overflow: str
     history: _duration_pb2.Duration
-    def __init__(self, max_messages: _Optional[int] = ..., max_bytes: _Optional[int] = ..., overflow: _Optional[str] = ..., delivery_limit: _Optional[int] = ..., ack_timeout: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., message_expiry: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., window: _Optional[int] = ..., policy: _Optional[str] = ..., paused: _Optional[bool] = ..., retry_delay: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., max_retry_delay: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., on_reject: _Optional[str] = ..., unconfirmed: _Optional[str] = ..., dead_overflow: _Optional[str] = ..., unconfirmed_overflow: _Optional[str] = ..., history: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ...) -> None: ...
+    key_window: _duration_pb2.Duration
+    key_field: str
+    def __init__(self, max_messages: _Optional[int] = ..., max_bytes: _Optional[int] = ..., overflow: _Optional[str] = ..., delivery_limit: _Optional[int] = ..., ack_timeout: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., message_expiry: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., window: _Optional[int] = ..., policy: _Optional[str] = ..., paused: _Optional[bool] = ..., retry_delay: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., max_retry_delay: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., on_reject: _Optional[str] = ..., unconfirmed: _Optional[str] = ..., dead_overflow: _Optional[str] = ..., unconfirmed_overflow: _Optional[str] = ..., history: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., key_window: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., key_field: _Optional[str] = ...) -> None: ...
 
 class Group(_message.Message):
-    __slots__ = ("name", "topic", "mountpoint", "declared", "settings", "members", "online_members", "waiting", "waiting_bytes", "in_flight", "accepted", "completed", "dead", "dropped", "refused", "dead_letters", "oldest_seconds", "in_rate", "out_rate", "growth_rate", "empty_in_seconds", "full_in_seconds", "partitions", "stalled_members", "verdict", "retrying", "retrying_bytes", "moved", "unconfirmed", "next_retry_seconds", "dead_letter_bytes", "last_unconfirmed_seconds", "qos0_member_count", "qos0_members", "publishing_members", "single_job_members", "limited_members", "sink_type", "sink_runners", "unfinished", "retired", "new_topic", "last_dead_seconds", "failing_members", "history_gap", "owner")
+    __slots__ = ("name", "topic", "mountpoint", "declared", "settings", "members", "online_members", "waiting", "waiting_bytes", "in_flight", "accepted", "completed", "dead", "dropped", "refused", "dead_letters", "oldest_seconds", "in_rate", "out_rate", "growth_rate", "empty_in_seconds", "full_in_seconds", "partitions", "stalled_members", "verdict", "retrying", "retrying_bytes", "moved", "repeated", "unconfirmed", "next_retry_seconds", "dead_letter_bytes", "last_unconfirmed_seconds", "qos0_member_count", "qos0_members", "publishing_members", "single_job_members", "limited_members", "sink_type", "sink_runners", "unfinished", "retired", "new_topic", "last_dead_seconds", "failing_members", "history_gap", "owner")
     NAME_FIELD_NUMBER: _ClassVar[int]
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     MOUNTPOINT_FIELD_NUMBER: _ClassVar[int]
@@ -83,6 +87,7 @@ class Group(_message.Message):
     RETRYING_FIELD_NUMBER: _ClassVar[int]
     RETRYING_BYTES_FIELD_NUMBER: _ClassVar[int]
     MOVED_FIELD_NUMBER: _ClassVar[int]
+    REPEATED_FIELD_NUMBER: _ClassVar[int]
     UNCONFIRMED_FIELD_NUMBER: _ClassVar[int]
     NEXT_RETRY_SECONDS_FIELD_NUMBER: _ClassVar[int]
     DEAD_LETTER_BYTES_FIELD_NUMBER: _ClassVar[int]
@@ -129,6 +134,7 @@ class Group(_message.Message):
     retrying: int
     retrying_bytes: int
     moved: int
+    repeated: int
     unconfirmed: int
     next_retry_seconds: float
     dead_letter_bytes: int
@@ -147,7 +153,7 @@ class Group(_message.Message):
     failing_members: _containers.RepeatedCompositeFieldContainer[GroupMember]
     history_gap: _history_pb2.HistoryGap
     owner: str
-    def __init__(self, name: _Optional[str] = ..., topic: _Optional[str] = ..., mountpoint: _Optional[str] = ..., declared: _Optional[bool] = ..., settings: _Optional[_Union[GroupSettings, _Mapping]] = ..., members: _Optional[int] = ..., online_members: _Optional[int] = ..., waiting: _Optional[int] = ..., waiting_bytes: _Optional[int] = ..., in_flight: _Optional[int] = ..., accepted: _Optional[int] = ..., completed: _Optional[int] = ..., dead: _Optional[int] = ..., dropped: _Optional[int] = ..., refused: _Optional[int] = ..., dead_letters: _Optional[int] = ..., oldest_seconds: _Optional[float] = ..., in_rate: _Optional[float] = ..., out_rate: _Optional[float] = ..., growth_rate: _Optional[float] = ..., empty_in_seconds: _Optional[float] = ..., full_in_seconds: _Optional[float] = ..., partitions: _Optional[_Iterable[_Union[GroupPartition, _Mapping]]] = ..., stalled_members: _Optional[_Iterable[_Union[GroupMember, _Mapping]]] = ..., verdict: _Optional[_Iterable[_Union[GroupFinding, _Mapping]]] = ..., retrying: _Optional[int] = ..., retrying_bytes: _Optional[int] = ..., moved: _Optional[int] = ..., unconfirmed: _Optional[int] = ..., next_retry_seconds: _Optional[float] = ..., dead_letter_bytes: _Optional[int] = ..., last_unconfirmed_seconds: _Optional[float] = ..., qos0_member_count: _Optional[int] = ..., qos0_members: _Optional[_Iterable[_Union[GroupMember, _Mapping]]] = ..., publishing_members: _Optional[int] = ..., single_job_members: _Optional[int] = ..., limited_members: _Optional[_Iterable[_Union[GroupMember, _Mapping]]] = ..., sink_type: _Optional[str] = ..., sink_runners: _Optional[_Iterable[_Union[SinkRunner, _Mapping]]] = ..., unfinished: _Optional[int] = ..., retired: _Optional[bool] = ..., new_topic: _Optional[str] = ..., last_dead_seconds: _Optional[float] = ..., failing_members: _Optional[_Iterable[_Union[GroupMember, _Mapping]]] = ..., history_gap: _Optional[_Union[_history_pb2.HistoryGap, _Mapping]] = ..., owner: _Optional[str] = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., topic: _Optional[str] = ..., mountpoint: _Optional[str] = ..., declared: _Optional[bool] = ..., settings: _Optional[_Union[GroupSettings, _Mapping]] = ..., members: _Optional[int] = ..., online_members: _Optional[int] = ..., waiting: _Optional[int] = ..., waiting_bytes: _Optional[int] = ..., in_flight: _Optional[int] = ..., accepted: _Optional[int] = ..., completed: _Optional[int] = ..., dead: _Optional[int] = ..., dropped: _Optional[int] = ..., refused: _Optional[int] = ..., dead_letters: _Optional[int] = ..., oldest_seconds: _Optional[float] = ..., in_rate: _Optional[float] = ..., out_rate: _Optional[float] = ..., growth_rate: _Optional[float] = ..., empty_in_seconds: _Optional[float] = ..., full_in_seconds: _Optional[float] = ..., partitions: _Optional[_Iterable[_Union[GroupPartition, _Mapping]]] = ..., stalled_members: _Optional[_Iterable[_Union[GroupMember, _Mapping]]] = ..., verdict: _Optional[_Iterable[_Union[GroupFinding, _Mapping]]] = ..., retrying: _Optional[int] = ..., retrying_bytes: _Optional[int] = ..., moved: _Optional[int] = ..., repeated: _Optional[int] = ..., unconfirmed: _Optional[int] = ..., next_retry_seconds: _Optional[float] = ..., dead_letter_bytes: _Optional[int] = ..., last_unconfirmed_seconds: _Optional[float] = ..., qos0_member_count: _Optional[int] = ..., qos0_members: _Optional[_Iterable[_Union[GroupMember, _Mapping]]] = ..., publishing_members: _Optional[int] = ..., single_job_members: _Optional[int] = ..., limited_members: _Optional[_Iterable[_Union[GroupMember, _Mapping]]] = ..., sink_type: _Optional[str] = ..., sink_runners: _Optional[_Iterable[_Union[SinkRunner, _Mapping]]] = ..., unfinished: _Optional[int] = ..., retired: _Optional[bool] = ..., new_topic: _Optional[str] = ..., last_dead_seconds: _Optional[float] = ..., failing_members: _Optional[_Iterable[_Union[GroupMember, _Mapping]]] = ..., history_gap: _Optional[_Union[_history_pb2.HistoryGap, _Mapping]] = ..., owner: _Optional[str] = ...) -> None: ...
 
 class SinkRunner(_message.Message):
     __slots__ = ("node", "state", "state_seconds", "error", "error_seconds", "failing_seconds", "success_seconds", "slowdown", "upkeep_error")

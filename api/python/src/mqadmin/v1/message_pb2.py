@@ -26,7 +26,7 @@ from google.protobuf import duration_pb2 as google_dot_protobuf_dot_duration__pb
 from mqadmin.v1 import options_pb2 as mqadmin_dot_v1_dot_options__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x18mqadmin/v1/message.proto\x12\nmqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x18mqadmin/v1/options.proto\"\x8f\x01\n\x15PublishMessageRequest\x12\r\n\x05topic\x18\x01 \x01(\t\x12\x14\n\x07payload\x18\x02 \x01(\x0c\x42\x03\x80\x01\x01\x12\x0b\n\x03qos\x18\x03 \x01(\r\x12\x0e\n\x06retain\x18\x04 \x01(\x08\x12\x12\n\nmountpoint\x18\x05 \x01(\t\x12\x0f\n\x07\x64ry_run\x18\x06 \x01(\x08\x12\x0f\n\x07job_key\x18\x07 \x01(\t\"[\n\x16PublishMessageResponse\x12\r\n\x05\x62ytes\x18\x01 \x01(\x04\x12\x0f\n\x07\x64ry_run\x18\x02 \x01(\x08\x12\x0e\n\x06job_id\x18\x03 \x01(\t\x12\x11\n\tdiscarded\x18\x04 \x01(\t\"u\n\x14WatchMessagesRequest\x12\r\n\x05topic\x18\x01 \x01(\t\x12\x12\n\nmountpoint\x18\x02 \x01(\t\x12\r\n\x05\x63ount\x18\x03 \x01(\r\x12+\n\x08\x64uration\x18\x04 \x01(\x0b\x32\x19.google.protobuf.Duration\"W\n\x15WatchMessagesResponse\x12-\n\x08messages\x18\x01 \x03(\x0b\x32\x1b.mqadmin.v1.ReceivedMessage\x12\x0f\n\x07skipped\x18\x02 \x01(\x04\"C\n\x0fReceivedMessage\x12\r\n\x05topic\x18\x01 \x01(\t\x12\x0f\n\x07payload\x18\x02 \x01(\x0c\x12\x10\n\x08retained\x18\x03 \x01(\x08\x32\xf7\x01\n\x0eMessageService\x12o\n\x0ePublishMessage\x12!.mqadmin.v1.PublishMessageRequest\x1a\".mqadmin.v1.PublishMessageResponse\"\x16\xc8\xc1\x18\x02\xd2\xc1\x18\x0ePOST /messages\x12t\n\rWatchMessages\x12 .mqadmin.v1.WatchMessagesRequest\x1a!.mqadmin.v1.WatchMessagesResponse\"\x1c\xc8\xc1\x18\x02\xd2\xc1\x18\x14POST /messages/watch0\x01\x42\x35Z3github.com/mqadmin/mqadmin/api/mqadmin/v1;mqadminv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x18mqadmin/v1/message.proto\x12\nmqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x18mqadmin/v1/options.proto\"\x8f\x01\n\x15PublishMessageRequest\x12\r\n\x05topic\x18\x01 \x01(\t\x12\x14\n\x07payload\x18\x02 \x01(\x0c\x42\x03\x80\x01\x01\x12\x0b\n\x03qos\x18\x03 \x01(\r\x12\x0e\n\x06retain\x18\x04 \x01(\x08\x12\x12\n\nmountpoint\x18\x05 \x01(\t\x12\x0f\n\x07\x64ry_run\x18\x06 \x01(\x08\x12\x0f\n\x07job_key\x18\x07 \x01(\t\"o\n\x16PublishMessageResponse\x12\r\n\x05\x62ytes\x18\x01 \x01(\x04\x12\x0f\n\x07\x64ry_run\x18\x02 \x01(\x08\x12\x0e\n\x06job_id\x18\x03 \x01(\t\x12\x11\n\tdiscarded\x18\x04 \x01(\t\x12\x12\n\nkey_status\x18\x05 \x01(\t\"u\n\x14WatchMessagesRequest\x12\r\n\x05topic\x18\x01 \x01(\t\x12\x12\n\nmountpoint\x18\x02 \x01(\t\x12\r\n\x05\x63ount\x18\x03 \x01(\r\x12+\n\x08\x64uration\x18\x04 \x01(\x0b\x32\x19.google.protobuf.Duration\"W\n\x15WatchMessagesResponse\x12-\n\x08messages\x18\x01 \x03(\x0b\x32\x1b.mqadmin.v1.ReceivedMessage\x12\x0f\n\x07skipped\x18\x02 \x01(\x04\"C\n\x0fReceivedMessage\x12\r\n\x05topic\x18\x01 \x01(\t\x12\x0f\n\x07payload\x18\x02 \x01(\x0c\x12\x10\n\x08retained\x18\x03 \x01(\x08\x32\xf7\x01\n\x0eMessageService\x12o\n\x0ePublishMessage\x12!.mqadmin.v1.PublishMessageRequest\x1a\".mqadmin.v1.PublishMessageResponse\"\x16\xc8\xc1\x18\x02\xd2\xc1\x18\x0ePOST /messages\x12t\n\rWatchMessages\x12 .mqadmin.v1.WatchMessagesRequest\x1a!.mqadmin.v1.WatchMessagesResponse\"\x1c\xc8\xc1\x18\x02\xd2\xc1\x18\x14POST /messages/watch0\x01\x42\x35Z3github.com/mqadmin/mqadmin/api/mqadmin/v1;mqadminv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -43,13 +43,13 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_PUBLISHMESSAGEREQUEST']._serialized_start=99
   _globals['_PUBLISHMESSAGEREQUEST']._serialized_end=242
   _globals['_PUBLISHMESSAGERESPONSE']._serialized_start=244
-  _globals['_PUBLISHMESSAGERESPONSE']._serialized_end=335
-  _globals['_WATCHMESSAGESREQUEST']._serialized_start=337
-  _globals['_WATCHMESSAGESREQUEST']._serialized_end=454
-  _globals['_WATCHMESSAGESRESPONSE']._serialized_start=456
-  _globals['_WATCHMESSAGESRESPONSE']._serialized_end=543
-  _globals['_RECEIVEDMESSAGE']._serialized_start=545
-  _globals['_RECEIVEDMESSAGE']._serialized_end=612
-  _globals['_MESSAGESERVICE']._serialized_start=615
-  _globals['_MESSAGESERVICE']._serialized_end=862
+  _globals['_PUBLISHMESSAGERESPONSE']._serialized_end=355
+  _globals['_WATCHMESSAGESREQUEST']._serialized_start=357
+  _globals['_WATCHMESSAGESREQUEST']._serialized_end=474
+  _globals['_WATCHMESSAGESRESPONSE']._serialized_start=476
+  _globals['_WATCHMESSAGESRESPONSE']._serialized_end=563
+  _globals['_RECEIVEDMESSAGE']._serialized_start=565
+  _globals['_RECEIVEDMESSAGE']._serialized_end=632
+  _globals['_MESSAGESERVICE']._serialized_start=635
+  _globals['_MESSAGESERVICE']._serialized_end=882
 # @@protoc_insertion_point(module_scope)

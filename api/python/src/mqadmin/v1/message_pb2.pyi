@@ -29,16 +29,18 @@ class PublishMessageRequest(_message.Message):
     def __init__(self, topic: _Optional[str] = ..., payload: _Optional[bytes] = ..., qos: _Optional[int] = ..., retain: _Optional[bool] = ..., mountpoint: _Optional[str] = ..., dry_run: _Optional[bool] = ..., job_key: _Optional[str] = ...) -> None: ...
 
 class PublishMessageResponse(_message.Message):
-    __slots__ = ("bytes", "dry_run", "job_id", "discarded")
+    __slots__ = ("bytes", "dry_run", "job_id", "discarded", "key_status")
     BYTES_FIELD_NUMBER: _ClassVar[int]
     DRY_RUN_FIELD_NUMBER: _ClassVar[int]
     JOB_ID_FIELD_NUMBER: _ClassVar[int]
     DISCARDED_FIELD_NUMBER: _ClassVar[int]
+    KEY_STATUS_FIELD_NUMBER: _ClassVar[int]
     bytes: int
     dry_run: bool
     job_id: str
     discarded: str
-    def __init__(self, bytes: _Optional[int] = ..., dry_run: _Optional[bool] = ..., job_id: _Optional[str] = ..., discarded: _Optional[str] = ...) -> None: ...
+    key_status: str
+    def __init__(self, bytes: _Optional[int] = ..., dry_run: _Optional[bool] = ..., job_id: _Optional[str] = ..., discarded: _Optional[str] = ..., key_status: _Optional[str] = ...) -> None: ...
 
 class WatchMessagesRequest(_message.Message):
     __slots__ = ("topic", "mountpoint", "count", "duration")

@@ -53,7 +53,8 @@ class MessageServiceServicer:
 
     def PublishMessage(self, request, context):
         """PublishMessage publishes one message, and returns when the message has reached all of its
-        destinations. Repeating the call publishes the message again. The call also succeeds
+        destinations. Repeating the call publishes the message again, but a declared group
+        recognizes a job with the same `job_key`. The call also succeeds
         if nobody takes the message, so check `job_id` or `discarded` in the response.
 
         The call can fail with these status codes:

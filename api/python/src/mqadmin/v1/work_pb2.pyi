@@ -147,13 +147,15 @@ class ProduceJobsResponse(_message.Message):
     def __init__(self, client_id: _Optional[str] = ..., now: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., resumed: _Optional[bool] = ..., answers: _Optional[_Iterable[_Union[JobAnswer, _Mapping]]] = ..., freed_slots: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class JobAnswer(_message.Message):
-    __slots__ = ("slot", "id", "code", "error")
+    __slots__ = ("slot", "id", "code", "error", "key_status")
     SLOT_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     CODE_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
+    KEY_STATUS_FIELD_NUMBER: _ClassVar[int]
     slot: int
     id: str
     code: int
     error: str
-    def __init__(self, slot: _Optional[int] = ..., id: _Optional[str] = ..., code: _Optional[int] = ..., error: _Optional[str] = ...) -> None: ...
+    key_status: str
+    def __init__(self, slot: _Optional[int] = ..., id: _Optional[str] = ..., code: _Optional[int] = ..., error: _Optional[str] = ..., key_status: _Optional[str] = ...) -> None: ...
