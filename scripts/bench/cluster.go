@@ -33,6 +33,8 @@ type ClusterSizes struct {
 	Members, Backlog int
 	// Rows is the size of a large backlog of a sink; 0 leaves sinks out.
 	Rows int
+	// Keys is the number of keys in a large window; 0 leaves keys out.
+	Keys int
 	// Nodes are the sizes of cluster between which the costs grow.
 	Nodes []int
 }
@@ -41,11 +43,11 @@ type ClusterSizes struct {
 var (
 	OrdinaryCluster = ClusterSizes{
 		Times: OrdinaryTimes, Rounds: 5, Rate: 5 * time.Second, Storm: 20 * time.Second, Sessions: 100_000, Queued: 10_000, Nodes: []int{1, 3, 5},
-		Members: 800, Backlog: 2_000_000, Rows: 3_000_000,
+		Members: 800, Backlog: 2_000_000, Rows: 3_000_000, Keys: 10_000_000,
 	}
 	QuickCluster = ClusterSizes{
 		Times: QuickTimes, Rounds: 3, Rate: 2 * time.Second, Storm: 8 * time.Second, Sessions: 10_000, Queued: 10_000, Nodes: []int{1, 3},
-		Members: 800, Backlog: 500_000, Rows: 500_000,
+		Members: 800, Backlog: 500_000, Rows: 500_000, Keys: 1_000_000,
 	}
 )
 
@@ -69,6 +71,7 @@ type Cluster struct {
 	output      io.Writer // of nodes that start
 	hasNoLimits bool      // the queues of nodes that start are unlimited
 	hardware    hardware  // of nodes that start
+	settings    []string  // further ones, of nodes that start
 }
 
 // hardware has the times that are added to each sync of a node, and to the links between nodes.
@@ -101,6 +104,8 @@ func (c *Cluster) Run(ctx context.Context, want func(name string) bool) ([]Clust
 		{"backlog", c.measureBacklog},
 		{"worker", c.measureWorker},
 		{"producer", c.measureProducer},
+		{"keys", c.measureKeys},
+		{"many-keys", c.measureManyKeys},
 		{"sink", c.measureSink},
 		{"kafka", c.measureKafka},
 		{"bad-device", c.measureBadDevice},
@@ -175,12 +180,12 @@ func (c *Cluster) start(ctx context.Context, n int) (nodes []*clustertest.Node, 
 	for range n {
 		c.nodes++
 		node, err := c.hardware.newNode(lifetime, clustertest.Config{
-			Bin: c.Bin, Dir: filepath.Join(c.Dir, fmt.Sprintf("c%d", c.nodes)), Name: fmt.Sprintf("c%d@127.0.0.1", c.nodes), Output: c.output, Settings: []string{
+			Bin: c.Bin, Dir: filepath.Join(c.Dir, fmt.Sprintf("c%d", c.nodes)), Name: fmt.Sprintf("c%d@127.0.0.1", c.nodes), Output: c.output, Settings: append([]string{
 				fmt.Sprintf("max_online_messages = %d", limit),
 				fmt.Sprintf("max_offline_messages = %d", limit),
 				fmt.Sprintf("max_inflight_messages = %d", inflightLimit),
 				"listener.max_connections = 20000",
-			},
+			}, c.settings...),
 		})
 		if err != nil {
 			return nodes, stop, err

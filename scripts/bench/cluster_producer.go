@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -32,7 +33,9 @@ const (
 
 // jobQueue is one library with its queue.
 type jobQueue struct {
-	publish func(ctx context.Context, payload []byte) error
+	// publish gets an empty key unless hasKeys is set.
+	publish func(ctx context.Context, key string, payload []byte) error
+	hasKeys bool
 	// work calls onJob for each job until ctx ends.
 	work  func(ctx context.Context, onJob func()) error
 	close func()
@@ -55,24 +58,9 @@ func (c *Cluster) measureProducer(ctx context.Context) error {
 		kinds = append(kinds, func(string) (jobQueue, error) { return c.openJetStream(ctx, "always") },
 			func(string) (jobQueue, error) { return c.openJetStream(ctx, "2m") })
 	}
-	rates := make([][]float64, len(kinds))
-	for round := range c.Sizes.Rounds {
-		for turn := range kinds {
-			i := (round + turn) % len(kinds) // none always finds the compactions of the same other one
-			q, err := kinds[i](fmt.Sprintf("produced%d-%d", round, i))
-			if err != nil {
-				return err
-			}
-			rate, err := q.measure(ctx, c.Sizes.Rate)
-			if err != nil {
-				return err
-			}
-			rates[i] = append(rates[i], rate)
-		}
-	}
-	middle := make([]float64, len(kinds))
-	for i := range kinds {
-		middle[i], _ = middleOf(rates[i])
+	middle, err := c.compareQueues(ctx, kinds)
+	if err != nil {
+		return err
 	}
 	c.note("Go producer and worker, jobs of 1 KB per second", fmt.Sprintf("%.0f", middle[0]))
 	c.atLeast("Go producer and worker, of MQTT clients at QoS 1", middle[0]/middle[1], 0.8, "%.2f ×")
@@ -81,6 +69,30 @@ func (c *Cluster) measureProducer(ctx context.Context) error {
 		c.atLeast("Go producer and worker, of JetStream with 3 unsynced replicas", middle[0]/middle[3], 1.2, "%.2f ×")
 	}
 	return nil
+}
+
+// compareQueues returns the median rate of each kind.
+func (c *Cluster) compareQueues(ctx context.Context, kinds []func(name string) (jobQueue, error)) ([]float64, error) {
+	rates := make([][]float64, len(kinds))
+	for round := range c.Sizes.Rounds {
+		for turn := range kinds {
+			i := (round + turn) % len(kinds) // none always finds the compactions of the same other one
+			q, err := kinds[i](fmt.Sprintf("produced%d-%d", round, i))
+			if err != nil {
+				return nil, err
+			}
+			rate, err := q.measure(ctx, c.Sizes.Rate)
+			if err != nil {
+				return nil, err
+			}
+			rates[i] = append(rates[i], rate)
+		}
+	}
+	middle := make([]float64, len(kinds))
+	for i := range kinds {
+		middle[i], _ = middleOf(rates[i])
+	}
+	return middle, nil
 }
 
 // measure publishes for a time, and returns the jobs per second until the worker has had all of them.
@@ -98,8 +110,11 @@ func (q jobQueue) measure(ctx context.Context, publishing time.Duration) (float6
 			payload := make([]byte, producedBytes)
 			for err == nil && time.Since(began) < publishing {
 				rand.Read(payload) // so that no store gains by compression
-				err = q.publish(ctx, payload)
-				published.Add(1)
+				number, key := published.Add(1), ""
+				if q.hasKeys {
+					key = strconv.FormatInt(number, 10)
+				}
+				err = q.publish(ctx, key, payload)
 			}
 			return err
 		})
@@ -120,8 +135,8 @@ func openGoQueue(ctx context.Context, nodes []*clustertest.Node, group string) (
 	}
 	p, err := producer.New(producer.Config{Broker: client.Config{Socket: nodes[0].Socket()}, Logger: slog.New(slog.DiscardHandler)})
 	return jobQueue{
-		publish: func(ctx context.Context, payload []byte) error {
-			_, err := p.Publish(ctx, producer.Job{Topic: group, Payload: payload})
+		publish: func(ctx context.Context, key string, payload []byte) error {
+			_, err := p.Publish(ctx, producer.Job{Topic: group, Key: key, Payload: payload})
 			return err
 		},
 		work:  func(ctx context.Context, onJob func()) error { return workInGo(ctx, nodes[1], group, onJob) },
@@ -140,7 +155,7 @@ func openMQTTQueue(ctx context.Context, nodes []*clustertest.Node, group string)
 	c := paho.NewClient(paho.ClientConfig{Conn: packets.NewThreadSafeConn(conn), PacketTimeout: workerTime})
 	_, err = c.Connect(ctx, &paho.Connect{ClientID: "producer-" + group, CleanStart: true})
 	return jobQueue{
-		publish: func(ctx context.Context, payload []byte) error {
+		publish: func(ctx context.Context, _ string, payload []byte) error {
 			_, err := c.Publish(ctx, &paho.Publish{Topic: group, QoS: 1, Payload: payload})
 			return err
 		},
@@ -181,8 +196,8 @@ func (c *Cluster) openJetStream(ctx context.Context, syncInterval string) (q job
 		q.close()
 		return q, err
 	}
-	q.publish = func(ctx context.Context, payload []byte) error {
-		_, err := apis[0].Publish(ctx, "jobs", payload)
+	q.publish = func(ctx context.Context, key string, payload []byte) error {
+		_, err := apis[0].Publish(ctx, "jobs", payload, jetstream.WithMsgID(key))
 		return err
 	}
 	q.work = func(ctx context.Context, onJob func()) error {

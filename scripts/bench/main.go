@@ -300,7 +300,7 @@ func measureClusters(ctx context.Context, c Cluster, o options, want *regexp.Reg
 func comparesNATS(o options, want *regexp.Regexp, chosen []Scenario) bool {
 	isNamed := o.brokers == "" || slices.Contains(strings.Split(o.brokers, ","), NATS)
 	hasScenario := slices.ContainsFunc(chosen, func(sc Scenario) bool { return sc.Suits(NATS) })
-	hasProducer := want.MatchString(ClusterName + " producer")
+	hasProducer := want.MatchString(ClusterName+" producer") || want.MatchString(ClusterName+" keys")
 	return o.against == "" && (isNamed && (hasScenario || hasProducer) || WantsReplicatedNATS(want.MatchString))
 }
 
