@@ -104,11 +104,11 @@ func (q *workQueue) produce(n *simulation.Node, qos byte, jobs ...string) (refus
 	return q.awaitAnswers(q.send(cl, qos, jobs...))
 }
 
-type groupFigures struct{ waiting, retrying, inFlight, completed, dead, dropped, moved, refused, letters int }
+type groupFigures struct{ waiting, retrying, inFlight, completed, dead, dropped, moved, refused, letters, repeated int }
 
 // sum equals the number of accepted jobs.
 func (f groupFigures) sum() int {
-	return f.waiting + f.retrying + f.inFlight + f.completed + f.dead + f.dropped + f.moved
+	return f.waiting + f.retrying + f.inFlight + f.completed + f.dead + f.dropped + f.moved + f.repeated
 }
 
 func (q *workQueue) sumFigures() (f groupFigures, accepted int) {
@@ -124,6 +124,7 @@ func (q *workQueue) sumFigures() (f groupFigures, accepted int) {
 			f = groupFigures{
 				f.waiting + int(r.Waiting), f.retrying + int(r.Retrying), f.inFlight + int(r.InFlight), f.completed + int(r.Completed),
 				f.dead + int(r.Dead), f.dropped + int(r.Dropped), f.moved + int(r.Moved), f.refused + int(r.Refused), f.letters + int(r.DeadLetters),
+				f.repeated + int(r.Repeated),
 			}
 		}
 	}
