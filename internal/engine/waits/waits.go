@@ -25,7 +25,8 @@ const (
 	Takeover Kind = "takeover"
 	// DispatchedJobs are the jobs that this node has given to clean members on an unreachable node.
 	DispatchedJobs Kind = "dispatched_jobs"
-	// DoubtfulJobs are the QoS 2 jobs and messages on this node that an unreachable node may have accepted or delivered too.
+	// DoubtfulJobs are the QoS 2 jobs and messages on this node that an unreachable node may have accepted or delivered too, and the
+	// jobs whose keys it may know.
 	DoubtfulJobs Kind = "doubtful_jobs"
 	// TopicOrder are the jobs with the policy by_topic while an unreachable node may have older ones.
 	TopicOrder Kind = "topic_order"
