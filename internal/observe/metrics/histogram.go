@@ -63,15 +63,24 @@ type Bucket struct {
 	Count uint64
 }
 
-func (h *Histogram) read() *Distribution {
-	d := &Distribution{Buckets: make([]Bucket, len(h.bounds)), Sum: h.sum.Load()}
-	for i := range h.counts {
-		d.Count += h.counts[i].Load()
-		if i < len(h.bounds) {
-			d.Buckets[i] = Bucket{h.bounds[i], d.Count}
+// NewDistribution returns the distribution of a histogram that has a count for each bound, and one for the values above the last.
+func NewDistribution(bounds []int64, counts []uint64, sum int64) *Distribution {
+	d := &Distribution{Buckets: make([]Bucket, len(bounds)), Sum: sum}
+	for i, n := range counts {
+		d.Count += n
+		if i < len(bounds) {
+			d.Buckets[i] = Bucket{bounds[i], d.Count}
 		}
 	}
 	return d
+}
+
+func (h *Histogram) read() *Distribution {
+	sum, counts := h.sum.Load(), make([]uint64, len(h.counts))
+	for i := range counts {
+		counts[i] = h.counts[i].Load()
+	}
+	return NewDistribution(h.bounds, counts, sum)
 }
 
 func (h *Histogram) reset() {

@@ -57,6 +57,8 @@ type entry struct {
 	counter   *Counter
 	histogram *Histogram
 	read      func() int64 // of gauges and CounterFunc
+	// readDistribution is set by HistogramFunc.
+	readDistribution func() *Distribution
 }
 
 func (e *entry) key() string {
@@ -119,6 +121,13 @@ func (r *Registry) Histogram(name, help string, bounds []int64, labels ...Label)
 		return h
 	}
 	return r.add(help, &entry{kind: KindHistogram, name: name, labels: labels, histogram: h}, false).histogram
+}
+
+// HistogramFunc registers a histogram whose content is read from a function. Reset does not change it.
+func (r *Registry) HistogramFunc(name, help string, read func() *Distribution, labels ...Label) {
+	if r != nil {
+		r.add(help, &entry{kind: KindHistogram, name: name, labels: labels, readDistribution: read}, true)
+	}
 }
 
 // Remove forgets a metric of something that has gone, such as a node.
@@ -186,6 +195,8 @@ func (r *Registry) Samples() []Sample {
 			out[i].Value = int64(e.counter.Value())
 		case e.histogram != nil:
 			out[i].Distribution = e.histogram.read()
+		case e.readDistribution != nil:
+			out[i].Distribution = e.readDistribution()
 		default:
 			out[i].Value = e.read()
 		}
@@ -227,7 +238,7 @@ func (r *Registry) CountResettable() (n int) {
 	return n
 }
 
-// Reset sets counters and histograms to zero, except for those of CounterFunc.
+// Reset sets counters and histograms to zero, except for those of CounterFunc and HistogramFunc.
 func (r *Registry) Reset() {
 	if r == nil {
 		return
