@@ -6,6 +6,7 @@
 package redact
 
 import (
+	"fmt"
 	"net/url"
 	"regexp"
 	"strings"
@@ -104,4 +105,10 @@ func hideQuery(tail string) string {
 		}
 	}
 	return front + "?" + strings.Join(parameters, "&")
+}
+
+// Summarize returns the beginning of a foreign error as one line of valid text, without the secrets of the URLs in it.
+func Summarize(text string, maxRunes int) string {
+	line := strings.Join(strings.Fields(URLs(text)), " ")
+	return fmt.Sprintf("%.*s", maxRunes, strings.ToValidUTF8(line, "\uFFFD"))
 }

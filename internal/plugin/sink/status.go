@@ -2,9 +2,7 @@ package sink
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -144,6 +142,5 @@ func describeError(err error) string {
 	if err == nil {
 		return "the target gave no reason"
 	}
-	line := strings.Join(strings.Fields(redact.URLs(err.Error())), " ")
-	return fmt.Sprintf("%.*s", maxErrorLength, strings.ToValidUTF8(line, "\uFFFD"))
+	return redact.Summarize(err.Error(), maxErrorLength)
 }
