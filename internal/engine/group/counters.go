@@ -119,7 +119,7 @@ func (p *partition) clearCounters(tx *txn.Tx) {
 	p.counters, p.inherited = groupinfo.Counters{}, nil
 	p.downgraded, p.unstoredAtSave = 0, 0
 	p.isUnsaved, p.isStored = false, false
-	p.gap = gap{}
+	p.gap, p.attempts = gap{}, nil
 	p.saveGap(tx)
 }
 

@@ -32,6 +32,7 @@ func (m *Manager) FinishJob(tx *txn.Tx, member message.SessionID, job *msgstore.
 		a.declared = m.findDeclaration(k)
 	}
 	f := fate.Decide(end.Event, end.Job, a.declared)
+	p.recordAttempt(tx, f, member, job, &end)
 	p.applyFate(tx, f, member.ClientID, job, end)
 	if f.Action == fate.Complete {
 		a.completed, a.lastAck = a.completed+1, tx.Now()

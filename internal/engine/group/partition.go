@@ -47,6 +47,8 @@ type partition struct {
 	recheck                   txn.Alarm // see startTimer
 	// downgraded counts the jobs that this process has sent at QoS 0.
 	downgraded uint64
+	// attempts may be nil; see openAttempts.
+	attempts *groupinfo.Attempts
 	// gap is zero unless the group is a history. savedGap is its version in the store.
 	gap, savedGap gap
 	// These keep the log short; see logWarnings.

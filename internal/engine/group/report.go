@@ -119,7 +119,7 @@ func (s *survey) addPartition(tx *txn.Tx, p *partition) {
 	}
 	r := s.findReport(p.key)
 	r.Counters, r.Own = addCounters(r.Counters, p.sumCounters()), p.findLastingCounters()
-	r.Downgraded = p.downgraded
+	r.Downgraded, r.Attempts = p.downgraded, p.copyAttempts()
 	r.Waiting, r.WaitingBytes = waiting.count, waiting.bytes
 	r.Retrying, r.RetryingBytes = retrying.count, retrying.bytes
 	r.DeadLetters, r.DeadLetterBytes = dead.count, dead.bytes

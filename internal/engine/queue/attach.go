@@ -25,6 +25,7 @@ type Attachment struct {
 	willRetryRead    bool
 	timeout          timeout
 	takesBoundJobs   bool             // a group has dispatched a job to a subscription of QoS 2
+	hasCompletedJob  bool             // see FailedAttempt.MayBeRestart
 	screen           *screen          // usually nil
 	lag              *lag             // usually nil
 	parallel         int              // see AllowPrefetch

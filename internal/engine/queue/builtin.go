@@ -1,6 +1,9 @@
 package queue
 
 import (
+	"cmp"
+
+	"github.com/mqadmin/mqadmin/internal/base/monotonic"
 	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/group/fate"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
@@ -13,6 +16,8 @@ type JobResult struct {
 	// Error is shown if the job becomes a dead letter.
 	Error    string
 	Deferral Deferral
+	// BegunAt is the time at which the member began the attempt, which may be long after it got the job. It may be 0.
+	BegunAt monotonic.Instant
 }
 
 // EndJobs acknowledges jobs for a built-in member, which has them at QoS 1 and can say more than a PUBACK does. It ignores the
@@ -38,6 +43,7 @@ func (q *Queue) applyResult(pid uint16, result JobResult) {
 		q.finishJob(e, result.Event)
 		end := &q.jobs.finished[len(q.jobs.finished)-1].end
 		end.Error, end.Deferral = result.Error, result.Deferral
+		end.Timing.BegunAt = cmp.Or(result.BegunAt, end.Timing.BegunAt)
 	}
 	q.completeEntry(e)
 }

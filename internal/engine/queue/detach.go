@@ -45,7 +45,7 @@ type DetachOptions struct {
 func (a *Attachment) Detach(o DetachOptions) bool {
 	q := a.q
 	defer q.reportCapacity()
-	a.interruptJobs(o.HasFailed)
+	a.interruptJobs(o.HasFailed, o.Reason)
 	q.lock()
 	switch {
 	case q.shared.Load() != nil:

@@ -80,7 +80,7 @@ func (j CurrentJob) TimeOut(isAlive bool) {
 
 // interruptJobs is called when a connection ends. If the client has failed, it counts an attempt for the job of a declared group that
 // the client has probably worked on.
-func (a *Attachment) interruptJobs(hasFailed bool) {
+func (a *Attachment) interruptJobs(hasFailed bool, reason string) {
 	q := a.q
 	if !a.HasUnfinishedJobs() || q.m.groups == nil {
 		return
@@ -89,7 +89,11 @@ func (a *Attachment) interruptJobs(hasFailed bool) {
 		if q.att != a {
 			return
 		}
-		if e, d := q.findCulprit(); e != nil && hasFailed {
+		e, d := q.findCulprit()
+		if hasFailed {
+			a.reportInterruption(tx, e, reason)
+		}
+		if e != nil && hasFailed {
 			a.chargeJob(tx, e, d)
 		}
 		q.endInterrupted(tx)

@@ -90,6 +90,9 @@ func (w *inflight) sendPacket(o packetOut, p *pull) {
 	if e.isJob() {
 		out.describeJob(&e.job)
 		out.Recalls = p.recalls
+		if !e.sentHere {
+			e.timing.BegunAt = p.instant
+		}
 	} else { // see CountJobOut
 		p.publishes++
 	}

@@ -19,6 +19,8 @@ type Groups interface {
 	// FinishJob is called in the transaction in which a job leaves the queue of a member. It must not call the queues, or keep
 	// the message of a completed job.
 	FinishJob(tx *txn.Tx, member message.SessionID, job *Stored, end JobEnd)
+	// OnAttemptFailed is called for a failure that FinishJob will not report, before it is charged to the job. It must not call the queues.
+	OnAttemptFailed(tx *txn.Tx, member message.SessionID, job *Stored, failed FailedAttempt)
 	// EndMember is called in the transaction that deletes the queue of a durable member, with the tickets that it has seen.
 	EndMember(tx *txn.Tx, member message.SessionID, seen ticket.Set)
 	// OnJobMerged is called for each job of a Page that is in the queue after the merge. Like the next two methods, it
@@ -216,6 +218,9 @@ func (q *Queue) addFinished(e *entry, event fate.Event) {
 	f.isOwned = e.owned
 	e.fillRecord(&f.Entry)
 	f.end = e.describeEnd(event)
+	if q.att != nil && !q.att.hasCompletedJob {
+		q.att.hasCompletedJob = f.end.IsConfirmed()
+	}
 }
 
 // reportFinished passes the finished jobs to their groups.

@@ -37,6 +37,8 @@ func (*fakeGroups) OnJobMerged(*txn.Tx, message.SessionID, *Stored)   {}
 func (*fakeGroups) OnJobOutdated(*txn.Tx, message.SessionID, *Stored) {}
 func (*fakeGroups) OnHandedOver(*txn.Tx, message.SessionID)           {}
 
+func (*fakeGroups) OnAttemptFailed(*txn.Tx, message.SessionID, *Stored, FailedAttempt) {}
+
 func (*fakeGroups) EndMember(*txn.Tx, message.SessionID, ticket.Set) {}
 func (*fakeGroups) OnCapacityChanged(message.SessionID)              {}
 func (*fakeGroups) FindDeclaration(*Stored) *groupinfo.Declaration   { return nil }

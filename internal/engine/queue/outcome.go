@@ -15,7 +15,7 @@ type JobEnd struct {
 	Job   fate.Job
 	// Code is the reason code with which the client has rejected the job, or 0.
 	Code byte
-	// Timing is valid for a completed job.
+	// Timing is valid for a completed job, and its BegunAt for a failed one too.
 	Timing JobTiming
 	// Error is the error text that the member has reported for the attempt.
 	Error string

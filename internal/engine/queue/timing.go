@@ -7,8 +7,10 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// JobTiming has the parts of a job's time in a queue that were not the client's work, and the time of the client's PUBREC.
+// JobTiming has the parts of a job's time in a queue that were not the client's work, and the times of its PUBLISH and PUBREC.
 type JobTiming struct {
+	// BegunAt is the time at which the present attempt began, or 0 if this process has not sent the job.
+	BegunAt monotonic.Instant
 	// DiskWait is the time for which the packets of the job have waited until their state was durable, on all copies.
 	DiskWait time.Duration
 	// TurnWait is the time for which they were parked; see turns.

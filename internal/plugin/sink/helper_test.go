@@ -128,6 +128,8 @@ func (m *fakeMember) endJobs(end string, jobs ...*Job) {
 func (m *fakeMember) Complete(jobs ...*Job)          { m.endJobs("completed", jobs...) }
 func (m *fakeMember) Reject(job *Job, reason string) { m.endJobs("rejected: "+reason, job) }
 
+func (*fakeMember) ReportFailure(*Job, string) {}
+
 func (m *fakeMember) Retry(job *Job, reason string, d worker.Deferral) {
 	if !m.g.retries || job.Attempt == groupinfo.DefaultDeliveryLimit {
 		m.endJobs("failed: "+reason, job)

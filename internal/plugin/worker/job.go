@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/monotonic"
 	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -39,6 +40,8 @@ type Job struct {
 
 	// recalls is queue.Out.Recalls.
 	recalls uint32
+	// begunAt is the time at which a Pacer last began an attempt with the job, or 0.
+	begunAt monotonic.Instant
 }
 
 func newJob(o *queue.Out) *Job {

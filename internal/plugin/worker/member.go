@@ -114,6 +114,17 @@ func (m *Member) Return(job *Job, d Deferral) {
 	m.returnJob(job, queue.JobResult{Event: fate.Unavailable, Deferral: d})
 }
 
+// ReportFailure shows operators an attempt that has failed, but is not charged to its jobs. The member keeps the job.
+func (m *Member) ReportFailure(job *Job, reason string) {
+	m.mu.Lock()
+	pid, isHeld := m.inFlight[job]
+	attachment := m.attachment
+	m.mu.Unlock()
+	if isHeld {
+		attachment.ReportFailure(pid, shortenReason(reason), job.begunAt)
+	}
+}
+
 // DisableAckTimeout is for a caller that applies the group's ack timeout itself.
 func (m *Member) DisableAckTimeout() {
 	m.mu.Lock()
@@ -124,6 +135,7 @@ func (m *Member) DisableAckTimeout() {
 
 func (m *Member) endJobs(jobs []*Job, result queue.JobResult) {
 	if pids, attachment := m.removeJobs(jobs...); len(pids) > 0 {
+		result.BegunAt = jobs[0].begunAt
 		attachment.EndJobs(pids, result)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/backoff"
+	"github.com/mqadmin/mqadmin/internal/base/monotonic"
 	"github.com/mqadmin/mqadmin/internal/plugin/worker/blame"
 )
 
@@ -24,6 +25,7 @@ type Holder interface {
 	Retry(job *Job, reason string, d Deferral)
 	Reject(job *Job, reason string)
 	Return(job *Job, d Deferral)
+	ReportFailure(job *Job, reason string)
 	DeleteEnded(jobs []*Job) []*Job
 }
 
@@ -126,6 +128,10 @@ func (p *Pacer) Begin(limit Limit) *Attempt {
 		return nil
 	}
 	a.ticket = p.judge.Begin(now)
+	begunAt := monotonic.Of(now)
+	for _, job := range a.Jobs {
+		job.begunAt = begunAt
+	}
 	if p.keepsOrder {
 		p.running = append(p.running, a)
 	}
@@ -226,6 +232,7 @@ func (p *Pacer) Finish(a *Attempt, outcomes []blame.Outcome) (charged int) {
 		}
 	}
 	p.holder.Complete(stored...)
+	p.reportUncharged(jobs, outcomes, decisions)
 	var kept []*Job
 	var cause blame.Outcome
 	for i, d := range decisions {
@@ -249,6 +256,17 @@ func (p *Pacer) Finish(a *Attempt, outcomes []blame.Outcome) (charged int) {
 	p.Withdraw(a)
 	p.followJudge(cause, a.isScheduled)
 	return charged
+}
+
+// reportUncharged reports one failure for an attempt of which some jobs have failed without being charged, as they do in an outage.
+func (p *Pacer) reportUncharged(jobs []*Job, outcomes []blame.Outcome, decisions []blame.Decision) {
+	for i, d := range decisions {
+		isUncharged := d.Action == blame.Postpone || d.Action == blame.Keep
+		if isUncharged && !outcomes[i].IsTooLarge {
+			p.holder.ReportFailure(jobs[i], outcomes[i].Err.Error())
+			return
+		}
+	}
 }
 
 // Withdraw ends an attempt that says nothing about the target. The caller ends its jobs.

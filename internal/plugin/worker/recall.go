@@ -46,6 +46,7 @@ func (m *Member) returnJob(job *Job, result queue.JobResult) {
 	if len(pids) == 0 {
 		return
 	}
+	result.BegunAt = job.begunAt
 	recalls := attachment.RecallTopic(pids[0], result, job.HashTopic())
 	m.mu.Lock()
 	defer m.mu.Unlock()

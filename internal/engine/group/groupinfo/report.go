@@ -35,6 +35,8 @@ type Report struct {
 	Own Counters
 	// Downgraded is the part of Own.Unconfirmed that this process has sent at QoS 0.
 	Downgraded uint64
+	// Attempts is nil until an attempt of a member on this node has ended.
+	Attempts *Attempts
 	// Waiting and WaitingBytes describe the jobs that wait for a member, or the messages of a history.
 	Waiting, WaitingBytes int64
 	// Retrying and RetryingBytes describe the jobs that wait for the time of their next attempt. They count against the limits too.
