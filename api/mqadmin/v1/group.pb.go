@@ -297,7 +297,7 @@ type Group struct {
 	// Number of jobs that were moved to another group.
 	Moved uint64 `protobuf:"varint,28,opt,name=moved,proto3" json:"moved,omitempty"`
 	// Number of accepted jobs that were not delivered, because an earlier job had the same key.
-	Repeated uint64 `protobuf:"varint,80,opt,name=repeated,proto3" json:"repeated,omitempty"`
+	Repeated uint64 `protobuf:"varint,83,opt,name=repeated,proto3" json:"repeated,omitempty"`
 	// Number of jobs that may not have been done, because their QoS 2 exchange was interrupted or
 	// they were sent at QoS 0. Each is also counted as completed or as dead.
 	Unconfirmed uint64 `protobuf:"varint,29,opt,name=unconfirmed,proto3" json:"unconfirmed,omitempty"`
@@ -339,9 +339,16 @@ type Group struct {
 	// still have. The messages of a history count as waiting, so oldest_seconds is the age of the oldest.
 	HistoryGap *HistoryGap `protobuf:"bytes,70,opt,name=history_gap,json=historyGap,proto3" json:"history_gap,omitempty"`
 	// The owner of the manifest that lists this entry, if it has one. Only the call that lists such entries sets it.
-	Owner         string `protobuf:"bytes,71,opt,name=owner,proto3" json:"owner,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Owner string `protobuf:"bytes,71,opt,name=owner,proto3" json:"owner,omitempty"`
+	// The attempts of the members. The field is absent if none has ended since the nodes started.
+	Attempts *GroupAttempts `protobuf:"bytes,80,opt,name=attempts,proto3" json:"attempts,omitempty"`
+	// Number of jobs by which the backlog has grown since the group was paused. A node that restarts
+	// counts from 0 again.
+	PausedGrowth int64 `protobuf:"varint,81,opt,name=paused_growth,json=pausedGrowth,proto3" json:"paused_growth,omitempty"`
+	// Time since that growth began, or 0.
+	PausedGrowthSeconds float64 `protobuf:"fixed64,82,opt,name=paused_growth_seconds,json=pausedGrowthSeconds,proto3" json:"paused_growth_seconds,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *Group) Reset() {
@@ -703,6 +710,204 @@ func (x *Group) GetOwner() string {
 	return ""
 }
 
+func (x *Group) GetAttempts() *GroupAttempts {
+	if x != nil {
+		return x.Attempts
+	}
+	return nil
+}
+
+func (x *Group) GetPausedGrowth() int64 {
+	if x != nil {
+		return x.PausedGrowth
+	}
+	return 0
+}
+
+func (x *Group) GetPausedGrowthSeconds() float64 {
+	if x != nil {
+		return x.PausedGrowthSeconds
+	}
+	return 0
+}
+
+// GroupAttempts describes the attempts that the members of a group have made since their nodes started.
+type GroupAttempts struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Number of failed attempts.
+	Failed uint64 `protobuf:"varint,1,opt,name=failed,proto3" json:"failed,omitempty"`
+	// Time since an attempt last succeeded. The field is absent if none has.
+	SuccessSeconds *float64 `protobuf:"fixed64,2,opt,name=success_seconds,json=successSeconds,proto3,oneof" json:"success_seconds,omitempty"`
+	// The last attempt that has failed. The field is absent if none has.
+	LastFailure *GroupFailure `protobuf:"bytes,3,opt,name=last_failure,json=lastFailure,proto3" json:"last_failure,omitempty"`
+	// Time for which all attempts have failed. It is 0 after a success, and when no job has failed for
+	// 15 minutes or waits for a retry.
+	FailingSeconds float64 `protobuf:"fixed64,4,opt,name=failing_seconds,json=failingSeconds,proto3" json:"failing_seconds,omitempty"`
+	// The shortest time within which three different jobs have begun to fail on one node. The field is
+	// absent if a job has succeeded within that time, or failing_seconds is 0.
+	FailedJobsSeconds *float64 `protobuf:"fixed64,5,opt,name=failed_jobs_seconds,json=failedJobsSeconds,proto3,oneof" json:"failed_jobs_seconds,omitempty"`
+	// The same for three attempts, which may be of one job. The field is also absent until the
+	// failures on that node span 30 seconds.
+	FailedAttemptsSeconds *float64 `protobuf:"fixed64,6,opt,name=failed_attempts_seconds,json=failedAttemptsSeconds,proto3,oneof" json:"failed_attempts_seconds,omitempty"`
+	unknownFields         protoimpl.UnknownFields
+	sizeCache             protoimpl.SizeCache
+}
+
+func (x *GroupAttempts) Reset() {
+	*x = GroupAttempts{}
+	mi := &file_mqadmin_v1_group_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GroupAttempts) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GroupAttempts) ProtoMessage() {}
+
+func (x *GroupAttempts) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_group_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GroupAttempts.ProtoReflect.Descriptor instead.
+func (*GroupAttempts) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *GroupAttempts) GetFailed() uint64 {
+	if x != nil {
+		return x.Failed
+	}
+	return 0
+}
+
+func (x *GroupAttempts) GetSuccessSeconds() float64 {
+	if x != nil && x.SuccessSeconds != nil {
+		return *x.SuccessSeconds
+	}
+	return 0
+}
+
+func (x *GroupAttempts) GetLastFailure() *GroupFailure {
+	if x != nil {
+		return x.LastFailure
+	}
+	return nil
+}
+
+func (x *GroupAttempts) GetFailingSeconds() float64 {
+	if x != nil {
+		return x.FailingSeconds
+	}
+	return 0
+}
+
+func (x *GroupAttempts) GetFailedJobsSeconds() float64 {
+	if x != nil && x.FailedJobsSeconds != nil {
+		return *x.FailedJobsSeconds
+	}
+	return 0
+}
+
+func (x *GroupAttempts) GetFailedAttemptsSeconds() float64 {
+	if x != nil && x.FailedAttemptsSeconds != nil {
+		return *x.FailedAttemptsSeconds
+	}
+	return 0
+}
+
+// GroupFailure is an attempt that has failed.
+type GroupFailure struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// One of error, rejected, disconnect and timeout.
+	Cause string `protobuf:"bytes,1,opt,name=cause,proto3" json:"cause,omitempty"`
+	// The beginning of the worker's error, its reason code, or the reason why its connection ended. It
+	// may be empty.
+	Error string `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
+	// MQTT client id of the member.
+	ClientId string `protobuf:"bytes,3,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
+	// Name of the member's node.
+	Node string `protobuf:"bytes,4,opt,name=node,proto3" json:"node,omitempty"`
+	// Time since the failure.
+	AgeSeconds    float64 `protobuf:"fixed64,5,opt,name=age_seconds,json=ageSeconds,proto3" json:"age_seconds,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GroupFailure) Reset() {
+	*x = GroupFailure{}
+	mi := &file_mqadmin_v1_group_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GroupFailure) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GroupFailure) ProtoMessage() {}
+
+func (x *GroupFailure) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_group_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GroupFailure.ProtoReflect.Descriptor instead.
+func (*GroupFailure) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *GroupFailure) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *GroupFailure) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *GroupFailure) GetClientId() string {
+	if x != nil {
+		return x.ClientId
+	}
+	return ""
+}
+
+func (x *GroupFailure) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *GroupFailure) GetAgeSeconds() float64 {
+	if x != nil {
+		return x.AgeSeconds
+	}
+	return 0
+}
+
 // SinkRunner is the state of a sink on one node.
 type SinkRunner struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -732,7 +937,7 @@ type SinkRunner struct {
 
 func (x *SinkRunner) Reset() {
 	*x = SinkRunner{}
-	mi := &file_mqadmin_v1_group_proto_msgTypes[2]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -744,7 +949,7 @@ func (x *SinkRunner) String() string {
 func (*SinkRunner) ProtoMessage() {}
 
 func (x *SinkRunner) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_group_proto_msgTypes[2]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -757,7 +962,7 @@ func (x *SinkRunner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SinkRunner.ProtoReflect.Descriptor instead.
 func (*SinkRunner) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{2}
+	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *SinkRunner) GetNode() string {
@@ -826,8 +1031,8 @@ func (x *SinkRunner) GetUpkeepError() string {
 // GroupFinding is one statement about a group.
 type GroupFinding struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// One of retired, paused, sink_unavailable, failing, held, waits_for_node, dead_letters_full, no_members, full,
-	// stalled, qos0, publishing, look_ahead_full, growing, shrinking, steady, retrying, idle, unconfirmed, dead_letters,
+	// One of retired, paused, sink_unavailable, failing, jobs_failing, held, waits_for_node, dead_letters_full, no_members,
+	// full, stalled, qos0, publishing, look_ahead_full, growing, shrinking, steady, retrying, idle, unconfirmed, dead_letters,
 	// sink_slow, sink_unordered, history and history_short.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	// Whether an operator should act.
@@ -846,7 +1051,7 @@ type GroupFinding struct {
 
 func (x *GroupFinding) Reset() {
 	*x = GroupFinding{}
-	mi := &file_mqadmin_v1_group_proto_msgTypes[3]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -858,7 +1063,7 @@ func (x *GroupFinding) String() string {
 func (*GroupFinding) ProtoMessage() {}
 
 func (x *GroupFinding) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_group_proto_msgTypes[3]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -871,7 +1076,7 @@ func (x *GroupFinding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupFinding.ProtoReflect.Descriptor instead.
 func (*GroupFinding) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{3}
+	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *GroupFinding) GetKind() string {
@@ -964,7 +1169,7 @@ type GroupPartition struct {
 
 func (x *GroupPartition) Reset() {
 	*x = GroupPartition{}
-	mi := &file_mqadmin_v1_group_proto_msgTypes[4]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -976,7 +1181,7 @@ func (x *GroupPartition) String() string {
 func (*GroupPartition) ProtoMessage() {}
 
 func (x *GroupPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_group_proto_msgTypes[4]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -989,7 +1194,7 @@ func (x *GroupPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupPartition.ProtoReflect.Descriptor instead.
 func (*GroupPartition) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{4}
+	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *GroupPartition) GetNode() string {
@@ -1148,7 +1353,7 @@ type GroupMember struct {
 
 func (x *GroupMember) Reset() {
 	*x = GroupMember{}
-	mi := &file_mqadmin_v1_group_proto_msgTypes[5]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1160,7 +1365,7 @@ func (x *GroupMember) String() string {
 func (*GroupMember) ProtoMessage() {}
 
 func (x *GroupMember) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_group_proto_msgTypes[5]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1173,7 +1378,7 @@ func (x *GroupMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupMember.ProtoReflect.Descriptor instead.
 func (*GroupMember) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{5}
+	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *GroupMember) GetClientId() string {
@@ -1324,7 +1529,7 @@ type GroupJob struct {
 
 func (x *GroupJob) Reset() {
 	*x = GroupJob{}
-	mi := &file_mqadmin_v1_group_proto_msgTypes[6]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1336,7 +1541,7 @@ func (x *GroupJob) String() string {
 func (*GroupJob) ProtoMessage() {}
 
 func (x *GroupJob) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_group_proto_msgTypes[6]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1349,7 +1554,7 @@ func (x *GroupJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupJob.ProtoReflect.Descriptor instead.
 func (*GroupJob) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{6}
+	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *GroupJob) GetId() string {
@@ -1518,7 +1723,7 @@ type GroupSample struct {
 
 func (x *GroupSample) Reset() {
 	*x = GroupSample{}
-	mi := &file_mqadmin_v1_group_proto_msgTypes[7]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1530,7 +1735,7 @@ func (x *GroupSample) String() string {
 func (*GroupSample) ProtoMessage() {}
 
 func (x *GroupSample) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_group_proto_msgTypes[7]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1543,7 +1748,7 @@ func (x *GroupSample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupSample.ProtoReflect.Descriptor instead.
 func (*GroupSample) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{7}
+	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *GroupSample) GetAgeSeconds() uint32 {
@@ -1606,7 +1811,7 @@ type ShowGroupsRequest struct {
 
 func (x *ShowGroupsRequest) Reset() {
 	*x = ShowGroupsRequest{}
-	mi := &file_mqadmin_v1_group_proto_msgTypes[8]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1618,7 +1823,7 @@ func (x *ShowGroupsRequest) String() string {
 func (*ShowGroupsRequest) ProtoMessage() {}
 
 func (x *ShowGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_group_proto_msgTypes[8]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1631,7 +1836,7 @@ func (x *ShowGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowGroupsRequest.ProtoReflect.Descriptor instead.
 func (*ShowGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{8}
+	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ShowGroupsRequest) GetName() string {
@@ -1698,7 +1903,7 @@ type ShowGroupsResponse struct {
 
 func (x *ShowGroupsResponse) Reset() {
 	*x = ShowGroupsResponse{}
-	mi := &file_mqadmin_v1_group_proto_msgTypes[9]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1710,7 +1915,7 @@ func (x *ShowGroupsResponse) String() string {
 func (*ShowGroupsResponse) ProtoMessage() {}
 
 func (x *ShowGroupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_group_proto_msgTypes[9]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1723,7 +1928,7 @@ func (x *ShowGroupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowGroupsResponse.ProtoReflect.Descriptor instead.
 func (*ShowGroupsResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{9}
+	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ShowGroupsResponse) GetGroups() []*Group {
@@ -1769,7 +1974,7 @@ type InspectGroupRequest struct {
 
 func (x *InspectGroupRequest) Reset() {
 	*x = InspectGroupRequest{}
-	mi := &file_mqadmin_v1_group_proto_msgTypes[10]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1781,7 +1986,7 @@ func (x *InspectGroupRequest) String() string {
 func (*InspectGroupRequest) ProtoMessage() {}
 
 func (x *InspectGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_group_proto_msgTypes[10]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1794,7 +1999,7 @@ func (x *InspectGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectGroupRequest.ProtoReflect.Descriptor instead.
 func (*InspectGroupRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{10}
+	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *InspectGroupRequest) GetName() string {
@@ -1864,7 +2069,7 @@ type InspectGroupResponse struct {
 
 func (x *InspectGroupResponse) Reset() {
 	*x = InspectGroupResponse{}
-	mi := &file_mqadmin_v1_group_proto_msgTypes[11]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1876,7 +2081,7 @@ func (x *InspectGroupResponse) String() string {
 func (*InspectGroupResponse) ProtoMessage() {}
 
 func (x *InspectGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_group_proto_msgTypes[11]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1889,7 +2094,7 @@ func (x *InspectGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectGroupResponse.ProtoReflect.Descriptor instead.
 func (*InspectGroupResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{11}
+	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *InspectGroupResponse) GetGroup() *Group {
@@ -1960,7 +2165,7 @@ type AddGroupRequest struct {
 
 func (x *AddGroupRequest) Reset() {
 	*x = AddGroupRequest{}
-	mi := &file_mqadmin_v1_group_proto_msgTypes[12]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1972,7 +2177,7 @@ func (x *AddGroupRequest) String() string {
 func (*AddGroupRequest) ProtoMessage() {}
 
 func (x *AddGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_group_proto_msgTypes[12]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1985,7 +2190,7 @@ func (x *AddGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddGroupRequest.ProtoReflect.Descriptor instead.
 func (*AddGroupRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{12}
+	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *AddGroupRequest) GetName() string {
@@ -2035,7 +2240,7 @@ type AddGroupResponse struct {
 
 func (x *AddGroupResponse) Reset() {
 	*x = AddGroupResponse{}
-	mi := &file_mqadmin_v1_group_proto_msgTypes[13]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2047,7 +2252,7 @@ func (x *AddGroupResponse) String() string {
 func (*AddGroupResponse) ProtoMessage() {}
 
 func (x *AddGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_group_proto_msgTypes[13]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2060,7 +2265,7 @@ func (x *AddGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddGroupResponse.ProtoReflect.Descriptor instead.
 func (*AddGroupResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{13}
+	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *AddGroupResponse) GetEffect() *Effect {
@@ -2096,7 +2301,7 @@ type SetGroupRequest struct {
 
 func (x *SetGroupRequest) Reset() {
 	*x = SetGroupRequest{}
-	mi := &file_mqadmin_v1_group_proto_msgTypes[14]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2108,7 +2313,7 @@ func (x *SetGroupRequest) String() string {
 func (*SetGroupRequest) ProtoMessage() {}
 
 func (x *SetGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_group_proto_msgTypes[14]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2121,7 +2326,7 @@ func (x *SetGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetGroupRequest.ProtoReflect.Descriptor instead.
 func (*SetGroupRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{14}
+	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SetGroupRequest) GetName() string {
@@ -2185,7 +2390,7 @@ type SetGroupResponse struct {
 
 func (x *SetGroupResponse) Reset() {
 	*x = SetGroupResponse{}
-	mi := &file_mqadmin_v1_group_proto_msgTypes[15]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2197,7 +2402,7 @@ func (x *SetGroupResponse) String() string {
 func (*SetGroupResponse) ProtoMessage() {}
 
 func (x *SetGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_group_proto_msgTypes[15]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2210,7 +2415,7 @@ func (x *SetGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetGroupResponse.ProtoReflect.Descriptor instead.
 func (*SetGroupResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{15}
+	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *SetGroupResponse) GetEffect() *Effect {
@@ -2238,7 +2443,7 @@ type DeleteGroupRequest struct {
 
 func (x *DeleteGroupRequest) Reset() {
 	*x = DeleteGroupRequest{}
-	mi := &file_mqadmin_v1_group_proto_msgTypes[16]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2250,7 +2455,7 @@ func (x *DeleteGroupRequest) String() string {
 func (*DeleteGroupRequest) ProtoMessage() {}
 
 func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_group_proto_msgTypes[16]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2263,7 +2468,7 @@ func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupRequest.ProtoReflect.Descriptor instead.
 func (*DeleteGroupRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{16}
+	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *DeleteGroupRequest) GetName() string {
@@ -2305,7 +2510,7 @@ type DeleteGroupResponse struct {
 
 func (x *DeleteGroupResponse) Reset() {
 	*x = DeleteGroupResponse{}
-	mi := &file_mqadmin_v1_group_proto_msgTypes[17]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2317,7 +2522,7 @@ func (x *DeleteGroupResponse) String() string {
 func (*DeleteGroupResponse) ProtoMessage() {}
 
 func (x *DeleteGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_group_proto_msgTypes[17]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2330,7 +2535,7 @@ func (x *DeleteGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupResponse.ProtoReflect.Descriptor instead.
 func (*DeleteGroupResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{17}
+	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *DeleteGroupResponse) GetEffect() *Effect {
@@ -2362,7 +2567,7 @@ type PurgeGroupRequest struct {
 
 func (x *PurgeGroupRequest) Reset() {
 	*x = PurgeGroupRequest{}
-	mi := &file_mqadmin_v1_group_proto_msgTypes[18]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2374,7 +2579,7 @@ func (x *PurgeGroupRequest) String() string {
 func (*PurgeGroupRequest) ProtoMessage() {}
 
 func (x *PurgeGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_group_proto_msgTypes[18]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2387,7 +2592,7 @@ func (x *PurgeGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeGroupRequest.ProtoReflect.Descriptor instead.
 func (*PurgeGroupRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{18}
+	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PurgeGroupRequest) GetName() string {
@@ -2445,7 +2650,7 @@ type PurgeGroupResponse struct {
 
 func (x *PurgeGroupResponse) Reset() {
 	*x = PurgeGroupResponse{}
-	mi := &file_mqadmin_v1_group_proto_msgTypes[19]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2457,7 +2662,7 @@ func (x *PurgeGroupResponse) String() string {
 func (*PurgeGroupResponse) ProtoMessage() {}
 
 func (x *PurgeGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_group_proto_msgTypes[19]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2470,7 +2675,7 @@ func (x *PurgeGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeGroupResponse.ProtoReflect.Descriptor instead.
 func (*PurgeGroupResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{19}
+	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *PurgeGroupResponse) GetEffect() *Effect {
@@ -2521,7 +2726,7 @@ type ShowDeadLettersRequest struct {
 
 func (x *ShowDeadLettersRequest) Reset() {
 	*x = ShowDeadLettersRequest{}
-	mi := &file_mqadmin_v1_group_proto_msgTypes[20]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2533,7 +2738,7 @@ func (x *ShowDeadLettersRequest) String() string {
 func (*ShowDeadLettersRequest) ProtoMessage() {}
 
 func (x *ShowDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_group_proto_msgTypes[20]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2546,7 +2751,7 @@ func (x *ShowDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*ShowDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{20}
+	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ShowDeadLettersRequest) GetName() string {
@@ -2648,7 +2853,7 @@ type ShowDeadLettersResponse struct {
 
 func (x *ShowDeadLettersResponse) Reset() {
 	*x = ShowDeadLettersResponse{}
-	mi := &file_mqadmin_v1_group_proto_msgTypes[21]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2660,7 +2865,7 @@ func (x *ShowDeadLettersResponse) String() string {
 func (*ShowDeadLettersResponse) ProtoMessage() {}
 
 func (x *ShowDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_group_proto_msgTypes[21]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2673,7 +2878,7 @@ func (x *ShowDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*ShowDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{21}
+	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ShowDeadLettersResponse) GetDeadLetters() []*GroupJob {
@@ -2730,7 +2935,7 @@ type ReplayDeadLettersRequest struct {
 
 func (x *ReplayDeadLettersRequest) Reset() {
 	*x = ReplayDeadLettersRequest{}
-	mi := &file_mqadmin_v1_group_proto_msgTypes[22]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2742,7 +2947,7 @@ func (x *ReplayDeadLettersRequest) String() string {
 func (*ReplayDeadLettersRequest) ProtoMessage() {}
 
 func (x *ReplayDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_group_proto_msgTypes[22]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2755,7 +2960,7 @@ func (x *ReplayDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplayDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*ReplayDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{22}
+	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ReplayDeadLettersRequest) GetName() string {
@@ -2852,7 +3057,7 @@ type ReplayDeadLettersResponse struct {
 
 func (x *ReplayDeadLettersResponse) Reset() {
 	*x = ReplayDeadLettersResponse{}
-	mi := &file_mqadmin_v1_group_proto_msgTypes[23]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2864,7 +3069,7 @@ func (x *ReplayDeadLettersResponse) String() string {
 func (*ReplayDeadLettersResponse) ProtoMessage() {}
 
 func (x *ReplayDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_group_proto_msgTypes[23]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2877,7 +3082,7 @@ func (x *ReplayDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplayDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*ReplayDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{23}
+	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ReplayDeadLettersResponse) GetEffect() *Effect {
@@ -2941,7 +3146,7 @@ type DeleteDeadLettersRequest struct {
 
 func (x *DeleteDeadLettersRequest) Reset() {
 	*x = DeleteDeadLettersRequest{}
-	mi := &file_mqadmin_v1_group_proto_msgTypes[24]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2953,7 +3158,7 @@ func (x *DeleteDeadLettersRequest) String() string {
 func (*DeleteDeadLettersRequest) ProtoMessage() {}
 
 func (x *DeleteDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_group_proto_msgTypes[24]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2966,7 +3171,7 @@ func (x *DeleteDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*DeleteDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{24}
+	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DeleteDeadLettersRequest) GetName() string {
@@ -3059,7 +3264,7 @@ type DeleteDeadLettersResponse struct {
 
 func (x *DeleteDeadLettersResponse) Reset() {
 	*x = DeleteDeadLettersResponse{}
-	mi := &file_mqadmin_v1_group_proto_msgTypes[25]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3071,7 +3276,7 @@ func (x *DeleteDeadLettersResponse) String() string {
 func (*DeleteDeadLettersResponse) ProtoMessage() {}
 
 func (x *DeleteDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_group_proto_msgTypes[25]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3084,7 +3289,7 @@ func (x *DeleteDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*DeleteDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{25}
+	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DeleteDeadLettersResponse) GetEffect() *Effect {
@@ -3131,7 +3336,7 @@ type SearchDeadLettersRequest struct {
 
 func (x *SearchDeadLettersRequest) Reset() {
 	*x = SearchDeadLettersRequest{}
-	mi := &file_mqadmin_v1_group_proto_msgTypes[26]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3143,7 +3348,7 @@ func (x *SearchDeadLettersRequest) String() string {
 func (*SearchDeadLettersRequest) ProtoMessage() {}
 
 func (x *SearchDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_group_proto_msgTypes[26]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3156,7 +3361,7 @@ func (x *SearchDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*SearchDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{26}
+	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *SearchDeadLettersRequest) GetTopic() string {
@@ -3244,7 +3449,7 @@ type SearchDeadLettersResponse struct {
 
 func (x *SearchDeadLettersResponse) Reset() {
 	*x = SearchDeadLettersResponse{}
-	mi := &file_mqadmin_v1_group_proto_msgTypes[27]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3256,7 +3461,7 @@ func (x *SearchDeadLettersResponse) String() string {
 func (*SearchDeadLettersResponse) ProtoMessage() {}
 
 func (x *SearchDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_group_proto_msgTypes[27]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3269,7 +3474,7 @@ func (x *SearchDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*SearchDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{27}
+	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *SearchDeadLettersResponse) GetDeadLetters() []*GroupJob {
@@ -3317,7 +3522,7 @@ type MoveJobsRequest struct {
 
 func (x *MoveJobsRequest) Reset() {
 	*x = MoveJobsRequest{}
-	mi := &file_mqadmin_v1_group_proto_msgTypes[28]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3329,7 +3534,7 @@ func (x *MoveJobsRequest) String() string {
 func (*MoveJobsRequest) ProtoMessage() {}
 
 func (x *MoveJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_group_proto_msgTypes[28]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3342,7 +3547,7 @@ func (x *MoveJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveJobsRequest.ProtoReflect.Descriptor instead.
 func (*MoveJobsRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{28}
+	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *MoveJobsRequest) GetName() string {
@@ -3411,7 +3616,7 @@ type MoveJobsResponse struct {
 
 func (x *MoveJobsResponse) Reset() {
 	*x = MoveJobsResponse{}
-	mi := &file_mqadmin_v1_group_proto_msgTypes[29]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3423,7 +3628,7 @@ func (x *MoveJobsResponse) String() string {
 func (*MoveJobsResponse) ProtoMessage() {}
 
 func (x *MoveJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_group_proto_msgTypes[29]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3436,7 +3641,7 @@ func (x *MoveJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveJobsResponse.ProtoReflect.Descriptor instead.
 func (*MoveJobsResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{29}
+	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *MoveJobsResponse) GetEffect() *Effect {
@@ -3489,7 +3694,7 @@ type ReleaseJobsRequest struct {
 
 func (x *ReleaseJobsRequest) Reset() {
 	*x = ReleaseJobsRequest{}
-	mi := &file_mqadmin_v1_group_proto_msgTypes[30]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3501,7 +3706,7 @@ func (x *ReleaseJobsRequest) String() string {
 func (*ReleaseJobsRequest) ProtoMessage() {}
 
 func (x *ReleaseJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_group_proto_msgTypes[30]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3514,7 +3719,7 @@ func (x *ReleaseJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseJobsRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseJobsRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{30}
+	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ReleaseJobsRequest) GetName() string {
@@ -3572,7 +3777,7 @@ type ReleaseJobsResponse struct {
 
 func (x *ReleaseJobsResponse) Reset() {
 	*x = ReleaseJobsResponse{}
-	mi := &file_mqadmin_v1_group_proto_msgTypes[31]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3584,7 +3789,7 @@ func (x *ReleaseJobsResponse) String() string {
 func (*ReleaseJobsResponse) ProtoMessage() {}
 
 func (x *ReleaseJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_group_proto_msgTypes[31]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3597,7 +3802,7 @@ func (x *ReleaseJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseJobsResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseJobsResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{31}
+	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ReleaseJobsResponse) GetEffect() *Effect {
@@ -3629,7 +3834,7 @@ type FindJobRequest struct {
 
 func (x *FindJobRequest) Reset() {
 	*x = FindJobRequest{}
-	mi := &file_mqadmin_v1_group_proto_msgTypes[32]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3641,7 +3846,7 @@ func (x *FindJobRequest) String() string {
 func (*FindJobRequest) ProtoMessage() {}
 
 func (x *FindJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_group_proto_msgTypes[32]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3654,7 +3859,7 @@ func (x *FindJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindJobRequest.ProtoReflect.Descriptor instead.
 func (*FindJobRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{32}
+	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *FindJobRequest) GetId() string {
@@ -3691,7 +3896,7 @@ type FindJobResponse struct {
 
 func (x *FindJobResponse) Reset() {
 	*x = FindJobResponse{}
-	mi := &file_mqadmin_v1_group_proto_msgTypes[33]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3703,7 +3908,7 @@ func (x *FindJobResponse) String() string {
 func (*FindJobResponse) ProtoMessage() {}
 
 func (x *FindJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_group_proto_msgTypes[33]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3716,7 +3921,7 @@ func (x *FindJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindJobResponse.ProtoReflect.Descriptor instead.
 func (*FindJobResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{33}
+	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *FindJobResponse) GetPlaces() []*JobPlace {
@@ -3768,7 +3973,7 @@ type JobPlace struct {
 
 func (x *JobPlace) Reset() {
 	*x = JobPlace{}
-	mi := &file_mqadmin_v1_group_proto_msgTypes[34]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3780,7 +3985,7 @@ func (x *JobPlace) String() string {
 func (*JobPlace) ProtoMessage() {}
 
 func (x *JobPlace) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_group_proto_msgTypes[34]
+	mi := &file_mqadmin_v1_group_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3793,7 +3998,7 @@ func (x *JobPlace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobPlace.ProtoReflect.Descriptor instead.
 func (*JobPlace) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{34}
+	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *JobPlace) GetState() string {
@@ -3931,7 +4136,7 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\x0e_dead_overflowB\x17\n" +
 	"\x15_unconfirmed_overflowB\f\n" +
 	"\n" +
-	"_key_field\"\x90\x0f\n" +
+	"_key_field\"\xa0\x10\n" +
 	"\x05Group\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -3967,7 +4172,7 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\bretrying\x18\x1a \x01(\x03R\bretrying\x12%\n" +
 	"\x0eretrying_bytes\x18\x1b \x01(\x03R\rretryingBytes\x12\x14\n" +
 	"\x05moved\x18\x1c \x01(\x04R\x05moved\x12\x1a\n" +
-	"\brepeated\x18P \x01(\x04R\brepeated\x12 \n" +
+	"\brepeated\x18S \x01(\x04R\brepeated\x12 \n" +
 	"\vunconfirmed\x18\x1d \x01(\x04R\vunconfirmed\x121\n" +
 	"\x12next_retry_seconds\x18\x1e \x01(\x01H\x02R\x10nextRetrySeconds\x88\x01\x01\x12*\n" +
 	"\x11dead_letter_bytes\x18\x1f \x01(\x03R\x0fdeadLetterBytes\x12=\n" +
@@ -3988,12 +4193,32 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\x0ffailing_members\x185 \x03(\v2\x17.mqadmin.v1.GroupMemberR\x0efailingMembers\x127\n" +
 	"\vhistory_gap\x18F \x01(\v2\x16.mqadmin.v1.HistoryGapR\n" +
 	"historyGap\x12\x14\n" +
-	"\x05owner\x18G \x01(\tR\x05ownerB\x13\n" +
+	"\x05owner\x18G \x01(\tR\x05owner\x125\n" +
+	"\battempts\x18P \x01(\v2\x19.mqadmin.v1.GroupAttemptsR\battempts\x12#\n" +
+	"\rpaused_growth\x18Q \x01(\x03R\fpausedGrowth\x122\n" +
+	"\x15paused_growth_seconds\x18R \x01(\x01R\x13pausedGrowthSecondsB\x13\n" +
 	"\x11_empty_in_secondsB\x12\n" +
 	"\x10_full_in_secondsB\x15\n" +
 	"\x13_next_retry_secondsB\x1b\n" +
 	"\x19_last_unconfirmed_secondsB\x14\n" +
-	"\x12_last_dead_seconds\"\xc0\x02\n" +
+	"\x12_last_dead_seconds\"\xf5\x02\n" +
+	"\rGroupAttempts\x12\x16\n" +
+	"\x06failed\x18\x01 \x01(\x04R\x06failed\x12,\n" +
+	"\x0fsuccess_seconds\x18\x02 \x01(\x01H\x00R\x0esuccessSeconds\x88\x01\x01\x12;\n" +
+	"\flast_failure\x18\x03 \x01(\v2\x18.mqadmin.v1.GroupFailureR\vlastFailure\x12'\n" +
+	"\x0ffailing_seconds\x18\x04 \x01(\x01R\x0efailingSeconds\x123\n" +
+	"\x13failed_jobs_seconds\x18\x05 \x01(\x01H\x01R\x11failedJobsSeconds\x88\x01\x01\x12;\n" +
+	"\x17failed_attempts_seconds\x18\x06 \x01(\x01H\x02R\x15failedAttemptsSeconds\x88\x01\x01B\x12\n" +
+	"\x10_success_secondsB\x16\n" +
+	"\x14_failed_jobs_secondsB\x1a\n" +
+	"\x18_failed_attempts_seconds\"\x8c\x01\n" +
+	"\fGroupFailure\x12\x14\n" +
+	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x14\n" +
+	"\x05error\x18\x02 \x01(\tR\x05error\x12\x1b\n" +
+	"\tclient_id\x18\x03 \x01(\tR\bclientId\x12\x12\n" +
+	"\x04node\x18\x04 \x01(\tR\x04node\x12\x1f\n" +
+	"\vage_seconds\x18\x05 \x01(\x01R\n" +
+	"ageSeconds\"\xc0\x02\n" +
 	"\n" +
 	"SinkRunner\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
@@ -4354,152 +4579,156 @@ func file_mqadmin_v1_group_proto_rawDescGZIP() []byte {
 	return file_mqadmin_v1_group_proto_rawDescData
 }
 
-var file_mqadmin_v1_group_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+var file_mqadmin_v1_group_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
 var file_mqadmin_v1_group_proto_goTypes = []any{
 	(*GroupSettings)(nil),             // 0: mqadmin.v1.GroupSettings
 	(*Group)(nil),                     // 1: mqadmin.v1.Group
-	(*SinkRunner)(nil),                // 2: mqadmin.v1.SinkRunner
-	(*GroupFinding)(nil),              // 3: mqadmin.v1.GroupFinding
-	(*GroupPartition)(nil),            // 4: mqadmin.v1.GroupPartition
-	(*GroupMember)(nil),               // 5: mqadmin.v1.GroupMember
-	(*GroupJob)(nil),                  // 6: mqadmin.v1.GroupJob
-	(*GroupSample)(nil),               // 7: mqadmin.v1.GroupSample
-	(*ShowGroupsRequest)(nil),         // 8: mqadmin.v1.ShowGroupsRequest
-	(*ShowGroupsResponse)(nil),        // 9: mqadmin.v1.ShowGroupsResponse
-	(*InspectGroupRequest)(nil),       // 10: mqadmin.v1.InspectGroupRequest
-	(*InspectGroupResponse)(nil),      // 11: mqadmin.v1.InspectGroupResponse
-	(*AddGroupRequest)(nil),           // 12: mqadmin.v1.AddGroupRequest
-	(*AddGroupResponse)(nil),          // 13: mqadmin.v1.AddGroupResponse
-	(*SetGroupRequest)(nil),           // 14: mqadmin.v1.SetGroupRequest
-	(*SetGroupResponse)(nil),          // 15: mqadmin.v1.SetGroupResponse
-	(*DeleteGroupRequest)(nil),        // 16: mqadmin.v1.DeleteGroupRequest
-	(*DeleteGroupResponse)(nil),       // 17: mqadmin.v1.DeleteGroupResponse
-	(*PurgeGroupRequest)(nil),         // 18: mqadmin.v1.PurgeGroupRequest
-	(*PurgeGroupResponse)(nil),        // 19: mqadmin.v1.PurgeGroupResponse
-	(*ShowDeadLettersRequest)(nil),    // 20: mqadmin.v1.ShowDeadLettersRequest
-	(*ShowDeadLettersResponse)(nil),   // 21: mqadmin.v1.ShowDeadLettersResponse
-	(*ReplayDeadLettersRequest)(nil),  // 22: mqadmin.v1.ReplayDeadLettersRequest
-	(*ReplayDeadLettersResponse)(nil), // 23: mqadmin.v1.ReplayDeadLettersResponse
-	(*DeleteDeadLettersRequest)(nil),  // 24: mqadmin.v1.DeleteDeadLettersRequest
-	(*DeleteDeadLettersResponse)(nil), // 25: mqadmin.v1.DeleteDeadLettersResponse
-	(*SearchDeadLettersRequest)(nil),  // 26: mqadmin.v1.SearchDeadLettersRequest
-	(*SearchDeadLettersResponse)(nil), // 27: mqadmin.v1.SearchDeadLettersResponse
-	(*MoveJobsRequest)(nil),           // 28: mqadmin.v1.MoveJobsRequest
-	(*MoveJobsResponse)(nil),          // 29: mqadmin.v1.MoveJobsResponse
-	(*ReleaseJobsRequest)(nil),        // 30: mqadmin.v1.ReleaseJobsRequest
-	(*ReleaseJobsResponse)(nil),       // 31: mqadmin.v1.ReleaseJobsResponse
-	(*FindJobRequest)(nil),            // 32: mqadmin.v1.FindJobRequest
-	(*FindJobResponse)(nil),           // 33: mqadmin.v1.FindJobResponse
-	(*JobPlace)(nil),                  // 34: mqadmin.v1.JobPlace
-	(*durationpb.Duration)(nil),       // 35: google.protobuf.Duration
-	(*HistoryGap)(nil),                // 36: mqadmin.v1.HistoryGap
-	(*Step)(nil),                      // 37: mqadmin.v1.Step
-	(*Wait)(nil),                      // 38: mqadmin.v1.Wait
-	(*timestamppb.Timestamp)(nil),     // 39: google.protobuf.Timestamp
-	(*MessageProperties)(nil),         // 40: mqadmin.v1.MessageProperties
-	(*NodeFailure)(nil),               // 41: mqadmin.v1.NodeFailure
-	(*Effect)(nil),                    // 42: mqadmin.v1.Effect
-	(*CopyHistoryRequest)(nil),        // 43: mqadmin.v1.CopyHistoryRequest
-	(*ReadHistoryRequest)(nil),        // 44: mqadmin.v1.ReadHistoryRequest
-	(*CopyHistoryResponse)(nil),       // 45: mqadmin.v1.CopyHistoryResponse
-	(*ReadHistoryResponse)(nil),       // 46: mqadmin.v1.ReadHistoryResponse
+	(*GroupAttempts)(nil),             // 2: mqadmin.v1.GroupAttempts
+	(*GroupFailure)(nil),              // 3: mqadmin.v1.GroupFailure
+	(*SinkRunner)(nil),                // 4: mqadmin.v1.SinkRunner
+	(*GroupFinding)(nil),              // 5: mqadmin.v1.GroupFinding
+	(*GroupPartition)(nil),            // 6: mqadmin.v1.GroupPartition
+	(*GroupMember)(nil),               // 7: mqadmin.v1.GroupMember
+	(*GroupJob)(nil),                  // 8: mqadmin.v1.GroupJob
+	(*GroupSample)(nil),               // 9: mqadmin.v1.GroupSample
+	(*ShowGroupsRequest)(nil),         // 10: mqadmin.v1.ShowGroupsRequest
+	(*ShowGroupsResponse)(nil),        // 11: mqadmin.v1.ShowGroupsResponse
+	(*InspectGroupRequest)(nil),       // 12: mqadmin.v1.InspectGroupRequest
+	(*InspectGroupResponse)(nil),      // 13: mqadmin.v1.InspectGroupResponse
+	(*AddGroupRequest)(nil),           // 14: mqadmin.v1.AddGroupRequest
+	(*AddGroupResponse)(nil),          // 15: mqadmin.v1.AddGroupResponse
+	(*SetGroupRequest)(nil),           // 16: mqadmin.v1.SetGroupRequest
+	(*SetGroupResponse)(nil),          // 17: mqadmin.v1.SetGroupResponse
+	(*DeleteGroupRequest)(nil),        // 18: mqadmin.v1.DeleteGroupRequest
+	(*DeleteGroupResponse)(nil),       // 19: mqadmin.v1.DeleteGroupResponse
+	(*PurgeGroupRequest)(nil),         // 20: mqadmin.v1.PurgeGroupRequest
+	(*PurgeGroupResponse)(nil),        // 21: mqadmin.v1.PurgeGroupResponse
+	(*ShowDeadLettersRequest)(nil),    // 22: mqadmin.v1.ShowDeadLettersRequest
+	(*ShowDeadLettersResponse)(nil),   // 23: mqadmin.v1.ShowDeadLettersResponse
+	(*ReplayDeadLettersRequest)(nil),  // 24: mqadmin.v1.ReplayDeadLettersRequest
+	(*ReplayDeadLettersResponse)(nil), // 25: mqadmin.v1.ReplayDeadLettersResponse
+	(*DeleteDeadLettersRequest)(nil),  // 26: mqadmin.v1.DeleteDeadLettersRequest
+	(*DeleteDeadLettersResponse)(nil), // 27: mqadmin.v1.DeleteDeadLettersResponse
+	(*SearchDeadLettersRequest)(nil),  // 28: mqadmin.v1.SearchDeadLettersRequest
+	(*SearchDeadLettersResponse)(nil), // 29: mqadmin.v1.SearchDeadLettersResponse
+	(*MoveJobsRequest)(nil),           // 30: mqadmin.v1.MoveJobsRequest
+	(*MoveJobsResponse)(nil),          // 31: mqadmin.v1.MoveJobsResponse
+	(*ReleaseJobsRequest)(nil),        // 32: mqadmin.v1.ReleaseJobsRequest
+	(*ReleaseJobsResponse)(nil),       // 33: mqadmin.v1.ReleaseJobsResponse
+	(*FindJobRequest)(nil),            // 34: mqadmin.v1.FindJobRequest
+	(*FindJobResponse)(nil),           // 35: mqadmin.v1.FindJobResponse
+	(*JobPlace)(nil),                  // 36: mqadmin.v1.JobPlace
+	(*durationpb.Duration)(nil),       // 37: google.protobuf.Duration
+	(*HistoryGap)(nil),                // 38: mqadmin.v1.HistoryGap
+	(*Step)(nil),                      // 39: mqadmin.v1.Step
+	(*Wait)(nil),                      // 40: mqadmin.v1.Wait
+	(*timestamppb.Timestamp)(nil),     // 41: google.protobuf.Timestamp
+	(*MessageProperties)(nil),         // 42: mqadmin.v1.MessageProperties
+	(*NodeFailure)(nil),               // 43: mqadmin.v1.NodeFailure
+	(*Effect)(nil),                    // 44: mqadmin.v1.Effect
+	(*CopyHistoryRequest)(nil),        // 45: mqadmin.v1.CopyHistoryRequest
+	(*ReadHistoryRequest)(nil),        // 46: mqadmin.v1.ReadHistoryRequest
+	(*CopyHistoryResponse)(nil),       // 47: mqadmin.v1.CopyHistoryResponse
+	(*ReadHistoryResponse)(nil),       // 48: mqadmin.v1.ReadHistoryResponse
 }
 var file_mqadmin_v1_group_proto_depIdxs = []int32{
-	35, // 0: mqadmin.v1.GroupSettings.ack_timeout:type_name -> google.protobuf.Duration
-	35, // 1: mqadmin.v1.GroupSettings.message_expiry:type_name -> google.protobuf.Duration
-	35, // 2: mqadmin.v1.GroupSettings.retry_delay:type_name -> google.protobuf.Duration
-	35, // 3: mqadmin.v1.GroupSettings.max_retry_delay:type_name -> google.protobuf.Duration
-	35, // 4: mqadmin.v1.GroupSettings.history:type_name -> google.protobuf.Duration
-	35, // 5: mqadmin.v1.GroupSettings.key_window:type_name -> google.protobuf.Duration
+	37, // 0: mqadmin.v1.GroupSettings.ack_timeout:type_name -> google.protobuf.Duration
+	37, // 1: mqadmin.v1.GroupSettings.message_expiry:type_name -> google.protobuf.Duration
+	37, // 2: mqadmin.v1.GroupSettings.retry_delay:type_name -> google.protobuf.Duration
+	37, // 3: mqadmin.v1.GroupSettings.max_retry_delay:type_name -> google.protobuf.Duration
+	37, // 4: mqadmin.v1.GroupSettings.history:type_name -> google.protobuf.Duration
+	37, // 5: mqadmin.v1.GroupSettings.key_window:type_name -> google.protobuf.Duration
 	0,  // 6: mqadmin.v1.Group.settings:type_name -> mqadmin.v1.GroupSettings
-	4,  // 7: mqadmin.v1.Group.partitions:type_name -> mqadmin.v1.GroupPartition
-	5,  // 8: mqadmin.v1.Group.stalled_members:type_name -> mqadmin.v1.GroupMember
-	3,  // 9: mqadmin.v1.Group.verdict:type_name -> mqadmin.v1.GroupFinding
-	5,  // 10: mqadmin.v1.Group.qos0_members:type_name -> mqadmin.v1.GroupMember
-	5,  // 11: mqadmin.v1.Group.limited_members:type_name -> mqadmin.v1.GroupMember
-	2,  // 12: mqadmin.v1.Group.sink_runners:type_name -> mqadmin.v1.SinkRunner
-	5,  // 13: mqadmin.v1.Group.failing_members:type_name -> mqadmin.v1.GroupMember
-	36, // 14: mqadmin.v1.Group.history_gap:type_name -> mqadmin.v1.HistoryGap
-	37, // 15: mqadmin.v1.GroupFinding.steps:type_name -> mqadmin.v1.Step
-	38, // 16: mqadmin.v1.GroupPartition.waits:type_name -> mqadmin.v1.Wait
-	39, // 17: mqadmin.v1.GroupJob.accepted_at:type_name -> google.protobuf.Timestamp
-	39, // 18: mqadmin.v1.GroupJob.dead_at:type_name -> google.protobuf.Timestamp
-	39, // 19: mqadmin.v1.GroupJob.expires_at:type_name -> google.protobuf.Timestamp
-	40, // 20: mqadmin.v1.GroupJob.properties:type_name -> mqadmin.v1.MessageProperties
-	39, // 21: mqadmin.v1.GroupJob.due_at:type_name -> google.protobuf.Timestamp
-	1,  // 22: mqadmin.v1.ShowGroupsResponse.groups:type_name -> mqadmin.v1.Group
-	41, // 23: mqadmin.v1.ShowGroupsResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	1,  // 24: mqadmin.v1.InspectGroupResponse.group:type_name -> mqadmin.v1.Group
-	5,  // 25: mqadmin.v1.InspectGroupResponse.members:type_name -> mqadmin.v1.GroupMember
-	6,  // 26: mqadmin.v1.InspectGroupResponse.oldest_jobs:type_name -> mqadmin.v1.GroupJob
-	7,  // 27: mqadmin.v1.InspectGroupResponse.history:type_name -> mqadmin.v1.GroupSample
-	41, // 28: mqadmin.v1.InspectGroupResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	6,  // 29: mqadmin.v1.InspectGroupResponse.retrying_jobs:type_name -> mqadmin.v1.GroupJob
-	0,  // 30: mqadmin.v1.AddGroupRequest.settings:type_name -> mqadmin.v1.GroupSettings
-	42, // 31: mqadmin.v1.AddGroupResponse.effect:type_name -> mqadmin.v1.Effect
-	0,  // 32: mqadmin.v1.SetGroupRequest.settings:type_name -> mqadmin.v1.GroupSettings
-	42, // 33: mqadmin.v1.SetGroupResponse.effect:type_name -> mqadmin.v1.Effect
-	42, // 34: mqadmin.v1.DeleteGroupResponse.effect:type_name -> mqadmin.v1.Effect
-	42, // 35: mqadmin.v1.PurgeGroupResponse.effect:type_name -> mqadmin.v1.Effect
-	41, // 36: mqadmin.v1.PurgeGroupResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	39, // 37: mqadmin.v1.ShowDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	39, // 38: mqadmin.v1.ShowDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	6,  // 39: mqadmin.v1.ShowDeadLettersResponse.dead_letters:type_name -> mqadmin.v1.GroupJob
-	41, // 40: mqadmin.v1.ShowDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	39, // 41: mqadmin.v1.ReplayDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	39, // 42: mqadmin.v1.ReplayDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	42, // 43: mqadmin.v1.ReplayDeadLettersResponse.effect:type_name -> mqadmin.v1.Effect
-	41, // 44: mqadmin.v1.ReplayDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	39, // 45: mqadmin.v1.DeleteDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	39, // 46: mqadmin.v1.DeleteDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	42, // 47: mqadmin.v1.DeleteDeadLettersResponse.effect:type_name -> mqadmin.v1.Effect
-	41, // 48: mqadmin.v1.DeleteDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	39, // 49: mqadmin.v1.SearchDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	39, // 50: mqadmin.v1.SearchDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	6,  // 51: mqadmin.v1.SearchDeadLettersResponse.dead_letters:type_name -> mqadmin.v1.GroupJob
-	41, // 52: mqadmin.v1.SearchDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	42, // 53: mqadmin.v1.MoveJobsResponse.effect:type_name -> mqadmin.v1.Effect
-	41, // 54: mqadmin.v1.MoveJobsResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	42, // 55: mqadmin.v1.ReleaseJobsResponse.effect:type_name -> mqadmin.v1.Effect
-	41, // 56: mqadmin.v1.ReleaseJobsResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	34, // 57: mqadmin.v1.FindJobResponse.places:type_name -> mqadmin.v1.JobPlace
-	41, // 58: mqadmin.v1.FindJobResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	39, // 59: mqadmin.v1.JobPlace.due_at:type_name -> google.protobuf.Timestamp
-	8,  // 60: mqadmin.v1.GroupService.ShowGroups:input_type -> mqadmin.v1.ShowGroupsRequest
-	10, // 61: mqadmin.v1.GroupService.InspectGroup:input_type -> mqadmin.v1.InspectGroupRequest
-	12, // 62: mqadmin.v1.GroupService.AddGroup:input_type -> mqadmin.v1.AddGroupRequest
-	14, // 63: mqadmin.v1.GroupService.SetGroup:input_type -> mqadmin.v1.SetGroupRequest
-	16, // 64: mqadmin.v1.GroupService.DeleteGroup:input_type -> mqadmin.v1.DeleteGroupRequest
-	18, // 65: mqadmin.v1.GroupService.PurgeGroup:input_type -> mqadmin.v1.PurgeGroupRequest
-	28, // 66: mqadmin.v1.GroupService.MoveJobs:input_type -> mqadmin.v1.MoveJobsRequest
-	43, // 67: mqadmin.v1.GroupService.CopyHistory:input_type -> mqadmin.v1.CopyHistoryRequest
-	44, // 68: mqadmin.v1.GroupService.ReadHistory:input_type -> mqadmin.v1.ReadHistoryRequest
-	32, // 69: mqadmin.v1.GroupService.FindJob:input_type -> mqadmin.v1.FindJobRequest
-	30, // 70: mqadmin.v1.GroupService.ReleaseJobs:input_type -> mqadmin.v1.ReleaseJobsRequest
-	26, // 71: mqadmin.v1.GroupService.SearchDeadLetters:input_type -> mqadmin.v1.SearchDeadLettersRequest
-	20, // 72: mqadmin.v1.GroupService.ShowDeadLetters:input_type -> mqadmin.v1.ShowDeadLettersRequest
-	22, // 73: mqadmin.v1.GroupService.ReplayDeadLetters:input_type -> mqadmin.v1.ReplayDeadLettersRequest
-	24, // 74: mqadmin.v1.GroupService.DeleteDeadLetters:input_type -> mqadmin.v1.DeleteDeadLettersRequest
-	9,  // 75: mqadmin.v1.GroupService.ShowGroups:output_type -> mqadmin.v1.ShowGroupsResponse
-	11, // 76: mqadmin.v1.GroupService.InspectGroup:output_type -> mqadmin.v1.InspectGroupResponse
-	13, // 77: mqadmin.v1.GroupService.AddGroup:output_type -> mqadmin.v1.AddGroupResponse
-	15, // 78: mqadmin.v1.GroupService.SetGroup:output_type -> mqadmin.v1.SetGroupResponse
-	17, // 79: mqadmin.v1.GroupService.DeleteGroup:output_type -> mqadmin.v1.DeleteGroupResponse
-	19, // 80: mqadmin.v1.GroupService.PurgeGroup:output_type -> mqadmin.v1.PurgeGroupResponse
-	29, // 81: mqadmin.v1.GroupService.MoveJobs:output_type -> mqadmin.v1.MoveJobsResponse
-	45, // 82: mqadmin.v1.GroupService.CopyHistory:output_type -> mqadmin.v1.CopyHistoryResponse
-	46, // 83: mqadmin.v1.GroupService.ReadHistory:output_type -> mqadmin.v1.ReadHistoryResponse
-	33, // 84: mqadmin.v1.GroupService.FindJob:output_type -> mqadmin.v1.FindJobResponse
-	31, // 85: mqadmin.v1.GroupService.ReleaseJobs:output_type -> mqadmin.v1.ReleaseJobsResponse
-	27, // 86: mqadmin.v1.GroupService.SearchDeadLetters:output_type -> mqadmin.v1.SearchDeadLettersResponse
-	21, // 87: mqadmin.v1.GroupService.ShowDeadLetters:output_type -> mqadmin.v1.ShowDeadLettersResponse
-	23, // 88: mqadmin.v1.GroupService.ReplayDeadLetters:output_type -> mqadmin.v1.ReplayDeadLettersResponse
-	25, // 89: mqadmin.v1.GroupService.DeleteDeadLetters:output_type -> mqadmin.v1.DeleteDeadLettersResponse
-	75, // [75:90] is the sub-list for method output_type
-	60, // [60:75] is the sub-list for method input_type
-	60, // [60:60] is the sub-list for extension type_name
-	60, // [60:60] is the sub-list for extension extendee
-	0,  // [0:60] is the sub-list for field type_name
+	6,  // 7: mqadmin.v1.Group.partitions:type_name -> mqadmin.v1.GroupPartition
+	7,  // 8: mqadmin.v1.Group.stalled_members:type_name -> mqadmin.v1.GroupMember
+	5,  // 9: mqadmin.v1.Group.verdict:type_name -> mqadmin.v1.GroupFinding
+	7,  // 10: mqadmin.v1.Group.qos0_members:type_name -> mqadmin.v1.GroupMember
+	7,  // 11: mqadmin.v1.Group.limited_members:type_name -> mqadmin.v1.GroupMember
+	4,  // 12: mqadmin.v1.Group.sink_runners:type_name -> mqadmin.v1.SinkRunner
+	7,  // 13: mqadmin.v1.Group.failing_members:type_name -> mqadmin.v1.GroupMember
+	38, // 14: mqadmin.v1.Group.history_gap:type_name -> mqadmin.v1.HistoryGap
+	2,  // 15: mqadmin.v1.Group.attempts:type_name -> mqadmin.v1.GroupAttempts
+	3,  // 16: mqadmin.v1.GroupAttempts.last_failure:type_name -> mqadmin.v1.GroupFailure
+	39, // 17: mqadmin.v1.GroupFinding.steps:type_name -> mqadmin.v1.Step
+	40, // 18: mqadmin.v1.GroupPartition.waits:type_name -> mqadmin.v1.Wait
+	41, // 19: mqadmin.v1.GroupJob.accepted_at:type_name -> google.protobuf.Timestamp
+	41, // 20: mqadmin.v1.GroupJob.dead_at:type_name -> google.protobuf.Timestamp
+	41, // 21: mqadmin.v1.GroupJob.expires_at:type_name -> google.protobuf.Timestamp
+	42, // 22: mqadmin.v1.GroupJob.properties:type_name -> mqadmin.v1.MessageProperties
+	41, // 23: mqadmin.v1.GroupJob.due_at:type_name -> google.protobuf.Timestamp
+	1,  // 24: mqadmin.v1.ShowGroupsResponse.groups:type_name -> mqadmin.v1.Group
+	43, // 25: mqadmin.v1.ShowGroupsResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	1,  // 26: mqadmin.v1.InspectGroupResponse.group:type_name -> mqadmin.v1.Group
+	7,  // 27: mqadmin.v1.InspectGroupResponse.members:type_name -> mqadmin.v1.GroupMember
+	8,  // 28: mqadmin.v1.InspectGroupResponse.oldest_jobs:type_name -> mqadmin.v1.GroupJob
+	9,  // 29: mqadmin.v1.InspectGroupResponse.history:type_name -> mqadmin.v1.GroupSample
+	43, // 30: mqadmin.v1.InspectGroupResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	8,  // 31: mqadmin.v1.InspectGroupResponse.retrying_jobs:type_name -> mqadmin.v1.GroupJob
+	0,  // 32: mqadmin.v1.AddGroupRequest.settings:type_name -> mqadmin.v1.GroupSettings
+	44, // 33: mqadmin.v1.AddGroupResponse.effect:type_name -> mqadmin.v1.Effect
+	0,  // 34: mqadmin.v1.SetGroupRequest.settings:type_name -> mqadmin.v1.GroupSettings
+	44, // 35: mqadmin.v1.SetGroupResponse.effect:type_name -> mqadmin.v1.Effect
+	44, // 36: mqadmin.v1.DeleteGroupResponse.effect:type_name -> mqadmin.v1.Effect
+	44, // 37: mqadmin.v1.PurgeGroupResponse.effect:type_name -> mqadmin.v1.Effect
+	43, // 38: mqadmin.v1.PurgeGroupResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	41, // 39: mqadmin.v1.ShowDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	41, // 40: mqadmin.v1.ShowDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	8,  // 41: mqadmin.v1.ShowDeadLettersResponse.dead_letters:type_name -> mqadmin.v1.GroupJob
+	43, // 42: mqadmin.v1.ShowDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	41, // 43: mqadmin.v1.ReplayDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	41, // 44: mqadmin.v1.ReplayDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	44, // 45: mqadmin.v1.ReplayDeadLettersResponse.effect:type_name -> mqadmin.v1.Effect
+	43, // 46: mqadmin.v1.ReplayDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	41, // 47: mqadmin.v1.DeleteDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	41, // 48: mqadmin.v1.DeleteDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	44, // 49: mqadmin.v1.DeleteDeadLettersResponse.effect:type_name -> mqadmin.v1.Effect
+	43, // 50: mqadmin.v1.DeleteDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	41, // 51: mqadmin.v1.SearchDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	41, // 52: mqadmin.v1.SearchDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	8,  // 53: mqadmin.v1.SearchDeadLettersResponse.dead_letters:type_name -> mqadmin.v1.GroupJob
+	43, // 54: mqadmin.v1.SearchDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	44, // 55: mqadmin.v1.MoveJobsResponse.effect:type_name -> mqadmin.v1.Effect
+	43, // 56: mqadmin.v1.MoveJobsResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	44, // 57: mqadmin.v1.ReleaseJobsResponse.effect:type_name -> mqadmin.v1.Effect
+	43, // 58: mqadmin.v1.ReleaseJobsResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	36, // 59: mqadmin.v1.FindJobResponse.places:type_name -> mqadmin.v1.JobPlace
+	43, // 60: mqadmin.v1.FindJobResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	41, // 61: mqadmin.v1.JobPlace.due_at:type_name -> google.protobuf.Timestamp
+	10, // 62: mqadmin.v1.GroupService.ShowGroups:input_type -> mqadmin.v1.ShowGroupsRequest
+	12, // 63: mqadmin.v1.GroupService.InspectGroup:input_type -> mqadmin.v1.InspectGroupRequest
+	14, // 64: mqadmin.v1.GroupService.AddGroup:input_type -> mqadmin.v1.AddGroupRequest
+	16, // 65: mqadmin.v1.GroupService.SetGroup:input_type -> mqadmin.v1.SetGroupRequest
+	18, // 66: mqadmin.v1.GroupService.DeleteGroup:input_type -> mqadmin.v1.DeleteGroupRequest
+	20, // 67: mqadmin.v1.GroupService.PurgeGroup:input_type -> mqadmin.v1.PurgeGroupRequest
+	30, // 68: mqadmin.v1.GroupService.MoveJobs:input_type -> mqadmin.v1.MoveJobsRequest
+	45, // 69: mqadmin.v1.GroupService.CopyHistory:input_type -> mqadmin.v1.CopyHistoryRequest
+	46, // 70: mqadmin.v1.GroupService.ReadHistory:input_type -> mqadmin.v1.ReadHistoryRequest
+	34, // 71: mqadmin.v1.GroupService.FindJob:input_type -> mqadmin.v1.FindJobRequest
+	32, // 72: mqadmin.v1.GroupService.ReleaseJobs:input_type -> mqadmin.v1.ReleaseJobsRequest
+	28, // 73: mqadmin.v1.GroupService.SearchDeadLetters:input_type -> mqadmin.v1.SearchDeadLettersRequest
+	22, // 74: mqadmin.v1.GroupService.ShowDeadLetters:input_type -> mqadmin.v1.ShowDeadLettersRequest
+	24, // 75: mqadmin.v1.GroupService.ReplayDeadLetters:input_type -> mqadmin.v1.ReplayDeadLettersRequest
+	26, // 76: mqadmin.v1.GroupService.DeleteDeadLetters:input_type -> mqadmin.v1.DeleteDeadLettersRequest
+	11, // 77: mqadmin.v1.GroupService.ShowGroups:output_type -> mqadmin.v1.ShowGroupsResponse
+	13, // 78: mqadmin.v1.GroupService.InspectGroup:output_type -> mqadmin.v1.InspectGroupResponse
+	15, // 79: mqadmin.v1.GroupService.AddGroup:output_type -> mqadmin.v1.AddGroupResponse
+	17, // 80: mqadmin.v1.GroupService.SetGroup:output_type -> mqadmin.v1.SetGroupResponse
+	19, // 81: mqadmin.v1.GroupService.DeleteGroup:output_type -> mqadmin.v1.DeleteGroupResponse
+	21, // 82: mqadmin.v1.GroupService.PurgeGroup:output_type -> mqadmin.v1.PurgeGroupResponse
+	31, // 83: mqadmin.v1.GroupService.MoveJobs:output_type -> mqadmin.v1.MoveJobsResponse
+	47, // 84: mqadmin.v1.GroupService.CopyHistory:output_type -> mqadmin.v1.CopyHistoryResponse
+	48, // 85: mqadmin.v1.GroupService.ReadHistory:output_type -> mqadmin.v1.ReadHistoryResponse
+	35, // 86: mqadmin.v1.GroupService.FindJob:output_type -> mqadmin.v1.FindJobResponse
+	33, // 87: mqadmin.v1.GroupService.ReleaseJobs:output_type -> mqadmin.v1.ReleaseJobsResponse
+	29, // 88: mqadmin.v1.GroupService.SearchDeadLetters:output_type -> mqadmin.v1.SearchDeadLettersResponse
+	23, // 89: mqadmin.v1.GroupService.ShowDeadLetters:output_type -> mqadmin.v1.ShowDeadLettersResponse
+	25, // 90: mqadmin.v1.GroupService.ReplayDeadLetters:output_type -> mqadmin.v1.ReplayDeadLettersResponse
+	27, // 91: mqadmin.v1.GroupService.DeleteDeadLetters:output_type -> mqadmin.v1.DeleteDeadLettersResponse
+	77, // [77:92] is the sub-list for method output_type
+	62, // [62:77] is the sub-list for method input_type
+	62, // [62:62] is the sub-list for extension type_name
+	62, // [62:62] is the sub-list for extension extendee
+	0,  // [0:62] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_group_proto_init() }
@@ -4518,19 +4747,20 @@ func file_mqadmin_v1_group_proto_init() {
 	file_mqadmin_v1_group_proto_msgTypes[1].OneofWrappers = []any{}
 	file_mqadmin_v1_group_proto_msgTypes[2].OneofWrappers = []any{}
 	file_mqadmin_v1_group_proto_msgTypes[4].OneofWrappers = []any{}
-	file_mqadmin_v1_group_proto_msgTypes[5].OneofWrappers = []any{}
-	file_mqadmin_v1_group_proto_msgTypes[18].OneofWrappers = []any{}
+	file_mqadmin_v1_group_proto_msgTypes[6].OneofWrappers = []any{}
+	file_mqadmin_v1_group_proto_msgTypes[7].OneofWrappers = []any{}
 	file_mqadmin_v1_group_proto_msgTypes[20].OneofWrappers = []any{}
 	file_mqadmin_v1_group_proto_msgTypes[22].OneofWrappers = []any{}
 	file_mqadmin_v1_group_proto_msgTypes[24].OneofWrappers = []any{}
 	file_mqadmin_v1_group_proto_msgTypes[26].OneofWrappers = []any{}
+	file_mqadmin_v1_group_proto_msgTypes[28].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_mqadmin_v1_group_proto_rawDesc), len(file_mqadmin_v1_group_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   35,
+			NumMessages:   37,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -58,7 +58,7 @@ class GroupSettings(_message.Message):
     def __init__(self, max_messages: _Optional[int] = ..., max_bytes: _Optional[int] = ..., overflow: _Optional[str] = ..., delivery_limit: _Optional[int] = ..., ack_timeout: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., message_expiry: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., window: _Optional[int] = ..., policy: _Optional[str] = ..., paused: _Optional[bool] = ..., retry_delay: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., max_retry_delay: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., on_reject: _Optional[str] = ..., unconfirmed: _Optional[str] = ..., dead_overflow: _Optional[str] = ..., unconfirmed_overflow: _Optional[str] = ..., history: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., key_window: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., key_field: _Optional[str] = ...) -> None: ...
 
 class Group(_message.Message):
-    __slots__ = ("name", "topic", "mountpoint", "declared", "settings", "members", "online_members", "waiting", "waiting_bytes", "in_flight", "accepted", "completed", "dead", "dropped", "refused", "dead_letters", "oldest_seconds", "in_rate", "out_rate", "growth_rate", "empty_in_seconds", "full_in_seconds", "partitions", "stalled_members", "verdict", "retrying", "retrying_bytes", "moved", "repeated", "unconfirmed", "next_retry_seconds", "dead_letter_bytes", "last_unconfirmed_seconds", "qos0_member_count", "qos0_members", "publishing_members", "single_job_members", "limited_members", "sink_type", "sink_runners", "unfinished", "retired", "new_topic", "last_dead_seconds", "failing_members", "history_gap", "owner")
+    __slots__ = ("name", "topic", "mountpoint", "declared", "settings", "members", "online_members", "waiting", "waiting_bytes", "in_flight", "accepted", "completed", "dead", "dropped", "refused", "dead_letters", "oldest_seconds", "in_rate", "out_rate", "growth_rate", "empty_in_seconds", "full_in_seconds", "partitions", "stalled_members", "verdict", "retrying", "retrying_bytes", "moved", "repeated", "unconfirmed", "next_retry_seconds", "dead_letter_bytes", "last_unconfirmed_seconds", "qos0_member_count", "qos0_members", "publishing_members", "single_job_members", "limited_members", "sink_type", "sink_runners", "unfinished", "retired", "new_topic", "last_dead_seconds", "failing_members", "history_gap", "owner", "attempts", "paused_growth", "paused_growth_seconds")
     NAME_FIELD_NUMBER: _ClassVar[int]
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     MOUNTPOINT_FIELD_NUMBER: _ClassVar[int]
@@ -106,6 +106,9 @@ class Group(_message.Message):
     FAILING_MEMBERS_FIELD_NUMBER: _ClassVar[int]
     HISTORY_GAP_FIELD_NUMBER: _ClassVar[int]
     OWNER_FIELD_NUMBER: _ClassVar[int]
+    ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
+    PAUSED_GROWTH_FIELD_NUMBER: _ClassVar[int]
+    PAUSED_GROWTH_SECONDS_FIELD_NUMBER: _ClassVar[int]
     name: str
     topic: str
     mountpoint: str
@@ -153,7 +156,40 @@ class Group(_message.Message):
     failing_members: _containers.RepeatedCompositeFieldContainer[GroupMember]
     history_gap: _history_pb2.HistoryGap
     owner: str
-    def __init__(self, name: _Optional[str] = ..., topic: _Optional[str] = ..., mountpoint: _Optional[str] = ..., declared: _Optional[bool] = ..., settings: _Optional[_Union[GroupSettings, _Mapping]] = ..., members: _Optional[int] = ..., online_members: _Optional[int] = ..., waiting: _Optional[int] = ..., waiting_bytes: _Optional[int] = ..., in_flight: _Optional[int] = ..., accepted: _Optional[int] = ..., completed: _Optional[int] = ..., dead: _Optional[int] = ..., dropped: _Optional[int] = ..., refused: _Optional[int] = ..., dead_letters: _Optional[int] = ..., oldest_seconds: _Optional[float] = ..., in_rate: _Optional[float] = ..., out_rate: _Optional[float] = ..., growth_rate: _Optional[float] = ..., empty_in_seconds: _Optional[float] = ..., full_in_seconds: _Optional[float] = ..., partitions: _Optional[_Iterable[_Union[GroupPartition, _Mapping]]] = ..., stalled_members: _Optional[_Iterable[_Union[GroupMember, _Mapping]]] = ..., verdict: _Optional[_Iterable[_Union[GroupFinding, _Mapping]]] = ..., retrying: _Optional[int] = ..., retrying_bytes: _Optional[int] = ..., moved: _Optional[int] = ..., repeated: _Optional[int] = ..., unconfirmed: _Optional[int] = ..., next_retry_seconds: _Optional[float] = ..., dead_letter_bytes: _Optional[int] = ..., last_unconfirmed_seconds: _Optional[float] = ..., qos0_member_count: _Optional[int] = ..., qos0_members: _Optional[_Iterable[_Union[GroupMember, _Mapping]]] = ..., publishing_members: _Optional[int] = ..., single_job_members: _Optional[int] = ..., limited_members: _Optional[_Iterable[_Union[GroupMember, _Mapping]]] = ..., sink_type: _Optional[str] = ..., sink_runners: _Optional[_Iterable[_Union[SinkRunner, _Mapping]]] = ..., unfinished: _Optional[int] = ..., retired: _Optional[bool] = ..., new_topic: _Optional[str] = ..., last_dead_seconds: _Optional[float] = ..., failing_members: _Optional[_Iterable[_Union[GroupMember, _Mapping]]] = ..., history_gap: _Optional[_Union[_history_pb2.HistoryGap, _Mapping]] = ..., owner: _Optional[str] = ...) -> None: ...
+    attempts: GroupAttempts
+    paused_growth: int
+    paused_growth_seconds: float
+    def __init__(self, name: _Optional[str] = ..., topic: _Optional[str] = ..., mountpoint: _Optional[str] = ..., declared: _Optional[bool] = ..., settings: _Optional[_Union[GroupSettings, _Mapping]] = ..., members: _Optional[int] = ..., online_members: _Optional[int] = ..., waiting: _Optional[int] = ..., waiting_bytes: _Optional[int] = ..., in_flight: _Optional[int] = ..., accepted: _Optional[int] = ..., completed: _Optional[int] = ..., dead: _Optional[int] = ..., dropped: _Optional[int] = ..., refused: _Optional[int] = ..., dead_letters: _Optional[int] = ..., oldest_seconds: _Optional[float] = ..., in_rate: _Optional[float] = ..., out_rate: _Optional[float] = ..., growth_rate: _Optional[float] = ..., empty_in_seconds: _Optional[float] = ..., full_in_seconds: _Optional[float] = ..., partitions: _Optional[_Iterable[_Union[GroupPartition, _Mapping]]] = ..., stalled_members: _Optional[_Iterable[_Union[GroupMember, _Mapping]]] = ..., verdict: _Optional[_Iterable[_Union[GroupFinding, _Mapping]]] = ..., retrying: _Optional[int] = ..., retrying_bytes: _Optional[int] = ..., moved: _Optional[int] = ..., repeated: _Optional[int] = ..., unconfirmed: _Optional[int] = ..., next_retry_seconds: _Optional[float] = ..., dead_letter_bytes: _Optional[int] = ..., last_unconfirmed_seconds: _Optional[float] = ..., qos0_member_count: _Optional[int] = ..., qos0_members: _Optional[_Iterable[_Union[GroupMember, _Mapping]]] = ..., publishing_members: _Optional[int] = ..., single_job_members: _Optional[int] = ..., limited_members: _Optional[_Iterable[_Union[GroupMember, _Mapping]]] = ..., sink_type: _Optional[str] = ..., sink_runners: _Optional[_Iterable[_Union[SinkRunner, _Mapping]]] = ..., unfinished: _Optional[int] = ..., retired: _Optional[bool] = ..., new_topic: _Optional[str] = ..., last_dead_seconds: _Optional[float] = ..., failing_members: _Optional[_Iterable[_Union[GroupMember, _Mapping]]] = ..., history_gap: _Optional[_Union[_history_pb2.HistoryGap, _Mapping]] = ..., owner: _Optional[str] = ..., attempts: _Optional[_Union[GroupAttempts, _Mapping]] = ..., paused_growth: _Optional[int] = ..., paused_growth_seconds: _Optional[float] = ...) -> None: ...
+
+class GroupAttempts(_message.Message):
+    __slots__ = ("failed", "success_seconds", "last_failure", "failing_seconds", "failed_jobs_seconds", "failed_attempts_seconds")
+    FAILED_FIELD_NUMBER: _ClassVar[int]
+    SUCCESS_SECONDS_FIELD_NUMBER: _ClassVar[int]
+    LAST_FAILURE_FIELD_NUMBER: _ClassVar[int]
+    FAILING_SECONDS_FIELD_NUMBER: _ClassVar[int]
+    FAILED_JOBS_SECONDS_FIELD_NUMBER: _ClassVar[int]
+    FAILED_ATTEMPTS_SECONDS_FIELD_NUMBER: _ClassVar[int]
+    failed: int
+    success_seconds: float
+    last_failure: GroupFailure
+    failing_seconds: float
+    failed_jobs_seconds: float
+    failed_attempts_seconds: float
+    def __init__(self, failed: _Optional[int] = ..., success_seconds: _Optional[float] = ..., last_failure: _Optional[_Union[GroupFailure, _Mapping]] = ..., failing_seconds: _Optional[float] = ..., failed_jobs_seconds: _Optional[float] = ..., failed_attempts_seconds: _Optional[float] = ...) -> None: ...
+
+class GroupFailure(_message.Message):
+    __slots__ = ("cause", "error", "client_id", "node", "age_seconds")
+    CAUSE_FIELD_NUMBER: _ClassVar[int]
+    ERROR_FIELD_NUMBER: _ClassVar[int]
+    CLIENT_ID_FIELD_NUMBER: _ClassVar[int]
+    NODE_FIELD_NUMBER: _ClassVar[int]
+    AGE_SECONDS_FIELD_NUMBER: _ClassVar[int]
+    cause: str
+    error: str
+    client_id: str
+    node: str
+    age_seconds: float
+    def __init__(self, cause: _Optional[str] = ..., error: _Optional[str] = ..., client_id: _Optional[str] = ..., node: _Optional[str] = ..., age_seconds: _Optional[float] = ...) -> None: ...
 
 class SinkRunner(_message.Message):
     __slots__ = ("node", "state", "state_seconds", "error", "error_seconds", "failing_seconds", "success_seconds", "slowdown", "upkeep_error")
