@@ -40,6 +40,7 @@ var stepPages = map[remedy.Kind]struct{ label, page string }{
 	remedy.ShowGroups:        {"Show the groups", "groups"},
 	remedy.AddGroup:          {"Declare the group", "declaration"},
 	remedy.SetGroup:          {"Change the settings", "declaration"},
+	remedy.PauseGroup:        {"Pause the group", "group#actions"},
 	remedy.ResumeGroup:       {"Resume the group", "group#actions"},
 	remedy.MoveJobs:          {"Move the jobs", "group#actions"},
 	remedy.PurgeGroup:        {"Purge the jobs", "group#actions"},

@@ -93,7 +93,7 @@ func describeGroupFinding(g *pb.Group, f *pb.GroupFinding) Problem {
 	switch f.GetKind() {
 	case groupstats.KindFull:
 		p.severity = losing
-	case groupstats.KindDeadLettersFull, groupstats.KindSinkUnavailable, groupstats.KindFailing:
+	case groupstats.KindDeadLettersFull, groupstats.KindSinkUnavailable, groupstats.KindFailing, groupstats.KindJobsFailing:
 		p.severity = faulty
 	}
 	if !f.GetIsProblem() {
@@ -115,6 +115,8 @@ func FindGroupRemedy(f *pb.GroupFinding) string {
 		return remedy.JobDone
 	case groupstats.KindSinkUnavailable, groupstats.KindFailing:
 		return remedy.SinkOutage
+	case groupstats.KindJobsFailing:
+		return remedy.FailingJobs
 	case groupstats.KindSinkSlow:
 		return remedy.SlowSink
 	case groupstats.KindSinkUnordered:

@@ -162,6 +162,7 @@ const (
 	GroupSinkSlow        Kind = "group.sink_slow"
 	GroupSinkUnordered   Kind = "group.sink_unordered"
 	GroupFailing         Kind = "group.failing"
+	GroupJobsFailing     Kind = "group.jobs_failing"
 	GroupHeld            Kind = "group.held"
 	GroupWaitsForNode    Kind = "group.waits_for_node"
 	GroupDeadLettersFull Kind = "group.dead_letters_full"

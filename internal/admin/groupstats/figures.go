@@ -84,6 +84,9 @@ func (m *Monitor) describeGroup(g *group, now time.Time) *pb.Group {
 	if at := m.findLastDead(g, now); !at.IsZero() {
 		out.LastDeadSeconds = new(secondsSince(at, now))
 	}
+	paused := m.followPause(g, now)
+	out.PausedGrowth, out.PausedGrowthSeconds = paused.growth, secondsSince(paused.growsSince, now)
+	out.Attempts = m.describeAttempts(g, now)
 	out.FailingMembers = rankMembers(m.listFailing(g), maxNamed)
 	if g.Held > 0 && m.cfg.DescribeHold != nil {
 		m.describeHold(out.GetPartitions()[0], now)

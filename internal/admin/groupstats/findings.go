@@ -102,8 +102,10 @@ func judgeDeadLetters(g *pb.Group) *pb.GroupFinding {
 	return recommendReplay(f, g, remedy.ShowDeadLetters)
 }
 
-// isTargetAtFault reports whether a sink or a worker has slowed down as a whole.
-func isTargetAtFault(g *pb.Group) bool { return judgeSink(g) != nil || judgeFailing(g) != nil }
+// isTargetAtFault reports whether a sink or a worker fails as a whole.
+func isTargetAtFault(g *pb.Group) bool {
+	return judgeSink(g) != nil || judgeFailing(g) != nil || failsEveryAttempt(g)
+}
 
 func judgeFailing(g *pb.Group) *pb.GroupFinding {
 	if len(g.GetFailingMembers()) == 0 {
@@ -199,8 +201,9 @@ func judgeUnconfirmed(g *pb.Group) *pb.GroupFinding {
 	if g.LastUnconfirmedSeconds != nil {
 		f.Text += " A worker was last interrupted " + FormatSeconds(g.GetLastUnconfirmedSeconds()) + " ago."
 	}
+	advice := adviseOnUnconfirmed(g)
 	if groupspec.BuriesUnconfirmed(g.GetSettings()) {
-		f.Help = subscribeAdvice + " The group keeps such jobs as dead letters, within max_dead_letters."
+		f.Help = advice + " The group keeps such jobs as dead letters, within max_dead_letters."
 		return f
 	}
 	completed := "Such jobs"
@@ -208,6 +211,14 @@ func judgeUnconfirmed(g *pb.Group) *pb.GroupFinding {
 		completed = "Interrupted jobs become dead letters, but jobs that were sent at QoS 0"
 	}
 	f.IsProblem = g.LastUnconfirmedSeconds != nil && g.GetLastUnconfirmedSeconds() < recentSeconds
-	f.Help = subscribeAdvice + " " + completed + " count as completed. With unconfirmed=dead, they become dead letters."
+	f.Help = advice + " " + completed + " count as completed. With unconfirmed=dead, they become dead letters."
 	return recommend(f, newStep(chooseChange(g), g, "unconfirmed", "dead"))
+}
+
+// adviseOnUnconfirmed mentions the QoS only if a member has QoS 0. To a QoS 2 worker, that example would be advice to lower its QoS.
+func adviseOnUnconfirmed(g *pb.Group) string {
+	if g.GetQos0MemberCount() > 0 {
+		return subscribeAdvice
+	}
+	return "Let each worker finish its jobs before it stops."
 }

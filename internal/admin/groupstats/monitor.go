@@ -72,6 +72,9 @@ type sample struct {
 	unconfirmedAt, deadAt time.Time
 	// completedBy omits the members that have completed nothing.
 	completedBy map[string]uint64
+	pause       pause
+	// attempts is kept only in the last sample, and may be nil.
+	attempts *groupinfo.Attempts
 }
 
 // group is the state of a group on this node. declaration is nil if it has none.
@@ -145,6 +148,10 @@ func (m *Monitor) takeSample() {
 	for _, g := range groups {
 		kept, s := m.recent[g.Key], g.toSample(now)
 		s.unconfirmedAt, s.deadAt = m.findLastUnconfirmed(g, now), m.findLastDead(g, now)
+		s.pause, s.attempts = m.followPause(g, now), g.Attempts
+		if len(kept) > 0 {
+			kept[len(kept)-1].attempts = nil
+		}
 		recent[g.Key] = append(slices.Delete(kept, 0, max(len(kept)+1-rateSamples, 0)), s)
 	}
 	m.recent = recent
@@ -175,6 +182,14 @@ func (m *Monitor) findBaseline(g *group, now time.Time) sample {
 	return g.toSample(now)
 }
 
+// findLastSample returns the zero sample for a new group. The caller has locked m.mu.
+func (m *Monitor) findLastSample(g *group) sample {
+	if kept := m.recent[g.Key]; len(kept) > 0 {
+		return kept[len(kept)-1]
+	}
+	return sample{}
+}
+
 // countInterrupted returns a number that grows with each interrupted QoS 2 exchange. Jobs that are sent at QoS 0 are normal in many
 // groups, and must not keep doctor failing.
 func (g *group) countInterrupted() uint64 { return g.Own.Unconfirmed - g.Downgraded }
@@ -194,10 +209,7 @@ func (m *Monitor) findLastUnconfirmed(g *group, now time.Time) time.Time {
 // findLastDead returns the time at which this process last saw a job become a dead letter, or zero. Those in the first sample
 // after the start were loaded from disk. The caller has locked m.mu.
 func (m *Monitor) findLastDead(g *group, now time.Time) time.Time {
-	var last sample
-	if kept := m.recent[g.Key]; len(kept) > 0 {
-		last = kept[len(kept)-1]
-	}
+	last := m.findLastSample(g)
 	if g.Own.Dead > last.Dead && m.samples > 0 {
 		return now
 	}

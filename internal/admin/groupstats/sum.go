@@ -32,6 +32,7 @@ func Sum(parts []*pb.Group, isPartial bool) (groups []*pb.Group) {
 }
 
 func addFigures(g, part *pb.Group) {
+	addAttempts(g, part)
 	g.Declared, g.Settings = g.GetDeclared() || part.GetDeclared(), cmp.Or(g.GetSettings(), part.GetSettings())
 	g.SinkType, g.SinkRunners = cmp.Or(g.GetSinkType(), part.GetSinkType()), append(g.SinkRunners, part.GetSinkRunners()...)
 	g.Retired, g.NewTopic = g.GetRetired() || part.GetRetired(), cmp.Or(g.GetNewTopic(), part.GetNewTopic())
@@ -63,6 +64,8 @@ func addFigures(g, part *pb.Group) {
 	g.LimitedMembers = rankMembers(append(g.LimitedMembers, part.GetLimitedMembers()...), maxNamed)
 	g.HistoryGap = findLatestGap(g.GetHistoryGap(), part.GetHistoryGap())
 	g.LastDeadSeconds = earlier(g.LastDeadSeconds, part.LastDeadSeconds)
+	g.PausedGrowth += part.GetPausedGrowth()
+	g.PausedGrowthSeconds = max(g.GetPausedGrowthSeconds(), part.GetPausedGrowthSeconds())
 	g.Qos0MemberCount += part.GetQos0MemberCount()
 	g.PublishingMembers += part.GetPublishingMembers()
 	g.SingleJobMembers += part.GetSingleJobMembers()

@@ -30,6 +30,8 @@ const (
 	KindStalled = "stalled"
 	// KindFailing: all jobs of a worker fail.
 	KindFailing = "failing"
+	// KindJobsFailing: every attempt in the group fails.
+	KindJobsFailing = "jobs_failing"
 	// KindDeadLetters: the group has dead letters.
 	KindDeadLetters = "dead_letters"
 	// KindHeld: a node holds jobs back until another node answers.
@@ -89,7 +91,7 @@ func judgeGroup(g *pb.Group, isPartial bool) []*pb.GroupFinding {
 	if IsHistory(g) {
 		return []*pb.GroupFinding{judgeHistory(g)}
 	}
-	findings := []*pb.GroupFinding{judgeRetirement(g), judgePause(g), judgeSink(g), judgeFailing(g), judgeSinkAttempts(g)}
+	findings := []*pb.GroupFinding{judgeRetirement(g), judgePause(g), judgeSink(g), judgeFailing(g), cmp.Or(judgeAttempts(g), judgeSinkAttempts(g))}
 	waiting, remarks := judgeWaits(g) // the first finding names the state, so the remarks follow the trend
 	findings = append(findings, waiting...)
 	findings = append(findings, judgeDeadLetterLimit(g), judgeMembers(g, isPartial), judgeLimit(g))
@@ -119,14 +121,6 @@ func IsNoteworthy(g *pb.Group, f *pb.GroupFinding) bool {
 		return g.GetDeadLetters() > 0 || !groupspec.BuriesUnconfirmed(g.GetSettings())
 	}
 	return slices.Contains([]string{KindDeadLetters, KindFailing, KindSinkSlow, KindSinkUnordered}, f.GetKind())
-}
-
-func judgePause(g *pb.Group) *pb.GroupFinding {
-	if !g.GetSettings().GetPaused() {
-		return nil
-	}
-	f := &pb.GroupFinding{Kind: "paused", Text: "The group is paused.", Help: "It accepts jobs, but sends none until you resume it."}
-	return recommend(f, newStep(remedy.ResumeGroup, g))
 }
 
 func judgeMembers(g *pb.Group, isPartial bool) *pb.GroupFinding {

@@ -44,7 +44,7 @@ func addCapacityAdvice(f *pb.GroupFinding, g *pb.Group) *pb.GroupFinding {
 	switch {
 	case isSink(g) && f.GetHelp() != "":
 		f.Steps = []*pb.Step{newStep(remedy.SetSink, g, "parallel", "")}
-	case g.GetSingleJobMembers() > 0 && isServed(g) && !isSink(g):
+	case g.GetSingleJobMembers() > 0 && isServed(g) && !isSink(g) && !failsEveryAttempt(g):
 		f.Help = strings.TrimSpace(f.GetHelp() + fmt.Sprintf(" The group sends one job at a time to %s. If workers acknowledge in batches or work in "+
 			"parallel, set window=N, where N is the number of jobs that each should hold.",
 			plural.Count(g.GetSingleJobMembers(), "QoS 2 worker")))

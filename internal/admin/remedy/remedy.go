@@ -41,6 +41,7 @@ const (
 	Backlog          = "docs/guides/work-queues.md#watch-the-rates"
 	GroupFull        = "docs/guides/work-queues.md#when-the-group-is-full"
 	RetiredGroup     = "docs/guides/work-queues.md#retired-groups"
+	FailingJobs      = "docs/guides/work-queues.md#when-every-attempt-fails"
 	HungWorker       = "docs/guides/work-queues.md#hung-workers"
 	DeadLetters      = "docs/guides/work-queues.md#dead-letters"
 	JobDone          = "docs/guides/workers.md#rules-for-mqtt-workers"

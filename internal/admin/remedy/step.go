@@ -45,6 +45,7 @@ const (
 	ShowGroups        Kind = "group show"
 	AddGroup          Kind = "group add"
 	SetGroup          Kind = "group set"
+	PauseGroup        Kind = "group pause"
 	ResumeGroup       Kind = "group resume"
 	MoveJobs          Kind = "group move"
 	PurgeGroup        Kind = "group purge"

@@ -12,7 +12,7 @@ import (
 )
 
 func listGroupRows() []row {
-	return slices.Concat(listWorkerRows(), listLimitRows(), listTrendRows(), listRetiredRows())
+	return slices.Concat(listWorkerRows(), listFailingRows(), listLimitRows(), listTrendRows(), listRetiredRows())
 }
 
 func listWorkerRows() []row {
