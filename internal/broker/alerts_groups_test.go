@@ -2,8 +2,12 @@ package broker
 
 import (
 	"errors"
+	"fmt"
+	"os/exec"
 	"slices"
 	"strings"
+	"testing"
+	"time"
 
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -65,4 +69,39 @@ func (l *alertLab) failWorker() {
 	l.t.Cleanup(m.Leave)
 	l.workers.SetFailure(m.ClientID(), errors.New("exit status 2"))
 	l.awaitMetric("group_members_failing")
+}
+
+// failJobs has an MQTT worker ask for a retry of each job.
+func (l *alertLab) failJobs(count int) {
+	d := groupinfo.NewDeclaration(groupinfo.Key{Name: "g", Filter: "jobs"})
+	d.RetryDelay, d.MaxRetryDelay = time.Hour, time.Hour
+	l.check(l.meta.PutGroup(l.t.Context(), nil, &d))
+	worker, publisher := enter(l.t, l.Broker, "worker", packet.Connect{CleanStart: true}), enter(l.t, l.Broker, "publisher", packet.Connect{CleanStart: true})
+	worker.subscribe("$share/g/jobs")
+	for range count {
+		publisher.publish("jobs")
+		id := worker.read().(*packet.Publish).PacketID
+		worker.write(&packet.Publish{Topic: fmt.Sprint("$job/retry/", id)})
+		worker.write(&packet.Ack{Kind: packet.TypePuback, PacketID: id})
+	}
+	poll.Until(l.t, "the failures", func() bool { return metric(l.Broker, "group_attempts_failed") == int64(count) })
+}
+
+func (l *alertLab) fillPausedGroup() {
+	d := groupinfo.NewDeclaration(groupinfo.Key{Name: "g", Filter: "jobs"})
+	d.Paused = true
+	l.check(l.meta.PutGroup(l.t.Context(), nil, &d))
+	l.awaitMetric("group_paused")
+	enter(l.t, l.Broker, "publisher", packet.Connect{CleanStart: true}).publish("jobs")
+	l.awaitMetric("group_paused_growth")
+}
+
+// The rule GroupJobsFailing combines the figures of several nodes.
+func TestSystemAlertOnFailingJobs(t *testing.T) {
+	if _, err := exec.LookPath("promtool"); err != nil {
+		t.Skip("needs promtool, of Debian's package prometheus")
+	}
+	if out, err := exec.CommandContext(t.Context(), "promtool", "test", "rules", "testdata/failing-jobs.yaml").CombinedOutput(); err != nil {
+		t.Errorf("%v: %s", err, out)
+	}
 }

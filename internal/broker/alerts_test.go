@@ -71,6 +71,9 @@ func listAlertCases(t *testing.T) []alertCase {
 		{name: "interrupted worker", alerts: "GroupHasDeadLetters GroupJobsUnconfirmed", cause: (*alertLab).interruptWorker},
 		{name: "sink", alerts: "SinkUnavailable", cause: func(l *alertLab) { addBrokenSink(l.t, l.Broker) }},
 		{name: "failing worker", alerts: "GroupWorkerFailing", cause: (*alertLab).failWorker},
+		{name: "failing jobs", alerts: "GroupJobsFailing", cause: func(l *alertLab) { l.failJobs(groupinfo.FewFailures) }},
+		{name: "one bad job", continues: true, cause: func(l *alertLab) { l.failJobs(1) }},
+		{name: "paused group", alerts: "GroupStaysPaused", cause: (*alertLab).fillPausedGroup},
 		{name: "webhook", alerts: "LoginsFailBehindBroker", continues: true, settings: webhookLines(hangUp.URL), cause: logIn},
 		{name: "database", alerts: "LoginsFailBehindBroker", continues: true, cause: logIn, settings: []string{
 			"allow_anonymous = off", "plugins.vmq_diversity = on", "vmq_diversity.auth_redis.enabled = on", "vmq_diversity.database_timeout = 100",

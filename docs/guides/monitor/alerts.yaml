@@ -250,6 +250,42 @@ groups:
           summary: "all jobs of a worker of the group {{ $labels.group }} on {{ $labels.node }} fail"
           remedy: "Run mqadmin group inspect to see the error, and repair the worker's program. The jobs wait meanwhile"
           runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/sinks.md#outages
+      # Since the last success on any node, three different jobs have failed, or three attempts have failed while other jobs waited.
+      # The rule compares the clocks of the nodes, which should agree within a few seconds. A node of release 0.9 shows only its completed jobs.
+      - alert: GroupJobsFailing
+        expr: >-
+          (
+            max by (mountpoint, group, topic) (vernemq_group_jobs_failing_timestamp_microseconds)
+              > max by (mountpoint, group, topic) (vernemq_group_last_success_timestamp_microseconds)
+            or
+            max by (mountpoint, group, topic) (vernemq_group_attempts_failing_timestamp_microseconds)
+              > max by (mountpoint, group, topic) (vernemq_group_last_success_timestamp_microseconds)
+              > 1e6 * (time() - max by (mountpoint, group, topic) (vernemq_group_oldest_job_seconds))
+            and sum by (mountpoint, group, topic) (vernemq_group_jobs_waiting) >= 3
+          )
+          unless sum by (mountpoint, group, topic) (
+            increase(vernemq_group_jobs_completed[2m]) unless vernemq_group_last_success_timestamp_microseconds
+          ) > 0
+          unless max by (mountpoint, group, topic) (vernemq_group_paused{group!=""}) > 0
+          unless max by (mountpoint, group, topic) (vernemq_group_members_failing) > 0
+          unless max by (mountpoint, group, topic) (vernemq_sink_unavailable) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            every attempt in the group {{ $labels.group }} fails
+            {{- with printf "topk(1, sum by (cause) (increase(vernemq_group_attempts_failed{mountpoint=%q, group=%q, topic=%q}[15m])) > 0)"
+            $labels.mountpoint $labels.group $labels.topic | query }}, mostly with the cause "{{ . | first | label "cause" }}"{{ end }}
+          remedy: "Run mqadmin doctor to see the last error, and repair the workers or the service that they need. The jobs use up their attempts meanwhile"
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/work-queues.md#when-every-attempt-fails
+      - alert: GroupStaysPaused
+        expr: sum by (mountpoint, group, topic) (vernemq_group_paused_growth) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "the group {{ $labels.group }} is still paused, and its backlog has grown by {{ $value }} jobs"
+          remedy: "Run mqadmin group resume. If the pause is intended, silence this alert"
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/work-queues.md#watch-the-rates
       - alert: GroupJobsUnconfirmed
         expr: increase(vernemq_job_unconfirmed[15m]) > 0
         labels: {severity: warning}
