@@ -206,7 +206,8 @@ func (c *Cache) onTick() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.unusable = max(c.unusable, c.totalAtTick)
-	if c.sameTicks++; c.total != c.totalAtTick {
+	c.sameTicks++
+	if c.total != c.totalAtTick {
 		c.totalAtTick, c.sameTicks = c.total, 0
 	}
 	if c.sameTicks >= idleTicks {
@@ -239,7 +240,8 @@ func (c *Cache) FindShared(id message.ID, node message.NodeID) (sum uint32, isSh
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	b, ok := c.bodies[id]
-	return b.sum, ok && c.isUsable(b) && (b.nodes[0] == node || b.nodes[1] == node)
+	isOnNode := b.nodes[0] == node || b.nodes[1] == node
+	return b.sum, ok && c.isUsable(b) && isOnNode
 }
 
 // RecordMiss follows the answer of a node that has lacked a body. No body that the cache has so far is named again.

@@ -71,7 +71,8 @@ func (s *shortener) shorten(e *shortEntry, c msgstore.Changes) {
 
 // recordAnswer follows each request.
 func (s *shortener) recordAnswer(answer error) {
-	if s.isRepeating = errors.Is(answer, errNoBody); s.isRepeating {
+	s.isRepeating = errors.Is(answer, errNoBody)
+	if s.isRepeating {
 		s.cache.RecordMiss()
 	} else if answer == nil {
 		s.cache.Confirm(s.sent, s.holder)
@@ -103,7 +104,8 @@ func (r *restorer) restore(entry []byte) (msgstore.Changes, error) {
 		if left := uint64(len(sent)) - at; table.Err != nil || distance > left || size > left-distance {
 			return nil, errInvalidFrame
 		}
-		if at += distance; size > 0 {
+		at += distance
+		if size > 0 {
 			r.cache.Keep(sent[at:at+size], r.primary)
 			at += size
 			continue
@@ -114,7 +116,8 @@ func (r *restorer) restore(entry []byte) (msgstore.Changes, error) {
 		if err != nil || table.Err != nil {
 			return nil, errInvalidFrame
 		}
-		if r.restored = append(r.restored, sent[copied:at]...); !r.appendBody(id, sum) {
+		r.restored = append(r.restored, sent[copied:at]...)
+		if !r.appendBody(id, sum) {
 			return nil, errNoBody
 		}
 		copied = at
@@ -129,7 +132,8 @@ func (r *restorer) restore(entry []byte) (msgstore.Changes, error) {
 // appendBody reports whether it has found a body, and appended it to restored.
 func (r *restorer) appendBody(id message.ID, sum uint32) (isFound bool) {
 	begin := len(r.restored)
-	if r.restored, isFound = r.cache.Append(r.restored, id, sum); isFound {
+	r.restored, isFound = r.cache.Append(r.restored, id, sum)
+	if isFound {
 		return true
 	}
 	r.restored = r.appendStored(r.restored, id)

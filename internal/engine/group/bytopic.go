@@ -22,7 +22,8 @@ func (p *partition) useOrder() {
 		p.isOrdered = true
 		p.topics.NumberRequestsFrom(uint64(p.m.cfg.Txns.Run()))
 		p.m.peers.start()
-		if p.awaitsQueues = len(p.m.peers.covered) > 0; p.awaitsQueues { // the caller may have locked a queue, so releaseFetched asks them
+		p.awaitsQueues = len(p.m.peers.covered) > 0
+		if p.awaitsQueues { // the caller may have locked a queue, so releaseFetched asks them
 			latch.Signal(p.m.peers.woken)
 		}
 	}
