@@ -16,7 +16,8 @@ func (a *acceptance) needsReceiptTime() bool {
 // acceptWithReceipt adds the job to a group. A group that drops the job at once still counts as a match, but has not taken it.
 func (a *acceptance) acceptWithReceipt(tx *txn.Tx, g *roster) {
 	droppedBefore, arrival := a.r.groups.CountDropped(tx, g.key), a.arrivalAt(g)
-	if arrival.KeyResult = &a.o.Receipt.Key; a.o.Receipt.Groups == 0 {
+	arrival.KeyResult = &a.o.Receipt.Key
+	if a.o.Receipt.Groups == 0 {
 		*arrival.KeyResult = message.KeyResult{} // a producer presets it for a job that it has sent before
 	}
 	if !a.r.groups.Accept(tx, arrival) {

@@ -76,7 +76,8 @@ func (p *partition) findKeyWindow() ticket.Time { return toTicketTime(p.declared
 
 // needsKeyCheck is false until the cluster is finalized, because the previous release can neither answer nor hold such a job.
 func (p *partition) needsKeyCheck(m *message.Message) bool {
-	return p.declared != nil && (m.Properties != nil || p.keys.field != nil) && p.findJobKey(m) != "" && p.m.cfg.Failover.ChecksKeys()
+	mayHaveKey := m.Properties != nil || p.keys.field != nil
+	return mayHaveKey && p.declared != nil && p.findJobKey(m) != "" && p.m.cfg.Failover.ChecksKeys()
 }
 
 // addUnchecked stores a new job with a key. Its publisher waits for the verdict, unless that would take long.
@@ -181,7 +182,8 @@ func (p *partition) beginRound(tx *txn.Tx) bool {
 		k.seqs = append(k.seqs, it.Seq)
 		k.round.Add(jobkey.Use{Hash: jobkey.HashOf(it.Message.Topic, p.findJobKey(it.Message)), Since: it.Entry.Job.Since})
 	}
-	k.segment, k.roundID, k.edition = s, tx.NewID(), p.m.keyPeers.edition
+	k.segment = s
+	k.roundID, k.edition = tx.NewID(), p.m.keyPeers.edition
 	k.keepRecordsFor(tx, front[0].Entry.Job.Since)
 	p.askAboutKeys(tx)
 	return true
@@ -219,7 +221,8 @@ func (p *partition) finishRound(tx *txn.Tx) {
 		if it == nil && err == nil && s.CanFind(seq) { // it has expired, or was deleted
 			continue
 		}
-		if s.logRead(err); it == nil || !p.carryOut(tx, it, k.round.Uses()[i], k.round.Judge(i)) {
+		s.logRead(err)
+		if it == nil || !p.carryOut(tx, it, k.round.Uses()[i], k.round.Judge(i)) {
 			k.pause.Set(p.m.cfg.Txns, contestPause, p.schedule)
 			return
 		}
@@ -233,11 +236,12 @@ func (p *partition) carryOut(tx *txn.Tx, it *disklist.Item, u jobkey.Use, f jobk
 	if !hasKey {
 		f = jobkey.Finding{}
 	} else if f.Verdict == jobkey.New {
-		var err error
-		if f, err = p.findKey(u, p.findKeyWindow()); err != nil {
+		own, err := p.findKey(u, p.findKeyWindow())
+		if err != nil {
 			s.logRead(err)
 			return false
 		}
+		f = own
 	}
 	if f.Verdict == jobkey.Contested {
 		return false

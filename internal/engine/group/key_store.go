@@ -131,7 +131,8 @@ func (p *partition) storeKey(tx *txn.Tx, r jobkey.Record) {
 	if !isUsable {
 		g = p.openGeneration(tx, r.Since)
 	}
-	g.room, g.earliest, g.latest = g.room-1, min(g.earliest, r.Since), max(g.latest, r.Since)
+	g.room--
+	g.earliest, g.latest = min(g.earliest, r.Since), max(g.latest, r.Since)
 	if g.filter != nil {
 		g.filter.Add(r.Hash)
 	}
@@ -183,7 +184,8 @@ func (p *partition) forgetGenerations(isSelected func(*generation) bool) {
 		if !isSelected(g) {
 			return false
 		}
-		if p.m.setFilter(g, nil); g == k.open {
+		p.m.setFilter(g, nil)
+		if g == k.open {
 			k.open = nil
 		}
 		p.m.requestFilters() // another one may have room now

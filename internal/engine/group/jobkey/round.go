@@ -39,7 +39,7 @@ type Round struct {
 // Reset ends the round.
 func (r *Round) Reset() {
 	clear(r.claims)
-	r.uses, r.findings, r.answered = r.uses[:0], r.findings[:0], r.answered[:0]
+	*r = Round{r.uses[:0], r.findings[:0], r.claims, r.answered[:0]}
 }
 
 // Add claims the key of one more job, before the round's question is sent.
