@@ -203,11 +203,11 @@ func (m *Manager) adoptKeys(node message.NodeID, generations map[Key][]*generati
 	m.requestFilters()
 }
 
-// hasRoomForFilter gives all filters a sixteenth of the memory budget. That is enough for 10 million keys in 256 MB.
+// hasRoomForFilter gives all filters an eighth of the memory budget. That is enough for 10 million keys in 256 MB.
 func (m *Manager) hasRoomForFilter(g *generation) bool {
 	limit := int64(budget.Unlimited)
 	if m.cfg.Budget != nil {
-		limit = m.cfg.Budget.Bytes() / 16
+		limit = m.cfg.Budget.Bytes() / 8
 	}
 	return m.filterBytes+int64(jobkey.SizeFilter(g.capacity)) <= limit
 }

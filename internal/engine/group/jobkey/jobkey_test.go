@@ -46,7 +46,7 @@ func TestFilterKnowsItsKeysAndFewOthers(t *testing.T) {
 			wrong++
 		}
 	}
-	if wrong > keys/50 {
+	if wrong > keys/2000 {
 		t.Errorf("the filter may have %d of %d other keys", wrong, keys)
 	}
 }
