@@ -12,6 +12,8 @@ type (
 	Job = storedjob.Job
 	// Death says why a group has given up a job.
 	Death = storedjob.Death
+	// Failure describes the last failed attempt of a job.
+	Failure = storedjob.Failure
 	// Request is what a member has asked for during an attempt.
 	Request = storedjob.Request
 )

@@ -52,6 +52,8 @@ type Job struct {
 	IsUnchecked bool
 	// Request says whether the member has asked for a retry or a dead letter during the present attempt.
 	Request Request
+	// LastFailure is the last answer with which a member has failed the job, or nil. Release 0.9 cannot read it.
+	LastFailure *Failure
 	// Death is set in a dead letter.
 	Death *Death
 }
@@ -70,7 +72,7 @@ func (j Job) WithoutAttempt() Job {
 	j.Window, j.Request = 0, 0
 	j.IsBound, j.IsTooLarge = false, false
 	j.ShowsAttempt, j.LeavesRoom = false, false
-	j.IsUncounted = false
+	j.IsUncounted, j.LastFailure = false, nil
 	return j
 }
 
@@ -82,6 +84,13 @@ func (j *Job) IsKeyPage() bool { return j.Death != nil && j.Death.Reason == Reas
 
 // Request is the stored form of fate.Request. It has two bits, and 0 stands for no request.
 type Request byte
+
+// Failure describes a failed attempt, after which the job is tried again.
+type Failure struct {
+	Member, Error string
+	// Code is the reason code with which the member has rejected the job, or 0.
+	Code byte
+}
 
 // Death says why a group has given up a job.
 type Death struct {
@@ -112,6 +121,7 @@ const (
 	jobHistory
 	jobCopy
 	jobCopiedAt
+	jobLastFailure
 	jobUnchecked
 )
 
@@ -150,6 +160,7 @@ func (j *Job) appendFate(b []byte) []byte {
 		fields.Flag(j.IsCopy)*jobCopy |
 		fields.Flag(j.IsUnchecked)*jobUnchecked |
 		fields.Flag(j.CopiedAt != 0)*jobCopiedAt |
+		fields.Flag(j.LastFailure != nil)*jobLastFailure |
 		fields.Flag(j.Due != 0)*jobDue |
 		fields.Flag(j.Death != nil && j.Death.Code != 0)*jobCode |
 		fields.Flag(j.ReceivedAt != 0)*jobReceivedAt |
@@ -164,6 +175,9 @@ func (j *Job) appendFate(b []byte) []byte {
 	}
 	if flags&jobCopiedAt != 0 {
 		b = fields.AppendNumbers(b, uint64(j.CopiedAt))
+	}
+	if f := j.LastFailure; f != nil {
+		b = fields.AppendNumbers(fields.AppendStrings(b, f.Member, f.Error), uint64(f.Code))
 	}
 	if d := j.Death; d != nil {
 		b = fields.AppendNumbers(fields.AppendStrings(b, d.Reason, d.Member), uint64(d.At))
@@ -198,6 +212,9 @@ func (j *Job) readFate(r *fields.Reader) {
 	}
 	if flags&jobCopiedAt != 0 {
 		j.CopiedAt = ticket.Time(r.Number())
+	}
+	if flags&jobLastFailure != 0 {
+		j.LastFailure = &Failure{Member: r.Text(), Error: r.Text(), Code: byte(r.Number())}
 	}
 	if flags&jobDead == 0 {
 		return
