@@ -48,14 +48,18 @@ func (v groupService) ReplayDeadLetters(ctx context.Context, req *pb.ReplayDeadL
 	local := proto.CloneOf(req)
 	local.Topic, local.Mountpoint, local.LocalOnly = g.Filter, g.Mountpoint, true
 	sum, err := changePartitions(ctx, v, g, v.ReplayDeadLetters, pb.GroupServiceClient.ReplayDeadLetters, local)
-	if sum.skipped > 0 {
-		sum.warn(`skipped %s whose message has expired; expired dead letters stay until "dead-letter delete"`, plural.Count(sum.skipped, "dead letter"))
-	}
-	sum.warnOfLeft("dead letter")
+	sum.warnOfUnreplayed()
 	return &pb.ReplayDeadLettersResponse{Effect: sum.effect, Failures: sum.failures, Skipped: sum.skipped, Left: sum.left}, err
 }
 
-func (v groupService) replayOwnDeadLetters(ctx context.Context, req *pb.ReplayDeadLettersRequest, s groupinfo.Selection) *pb.ReplayDeadLettersResponse {
+func (s partitionSum) warnOfUnreplayed() {
+	if s.skipped > 0 {
+		s.warn(`skipped %s whose message has expired; expired dead letters stay until "dead-letter delete"`, plural.Count(s.skipped, "dead letter"))
+	}
+	s.warnOfLeft("dead letter")
+}
+
+func (v groupService) replayOwnDeadLetters(ctx context.Context, req partitionRequest, s groupinfo.Selection) *pb.ReplayDeadLettersResponse {
 	ctx, cancel := leaveTimeToAnswer(ctx)
 	defer cancel()
 	replay := v.s.cfg.Groups.ReplayDeadLetters

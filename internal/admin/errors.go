@@ -15,6 +15,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 )
@@ -36,6 +37,7 @@ var reasons = []struct {
 	{session.ErrQuota, pb.ErrorReason_ERROR_REASON_LIMIT_REACHED},
 	{session.ErrRetainFull, pb.ErrorReason_ERROR_REASON_LIMIT_REACHED},
 	{state.ErrOldMember, pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH},
+	{groupinfo.ErrNotFinalized, pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH},
 	{session.ErrNotReady, pb.ErrorReason_ERROR_REASON_NO_QUORUM},
 	{queue.ErrNoSession, pb.ErrorReason_ERROR_REASON_SESSION_UNKNOWN},
 	{queue.ErrImportEnded, pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING},

@@ -11,7 +11,6 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/fanout"
@@ -50,11 +49,18 @@ type groupScope struct {
 func askForGroups[Req, Resp any](ctx context.Context, s *Server, scope groupScope, local func(context.Context, Req) (Resp, error),
 	remote func(pb.GroupServiceClient, context.Context, Req, ...grpc.CallOption) (Resp, error), req Req,
 ) (parts []Resp, failures []*pb.NodeFailure, err error) {
+	return askPartitions(ctx, s, scope, pb.NewGroupServiceClient, local, remote, req)
+}
+
+// askPartitions is askForGroups for any service.
+func askPartitions[Client, Req, Resp any](ctx context.Context, s *Server, scope groupScope, newClient func(grpc.ClientConnInterface) Client,
+	local func(context.Context, Req) (Resp, error), remote func(Client, context.Context, Req, ...grpc.CallOption) (Resp, error), req Req,
+) (parts []Resp, failures []*pb.NodeFailure, err error) {
 	answers, err := members[Resp]{
 		s: s, failed: scope.failed, isLong: scope.isLong,
 		local: func(ctx context.Context) (Resp, error) { return local(ctx, req) },
 		remote: func(ctx context.Context, conn grpc.ClientConnInterface) (Resp, error) {
-			return remote(pb.NewGroupServiceClient(conn), ctx, req)
+			return remote(newClient(conn), ctx, req)
 		},
 	}.ask(ctx, allDataNodes())
 	parts, failures = fanout.Split(answers)
@@ -197,9 +203,7 @@ func (v groupService) InspectGroup(ctx context.Context, req *pb.InspectGroupRequ
 		}
 		jobs, err = v.s.cfg.Groups.NextRetries(groupspec.KeyOf(req), groupstats.OldestJobs)
 		for _, j := range jobs {
-			described := describe(j)
-			described.DueAt = timestamppb.New(j.Due)
-			resp.RetryingJobs = append(resp.RetryingJobs, described)
+			resp.RetryingJobs = append(resp.RetryingJobs, describe(j))
 		}
 		return resp, err
 	}
@@ -236,5 +240,6 @@ func (v groupService) describeJob(j groupinfo.Job, maxPayload int) *pb.GroupJob 
 	return &pb.GroupJob{
 		Id: j.ID, Node: v.s.cfg.Name, Topic: strings.Clone(j.Message.Topic), Payload: slices.Clone(payload[:min(len(payload), maxPayload)]),
 		PayloadSize: int64(len(payload)), AcceptedAt: timestamp(j.Accepted), Attempts: int64(j.Attempts), JobId: j.JobID.String(),
+		DueAt: timestamp(j.Due), Member: j.Member, Code: uint32(j.Code), Error: j.Error,
 	}
 }

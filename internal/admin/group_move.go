@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
@@ -18,8 +19,12 @@ func (v groupService) MoveJobs(ctx context.Context, req *pb.MoveJobsRequest) (*p
 	if req.GetTo() == "" {
 		return nil, missing("to", "the name of the group that receives the jobs is missing")
 	}
+	s, err := groupspec.JobSelector{Until: req.GetUntil()}.ToSelection(nil)
+	if err != nil {
+		return nil, explainFieldError(err)
+	}
 	if req.GetLocalOnly() {
-		return v.moveOwnJobs(ctx, req), nil
+		return v.moveOwnJobs(ctx, req, s.Until), nil
 	}
 	from, err := v.findGroup(ctx, req)
 	if err != nil {
@@ -36,6 +41,7 @@ func (v groupService) MoveJobs(ctx context.Context, req *pb.MoveJobsRequest) (*p
 	}
 	local := &pb.MoveJobsRequest{
 		Name: from.Name, Topic: from.Filter, Mountpoint: from.Mountpoint, To: target.GetName(), ToTopic: target.GetTopic(), DryRun: req.GetDryRun(), LocalOnly: true,
+		Until: req.GetUntil(),
 	}
 	sum, err := changePartitions(ctx, v, from, v.MoveJobs, pb.GroupServiceClient.MoveJobs, local)
 	if sum.skipped > 0 {
@@ -79,25 +85,27 @@ func (v groupService) findTarget(ctx context.Context, from groupinfo.Key, req tr
 	return others[0], nil
 }
 
-func (v groupService) moveOwnJobs(ctx context.Context, req *pb.MoveJobsRequest) *pb.MoveJobsResponse {
+func (v groupService) moveOwnJobs(ctx context.Context, req *pb.MoveJobsRequest, until time.Time) *pb.MoveJobsResponse {
 	ctx, cancel := leaveTimeToAnswer(ctx)
 	defer cancel()
 	move := v.s.cfg.Groups.Move
 	if req.GetDryRun() {
 		move = v.planMove
 	}
-	n, err := move(ctx, groupspec.KeyOf(req), groupinfo.Key{Mountpoint: req.GetMountpoint(), Name: req.GetTo(), Filter: req.GetToTopic()})
+	n, err := move(ctx, groupspec.KeyOf(req), groupinfo.Key{Mountpoint: req.GetMountpoint(), Name: req.GetTo(), Filter: req.GetToTopic()}, until)
 	return &pb.MoveJobsResponse{
 		Effect: newEffect(req, counts{"jobs_moved": n.Done}), Failures: v.describeOwnFailure(err), Skipped: uint64(n.Skipped), Left: uint64(n.Left),
 	}
 }
 
 // planMove returns the result that Move would have if the other group had room.
-func (v groupService) planMove(ctx context.Context, from, to groupinfo.Key) (n groupinfo.Transfer, err error) {
+func (v groupService) planMove(ctx context.Context, from, to groupinfo.Key, until time.Time) (n groupinfo.Transfer, err error) {
 	err = v.s.cfg.Groups.EachJob(from, func(j groupinfo.Job) bool {
-		if topic.Match(to.Filter, j.Message.Topic) {
+		switch {
+		case !groupinfo.JobSelection{Until: until}.Matches(&j):
+		case topic.Match(to.Filter, j.Message.Topic):
 			n.Done++
-		} else {
+		default:
 			n.Skipped++
 		}
 		return ctx.Err() == nil

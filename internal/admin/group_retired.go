@@ -60,7 +60,7 @@ func (v groupService) forwardOwnJobs(ctx context.Context, d *groupinfo.Declarati
 	}
 	ctx, cancel := context.WithTimeout(ctx, forwardTime)
 	defer cancel()
-	n, err := v.s.cfg.Groups.Move(ctx, d.Key, to)
+	n, err := v.s.cfg.Groups.Move(ctx, d.Key, to, time.Time{})
 	g.stranded = int64(n.Skipped)
 	return err
 }

@@ -359,6 +359,7 @@ func (s *Server) Register(r grpc.ServiceRegistrar) {
 	}
 	if s.cfg.Groups != nil {
 		pb.RegisterGroupServiceServer(r, groupService{s: s})
+		pb.RegisterJobServiceServer(r, jobService{groups: groupService{s: s}})
 		pb.RegisterDelayedServiceServer(r, delayedService{s: s})
 	}
 	if s.cfg.Workers != nil {

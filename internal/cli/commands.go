@@ -63,7 +63,7 @@ func addCommands(f *command.Factory, root *cobra.Command) {
 	}
 	add("Cluster", newCluster(f), nodecmd.New(f), backupcmd.New(f), migratecmd.New(f))
 	add("Clients and messages", sessioncmd.New(f), legacycmd.NewSubscriptions(f), queuecmd.New(f), retaincmd.New(f), legacycmd.NewRoutes(f),
-		groupcmd.New(f), groupcmd.NewDeadLetter(f), groupcmd.NewDelayed(f), sinkcmd.New(f), messagecmd.NewPub(f), messagecmd.NewSub(f))
+		groupcmd.New(f), groupcmd.NewJob(f), groupcmd.NewDeadLetter(f), groupcmd.NewDelayed(f), sinkcmd.New(f), messagecmd.NewPub(f), messagecmd.NewSub(f))
 	access := append(usercmd.New(f), bancmd.New(f), apikeycmd.New(f), tlscmd.New(f), cookiecmd.New(f), auditcmd.New(f), apikeycmd.NewWhoami(f))
 	add("Access", append(access, logincmd.New(f)...)...)
 	add("Diagnosis", doctorcmd.New(f), consolecmd.New(f), topcmd.New(f), eventscmd.New(f), lossescmd.New(f), unmatchedcmd.New(f), metricscmd.New(f),

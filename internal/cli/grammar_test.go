@@ -86,7 +86,7 @@ func TestOverviewFitsOnAPage(t *testing.T) {
 	for _, word := range []string{"--help", "help"} {
 		f, text, _ := clitest.Factory(t, &clitest.API{})
 		execute(t.Context(), f, []string{word})
-		if strings.Count(text.String(), "\n") > 72 || strings.Count(text.String(), "\n  session") != 1 {
+		if strings.Count(text.String(), "\n") > 73 || strings.Count(text.String(), "\n  session") != 1 {
 			t.Errorf("%s:\n%s", word, text)
 		}
 	}

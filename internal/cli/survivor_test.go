@@ -29,6 +29,11 @@ func TestReceiptScript(t *testing.T) {
 	runPairScript(t, "receipt.txtar")
 }
 
+func TestSingleJobsScript(t *testing.T) {
+	skipShort(t)
+	runPairScript(t, "single_jobs.txtar")
+}
+
 func TestHistoryScript(t *testing.T) {
 	skipShort(t)
 	runPairScript(t, "history.txtar")

@@ -30,8 +30,8 @@ func connectScriptClient(ts *testscript.TestScript, node, id string) *mqtttest.C
 	return c
 }
 
-// startWorker is the script command "worker NODE ID FILTER QOS hang|accept|reject|explain". Only QoS 1 jobs can be accepted or rejected.
-// With explain, the worker asks for a dead letter, and gives a reason with control characters.
+// startWorker is the script command "worker NODE ID FILTER QOS hang|accept|reject|explain|fail". Only QoS 1 jobs can be accepted or rejected.
+// With explain, the worker asks for a dead letter, and gives a reason with control characters. With fail, it asks for a retry.
 func startWorker(ts *testscript.TestScript, _ bool, args []string) {
 	qos, err := strconv.Atoi(args[3])
 	ts.Check(err)
@@ -39,12 +39,15 @@ func startWorker(ts *testscript.TestScript, _ bool, args []string) {
 	ts.Check(c.Subscribe(args[2], byte(qos)))
 	c.Timeout = 0 // a worker waits for jobs as long as the script runs
 	ts.Check(c.SetReadDeadline(time.Time{}))
-	reason, isAnswered := map[string]packet.Reason{"accept": 0, "reject": 0x83, "explain": 0}[args[4]]
+	reason, isAnswered := map[string]packet.Reason{"accept": 0, "reject": 0x83, "explain": 0, "fail": 0}[args[4]]
 	go func() { // ends with the connection
 		for p, err := c.Receive(); err == nil; p, err = c.Receive() {
 			if job, ok := p.(*packet.Publish); ok && isAnswered {
 				if args[4] == "explain" {
 					_ = c.Send(&packet.Publish{Topic: "$job/dead/" + strconv.Itoa(int(job.PacketID)), Payload: []byte("red\x1b[31m\r\nline")})
+				}
+				if args[4] == "fail" {
+					_ = c.Send(&packet.Publish{Topic: "$job/retry/" + strconv.Itoa(int(job.PacketID)), Payload: []byte("the database is down")})
 				}
 				_ = c.Send(&packet.Ack{Kind: packet.TypePuback, PacketID: job.PacketID, Reason: reason}) // the next read fails too
 			}

@@ -234,8 +234,8 @@ func (x *GroupSettings) GetKeyField() string {
 }
 
 // Group has the figures of a group. Counts survive restarts, and accepted = waiting + retrying +
-// in_flight + completed + dead + dropped + moved + repeated. Rates are jobs per second over the
-// last 10 seconds.
+// in_flight + completed + dead + dropped + moved + cancelled + repeated. Rates are jobs per second
+// over the last 10 seconds.
 type Group struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the group.
@@ -298,6 +298,8 @@ type Group struct {
 	Moved uint64 `protobuf:"varint,28,opt,name=moved,proto3" json:"moved,omitempty"`
 	// Number of accepted jobs that were not delivered, because an earlier job had the same key.
 	Repeated uint64 `protobuf:"varint,83,opt,name=repeated,proto3" json:"repeated,omitempty"`
+	// Jobs that were cancelled before a worker had them. They are not a loss.
+	Cancelled uint64 `protobuf:"varint,90,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
 	// Number of jobs that may not have been done, because their QoS 2 exchange was interrupted or
 	// they were sent at QoS 0. Each is also counted as completed or as dead.
 	Unconfirmed uint64 `protobuf:"varint,29,opt,name=unconfirmed,proto3" json:"unconfirmed,omitempty"`
@@ -580,6 +582,13 @@ func (x *Group) GetMoved() uint64 {
 func (x *Group) GetRepeated() uint64 {
 	if x != nil {
 		return x.Repeated
+	}
+	return 0
+}
+
+func (x *Group) GetCancelled() uint64 {
+	if x != nil {
+		return x.Cancelled
 	}
 	return 0
 }
@@ -1472,10 +1481,10 @@ func (x *GroupMember) GetWindowLimit() string {
 	return ""
 }
 
-// GroupJob is a waiting job or a dead letter.
+// GroupJob is a job in any state, or a dead letter.
 type GroupJob struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Identifies the job in the cluster.
+	// Identifies the place of the job in the cluster. The calls about dead letters select one by this id. See also job_id.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// Node that stores the job.
 	Node string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
@@ -1492,29 +1501,29 @@ type GroupJob struct {
 	// Why the job is a dead letter: delivery_limit, rejected, session_ended, unconfirmed,
 	// ack_timeout, not_authorized, too_large, operator or no_member.
 	Reason string `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
-	// Client id of the member that last held the dead letter.
+	// Client id of the member that has the job, or that has made its last failed attempt.
 	Member string `protobuf:"bytes,9,opt,name=member,proto3" json:"member,omitempty"`
 	// When the job became a dead letter.
 	DeadAt *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=dead_at,json=deadAt,proto3" json:"dead_at,omitempty"`
-	// The reason code with which a member last rejected the dead letter, or 0.
+	// The reason code with which a member last rejected the job, or 0.
 	Code uint32 `protobuf:"varint,11,opt,name=code,proto3" json:"code,omitempty"`
 	// When the message expires. The field is absent if it has no expiry interval.
 	ExpiresAt *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
-	// The MQTT 5 properties of a dead letter.
+	// The MQTT 5 properties. InspectGroup omits them.
 	Properties *MessageProperties `protobuf:"bytes,13,opt,name=properties,proto3" json:"properties,omitempty"`
 	// Whether the properties were left out because they exceed 4,096 bytes. A request that names an id
 	// always gets them.
 	PropertiesOmitted bool `protobuf:"varint,14,opt,name=properties_omitted,json=propertiesOmitted,proto3" json:"properties_omitted,omitempty"`
-	// Name of the dead letter's group.
+	// Name of the job's group.
 	Group string `protobuf:"bytes,15,opt,name=group,proto3" json:"group,omitempty"`
 	// Topic filter of that group.
 	GroupTopic string `protobuf:"bytes,16,opt,name=group_topic,json=groupTopic,proto3" json:"group_topic,omitempty"`
 	// Mountpoint of that group.
 	Mountpoint string `protobuf:"bytes,17,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
-	// What a sink or `mqadmin group work` has reported about the last attempt at a dead letter. With
+	// What a worker or a sink has reported about the last failed attempt. With
 	// the reason unconfirmed, it says how the exchange ended.
 	Error string `protobuf:"bytes,18,opt,name=error,proto3" json:"error,omitempty"`
-	// When a retrying job gets its next attempt.
+	// When a retrying job gets its next attempt, or a delayed one is published.
 	DueAt *timestamppb.Timestamp `protobuf:"bytes,19,opt,name=due_at,json=dueAt,proto3" json:"due_at,omitempty"`
 	// What the broker knows about the last delivery of a dead letter. With failed, the job reached no
 	// worker, failed, or was taken back by an operator. With completed,
@@ -1522,7 +1531,11 @@ type GroupJob struct {
 	// restarted in between. With unknown, the work may have been done.
 	Outcome string `protobuf:"bytes,20,opt,name=outcome,proto3" json:"outcome,omitempty"`
 	// The ID under which workers get the job, and with which FindJob finds it.
-	JobId         string `protobuf:"bytes,21,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	JobId string `protobuf:"bytes,21,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	// In ShowJobs, one of delayed, waiting, with_worker, retrying and dead_letter.
+	State string `protobuf:"bytes,22,opt,name=state,proto3" json:"state,omitempty"`
+	// The value of the user property job-key. InspectGroup omits it.
+	JobKey        string `protobuf:"bytes,23,opt,name=job_key,json=jobKey,proto3" json:"job_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1700,6 +1713,20 @@ func (x *GroupJob) GetOutcome() string {
 func (x *GroupJob) GetJobId() string {
 	if x != nil {
 		return x.JobId
+	}
+	return ""
+}
+
+func (x *GroupJob) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *GroupJob) GetJobKey() string {
+	if x != nil {
+		return x.JobKey
 	}
 	return ""
 }
@@ -2560,7 +2587,9 @@ type PurgeGroupRequest struct {
 	// If true, the call covers only this node. Nodes set this field when they call each other.
 	LocalOnly bool `protobuf:"varint,5,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
 	// If present, only the jobs whose topic matches this filter are deleted.
-	MessageTopic  *string `protobuf:"bytes,6,opt,name=message_topic,json=messageTopic,proto3,oneof" json:"message_topic,omitempty"`
+	MessageTopic *string `protobuf:"bytes,6,opt,name=message_topic,json=messageTopic,proto3,oneof" json:"message_topic,omitempty"`
+	// If present, only the jobs that were accepted before this time are deleted.
+	Until         *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=until,proto3" json:"until,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2635,6 +2664,13 @@ func (x *PurgeGroupRequest) GetMessageTopic() string {
 		return *x.MessageTopic
 	}
 	return ""
+}
+
+func (x *PurgeGroupRequest) GetUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Until
+	}
+	return nil
 }
 
 // PurgeGroupResponse reports the change.
@@ -3515,7 +3551,9 @@ type MoveJobsRequest struct {
 	// If true, nothing is changed, and the response reports what would be done.
 	DryRun bool `protobuf:"varint,6,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	// If true, the call covers only this node. Nodes set this field when they call each other.
-	LocalOnly     bool `protobuf:"varint,7,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
+	LocalOnly bool `protobuf:"varint,7,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
+	// If present, only the jobs that were accepted before this time are moved.
+	Until         *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=until,proto3" json:"until,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3597,6 +3635,13 @@ func (x *MoveJobsRequest) GetLocalOnly() bool {
 		return x.LocalOnly
 	}
 	return false
+}
+
+func (x *MoveJobsRequest) GetUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Until
+	}
+	return nil
 }
 
 // MoveJobsResponse reports the change.
@@ -3957,7 +4002,7 @@ type JobPlace struct {
 	Topic string `protobuf:"bytes,7,opt,name=topic,proto3" json:"topic,omitempty"`
 	// Number of failed attempts.
 	Attempts uint32 `protobuf:"varint,8,opt,name=attempts,proto3" json:"attempts,omitempty"`
-	// Client id of the worker that has the job, or that had the dead letter last.
+	// Client id of the worker that has the job, or that has made its last failed attempt.
 	Member string `protobuf:"bytes,9,opt,name=member,proto3" json:"member,omitempty"`
 	// When a job that is delayed or retrying is due.
 	DueAt *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=due_at,json=dueAt,proto3" json:"due_at,omitempty"`
@@ -3965,7 +4010,7 @@ type JobPlace struct {
 	DeadLetterId string `protobuf:"bytes,11,opt,name=dead_letter_id,json=deadLetterId,proto3" json:"dead_letter_id,omitempty"`
 	// Why the job has become a dead letter.
 	Reason string `protobuf:"bytes,12,opt,name=reason,proto3" json:"reason,omitempty"`
-	// The error of the dead letter's last attempt.
+	// The error of the last failed attempt.
 	Error         string `protobuf:"bytes,13,opt,name=error,proto3" json:"error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4136,7 +4181,7 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\x0e_dead_overflowB\x17\n" +
 	"\x15_unconfirmed_overflowB\f\n" +
 	"\n" +
-	"_key_field\"\xa0\x10\n" +
+	"_key_field\"\xbe\x10\n" +
 	"\x05Group\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -4172,7 +4217,8 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\bretrying\x18\x1a \x01(\x03R\bretrying\x12%\n" +
 	"\x0eretrying_bytes\x18\x1b \x01(\x03R\rretryingBytes\x12\x14\n" +
 	"\x05moved\x18\x1c \x01(\x04R\x05moved\x12\x1a\n" +
-	"\brepeated\x18S \x01(\x04R\brepeated\x12 \n" +
+	"\brepeated\x18S \x01(\x04R\brepeated\x12\x1c\n" +
+	"\tcancelled\x18Z \x01(\x04R\tcancelled\x12 \n" +
 	"\vunconfirmed\x18\x1d \x01(\x04R\vunconfirmed\x121\n" +
 	"\x12next_retry_seconds\x18\x1e \x01(\x01H\x02R\x10nextRetrySeconds\x88\x01\x01\x12*\n" +
 	"\x11dead_letter_bytes\x18\x1f \x01(\x03R\x0fdeadLetterBytes\x12=\n" +
@@ -4275,7 +4321,7 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\ris_publishing\x18\v \x01(\bR\fisPublishing\x12\x14\n" +
 	"\x05error\x18\f \x01(\tR\x05error\x12!\n" +
 	"\fwindow_limit\x18\r \x01(\tR\vwindowLimitB\x06\n" +
-	"\x04_qos\"\xcd\x05\n" +
+	"\x04_qos\"\xfc\x05\n" +
 	"\bGroupJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x14\n" +
@@ -4305,7 +4351,9 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\x05error\x18\x12 \x01(\tR\x05error\x121\n" +
 	"\x06due_at\x18\x13 \x01(\v2\x1a.google.protobuf.TimestampR\x05dueAt\x12\x18\n" +
 	"\aoutcome\x18\x14 \x01(\tR\aoutcome\x12\x15\n" +
-	"\x06job_id\x18\x15 \x01(\tR\x05jobId\"\x92\x01\n" +
+	"\x06job_id\x18\x15 \x01(\tR\x05jobId\x12\x14\n" +
+	"\x05state\x18\x16 \x01(\tR\x05state\x12\x17\n" +
+	"\ajob_key\x18\x17 \x01(\tR\x06jobKey\"\x92\x01\n" +
 	"\vGroupSample\x12\x1f\n" +
 	"\vage_seconds\x18\x01 \x01(\rR\n" +
 	"ageSeconds\x12\x17\n" +
@@ -4379,7 +4427,7 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"mountpoint\x12\x17\n" +
 	"\adry_run\x18\x04 \x01(\bR\x06dryRun\"A\n" +
 	"\x13DeleteGroupResponse\x12*\n" +
-	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\xd1\x01\n" +
+	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\x83\x02\n" +
 	"\x11PurgeGroupRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -4389,7 +4437,8 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\adry_run\x18\x04 \x01(\bR\x06dryRun\x12\x1d\n" +
 	"\n" +
 	"local_only\x18\x05 \x01(\bR\tlocalOnly\x12(\n" +
-	"\rmessage_topic\x18\x06 \x01(\tH\x00R\fmessageTopic\x88\x01\x01B\x10\n" +
+	"\rmessage_topic\x18\x06 \x01(\tH\x00R\fmessageTopic\x88\x01\x01\x120\n" +
+	"\x05until\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x05untilB\x10\n" +
 	"\x0e_message_topic\"u\n" +
 	"\x12PurgeGroupResponse\x12*\n" +
 	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\x123\n" +
@@ -4492,7 +4541,7 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\x19SearchDeadLettersResponse\x127\n" +
 	"\fdead_letters\x18\x01 \x03(\v2\x14.mqadmin.v1.GroupJobR\vdeadLetters\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x123\n" +
-	"\bfailures\x18\x03 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\xbe\x01\n" +
+	"\bfailures\x18\x03 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\xf0\x01\n" +
 	"\x0fMoveJobsRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -4503,7 +4552,8 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\bto_topic\x18\x05 \x01(\tR\atoTopic\x12\x17\n" +
 	"\adry_run\x18\x06 \x01(\bR\x06dryRun\x12\x1d\n" +
 	"\n" +
-	"local_only\x18\a \x01(\bR\tlocalOnly\"\xa1\x01\n" +
+	"local_only\x18\a \x01(\bR\tlocalOnly\x120\n" +
+	"\x05until\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x05until\"\xa1\x01\n" +
 	"\x10MoveJobsResponse\x12*\n" +
 	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\x123\n" +
 	"\bfailures\x18\x02 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\x12\x18\n" +
@@ -4669,66 +4719,68 @@ var file_mqadmin_v1_group_proto_depIdxs = []int32{
 	0,  // 34: mqadmin.v1.SetGroupRequest.settings:type_name -> mqadmin.v1.GroupSettings
 	44, // 35: mqadmin.v1.SetGroupResponse.effect:type_name -> mqadmin.v1.Effect
 	44, // 36: mqadmin.v1.DeleteGroupResponse.effect:type_name -> mqadmin.v1.Effect
-	44, // 37: mqadmin.v1.PurgeGroupResponse.effect:type_name -> mqadmin.v1.Effect
-	43, // 38: mqadmin.v1.PurgeGroupResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	41, // 39: mqadmin.v1.ShowDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	41, // 40: mqadmin.v1.ShowDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	8,  // 41: mqadmin.v1.ShowDeadLettersResponse.dead_letters:type_name -> mqadmin.v1.GroupJob
-	43, // 42: mqadmin.v1.ShowDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	41, // 43: mqadmin.v1.ReplayDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	41, // 44: mqadmin.v1.ReplayDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	44, // 45: mqadmin.v1.ReplayDeadLettersResponse.effect:type_name -> mqadmin.v1.Effect
-	43, // 46: mqadmin.v1.ReplayDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	41, // 47: mqadmin.v1.DeleteDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	41, // 48: mqadmin.v1.DeleteDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	44, // 49: mqadmin.v1.DeleteDeadLettersResponse.effect:type_name -> mqadmin.v1.Effect
-	43, // 50: mqadmin.v1.DeleteDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	41, // 51: mqadmin.v1.SearchDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	41, // 52: mqadmin.v1.SearchDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	8,  // 53: mqadmin.v1.SearchDeadLettersResponse.dead_letters:type_name -> mqadmin.v1.GroupJob
-	43, // 54: mqadmin.v1.SearchDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	44, // 55: mqadmin.v1.MoveJobsResponse.effect:type_name -> mqadmin.v1.Effect
-	43, // 56: mqadmin.v1.MoveJobsResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	44, // 57: mqadmin.v1.ReleaseJobsResponse.effect:type_name -> mqadmin.v1.Effect
-	43, // 58: mqadmin.v1.ReleaseJobsResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	36, // 59: mqadmin.v1.FindJobResponse.places:type_name -> mqadmin.v1.JobPlace
-	43, // 60: mqadmin.v1.FindJobResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	41, // 61: mqadmin.v1.JobPlace.due_at:type_name -> google.protobuf.Timestamp
-	10, // 62: mqadmin.v1.GroupService.ShowGroups:input_type -> mqadmin.v1.ShowGroupsRequest
-	12, // 63: mqadmin.v1.GroupService.InspectGroup:input_type -> mqadmin.v1.InspectGroupRequest
-	14, // 64: mqadmin.v1.GroupService.AddGroup:input_type -> mqadmin.v1.AddGroupRequest
-	16, // 65: mqadmin.v1.GroupService.SetGroup:input_type -> mqadmin.v1.SetGroupRequest
-	18, // 66: mqadmin.v1.GroupService.DeleteGroup:input_type -> mqadmin.v1.DeleteGroupRequest
-	20, // 67: mqadmin.v1.GroupService.PurgeGroup:input_type -> mqadmin.v1.PurgeGroupRequest
-	30, // 68: mqadmin.v1.GroupService.MoveJobs:input_type -> mqadmin.v1.MoveJobsRequest
-	45, // 69: mqadmin.v1.GroupService.CopyHistory:input_type -> mqadmin.v1.CopyHistoryRequest
-	46, // 70: mqadmin.v1.GroupService.ReadHistory:input_type -> mqadmin.v1.ReadHistoryRequest
-	34, // 71: mqadmin.v1.GroupService.FindJob:input_type -> mqadmin.v1.FindJobRequest
-	32, // 72: mqadmin.v1.GroupService.ReleaseJobs:input_type -> mqadmin.v1.ReleaseJobsRequest
-	28, // 73: mqadmin.v1.GroupService.SearchDeadLetters:input_type -> mqadmin.v1.SearchDeadLettersRequest
-	22, // 74: mqadmin.v1.GroupService.ShowDeadLetters:input_type -> mqadmin.v1.ShowDeadLettersRequest
-	24, // 75: mqadmin.v1.GroupService.ReplayDeadLetters:input_type -> mqadmin.v1.ReplayDeadLettersRequest
-	26, // 76: mqadmin.v1.GroupService.DeleteDeadLetters:input_type -> mqadmin.v1.DeleteDeadLettersRequest
-	11, // 77: mqadmin.v1.GroupService.ShowGroups:output_type -> mqadmin.v1.ShowGroupsResponse
-	13, // 78: mqadmin.v1.GroupService.InspectGroup:output_type -> mqadmin.v1.InspectGroupResponse
-	15, // 79: mqadmin.v1.GroupService.AddGroup:output_type -> mqadmin.v1.AddGroupResponse
-	17, // 80: mqadmin.v1.GroupService.SetGroup:output_type -> mqadmin.v1.SetGroupResponse
-	19, // 81: mqadmin.v1.GroupService.DeleteGroup:output_type -> mqadmin.v1.DeleteGroupResponse
-	21, // 82: mqadmin.v1.GroupService.PurgeGroup:output_type -> mqadmin.v1.PurgeGroupResponse
-	31, // 83: mqadmin.v1.GroupService.MoveJobs:output_type -> mqadmin.v1.MoveJobsResponse
-	47, // 84: mqadmin.v1.GroupService.CopyHistory:output_type -> mqadmin.v1.CopyHistoryResponse
-	48, // 85: mqadmin.v1.GroupService.ReadHistory:output_type -> mqadmin.v1.ReadHistoryResponse
-	35, // 86: mqadmin.v1.GroupService.FindJob:output_type -> mqadmin.v1.FindJobResponse
-	33, // 87: mqadmin.v1.GroupService.ReleaseJobs:output_type -> mqadmin.v1.ReleaseJobsResponse
-	29, // 88: mqadmin.v1.GroupService.SearchDeadLetters:output_type -> mqadmin.v1.SearchDeadLettersResponse
-	23, // 89: mqadmin.v1.GroupService.ShowDeadLetters:output_type -> mqadmin.v1.ShowDeadLettersResponse
-	25, // 90: mqadmin.v1.GroupService.ReplayDeadLetters:output_type -> mqadmin.v1.ReplayDeadLettersResponse
-	27, // 91: mqadmin.v1.GroupService.DeleteDeadLetters:output_type -> mqadmin.v1.DeleteDeadLettersResponse
-	77, // [77:92] is the sub-list for method output_type
-	62, // [62:77] is the sub-list for method input_type
-	62, // [62:62] is the sub-list for extension type_name
-	62, // [62:62] is the sub-list for extension extendee
-	0,  // [0:62] is the sub-list for field type_name
+	41, // 37: mqadmin.v1.PurgeGroupRequest.until:type_name -> google.protobuf.Timestamp
+	44, // 38: mqadmin.v1.PurgeGroupResponse.effect:type_name -> mqadmin.v1.Effect
+	43, // 39: mqadmin.v1.PurgeGroupResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	41, // 40: mqadmin.v1.ShowDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	41, // 41: mqadmin.v1.ShowDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	8,  // 42: mqadmin.v1.ShowDeadLettersResponse.dead_letters:type_name -> mqadmin.v1.GroupJob
+	43, // 43: mqadmin.v1.ShowDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	41, // 44: mqadmin.v1.ReplayDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	41, // 45: mqadmin.v1.ReplayDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	44, // 46: mqadmin.v1.ReplayDeadLettersResponse.effect:type_name -> mqadmin.v1.Effect
+	43, // 47: mqadmin.v1.ReplayDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	41, // 48: mqadmin.v1.DeleteDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	41, // 49: mqadmin.v1.DeleteDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	44, // 50: mqadmin.v1.DeleteDeadLettersResponse.effect:type_name -> mqadmin.v1.Effect
+	43, // 51: mqadmin.v1.DeleteDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	41, // 52: mqadmin.v1.SearchDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	41, // 53: mqadmin.v1.SearchDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	8,  // 54: mqadmin.v1.SearchDeadLettersResponse.dead_letters:type_name -> mqadmin.v1.GroupJob
+	43, // 55: mqadmin.v1.SearchDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	41, // 56: mqadmin.v1.MoveJobsRequest.until:type_name -> google.protobuf.Timestamp
+	44, // 57: mqadmin.v1.MoveJobsResponse.effect:type_name -> mqadmin.v1.Effect
+	43, // 58: mqadmin.v1.MoveJobsResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	44, // 59: mqadmin.v1.ReleaseJobsResponse.effect:type_name -> mqadmin.v1.Effect
+	43, // 60: mqadmin.v1.ReleaseJobsResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	36, // 61: mqadmin.v1.FindJobResponse.places:type_name -> mqadmin.v1.JobPlace
+	43, // 62: mqadmin.v1.FindJobResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	41, // 63: mqadmin.v1.JobPlace.due_at:type_name -> google.protobuf.Timestamp
+	10, // 64: mqadmin.v1.GroupService.ShowGroups:input_type -> mqadmin.v1.ShowGroupsRequest
+	12, // 65: mqadmin.v1.GroupService.InspectGroup:input_type -> mqadmin.v1.InspectGroupRequest
+	14, // 66: mqadmin.v1.GroupService.AddGroup:input_type -> mqadmin.v1.AddGroupRequest
+	16, // 67: mqadmin.v1.GroupService.SetGroup:input_type -> mqadmin.v1.SetGroupRequest
+	18, // 68: mqadmin.v1.GroupService.DeleteGroup:input_type -> mqadmin.v1.DeleteGroupRequest
+	20, // 69: mqadmin.v1.GroupService.PurgeGroup:input_type -> mqadmin.v1.PurgeGroupRequest
+	30, // 70: mqadmin.v1.GroupService.MoveJobs:input_type -> mqadmin.v1.MoveJobsRequest
+	45, // 71: mqadmin.v1.GroupService.CopyHistory:input_type -> mqadmin.v1.CopyHistoryRequest
+	46, // 72: mqadmin.v1.GroupService.ReadHistory:input_type -> mqadmin.v1.ReadHistoryRequest
+	34, // 73: mqadmin.v1.GroupService.FindJob:input_type -> mqadmin.v1.FindJobRequest
+	32, // 74: mqadmin.v1.GroupService.ReleaseJobs:input_type -> mqadmin.v1.ReleaseJobsRequest
+	28, // 75: mqadmin.v1.GroupService.SearchDeadLetters:input_type -> mqadmin.v1.SearchDeadLettersRequest
+	22, // 76: mqadmin.v1.GroupService.ShowDeadLetters:input_type -> mqadmin.v1.ShowDeadLettersRequest
+	24, // 77: mqadmin.v1.GroupService.ReplayDeadLetters:input_type -> mqadmin.v1.ReplayDeadLettersRequest
+	26, // 78: mqadmin.v1.GroupService.DeleteDeadLetters:input_type -> mqadmin.v1.DeleteDeadLettersRequest
+	11, // 79: mqadmin.v1.GroupService.ShowGroups:output_type -> mqadmin.v1.ShowGroupsResponse
+	13, // 80: mqadmin.v1.GroupService.InspectGroup:output_type -> mqadmin.v1.InspectGroupResponse
+	15, // 81: mqadmin.v1.GroupService.AddGroup:output_type -> mqadmin.v1.AddGroupResponse
+	17, // 82: mqadmin.v1.GroupService.SetGroup:output_type -> mqadmin.v1.SetGroupResponse
+	19, // 83: mqadmin.v1.GroupService.DeleteGroup:output_type -> mqadmin.v1.DeleteGroupResponse
+	21, // 84: mqadmin.v1.GroupService.PurgeGroup:output_type -> mqadmin.v1.PurgeGroupResponse
+	31, // 85: mqadmin.v1.GroupService.MoveJobs:output_type -> mqadmin.v1.MoveJobsResponse
+	47, // 86: mqadmin.v1.GroupService.CopyHistory:output_type -> mqadmin.v1.CopyHistoryResponse
+	48, // 87: mqadmin.v1.GroupService.ReadHistory:output_type -> mqadmin.v1.ReadHistoryResponse
+	35, // 88: mqadmin.v1.GroupService.FindJob:output_type -> mqadmin.v1.FindJobResponse
+	33, // 89: mqadmin.v1.GroupService.ReleaseJobs:output_type -> mqadmin.v1.ReleaseJobsResponse
+	29, // 90: mqadmin.v1.GroupService.SearchDeadLetters:output_type -> mqadmin.v1.SearchDeadLettersResponse
+	23, // 91: mqadmin.v1.GroupService.ShowDeadLetters:output_type -> mqadmin.v1.ShowDeadLettersResponse
+	25, // 92: mqadmin.v1.GroupService.ReplayDeadLetters:output_type -> mqadmin.v1.ReplayDeadLettersResponse
+	27, // 93: mqadmin.v1.GroupService.DeleteDeadLetters:output_type -> mqadmin.v1.DeleteDeadLettersResponse
+	79, // [79:94] is the sub-list for method output_type
+	64, // [64:79] is the sub-list for method input_type
+	64, // [64:64] is the sub-list for extension type_name
+	64, // [64:64] is the sub-list for extension extendee
+	0,  // [0:64] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_group_proto_init() }

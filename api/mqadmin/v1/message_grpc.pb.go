@@ -33,6 +33,7 @@ type MessageServiceClient interface {
 	// destinations. Repeating the call publishes the message again, but a declared group
 	// recognizes a job with the same `job_key`. The call also succeeds
 	// if nobody takes the message, so check `job_id` or `discarded` in the response.
+	// An API key with the role worker may publish to its topics, but may not retain the message.
 	//
 	// The call can fail with these status codes:
 	//
@@ -101,6 +102,7 @@ type MessageServiceServer interface {
 	// destinations. Repeating the call publishes the message again, but a declared group
 	// recognizes a job with the same `job_key`. The call also succeeds
 	// if nobody takes the message, so check `job_id` or `discarded` in the response.
+	// An API key with the role worker may publish to its topics, but may not retain the message.
 	//
 	// The call can fail with these status codes:
 	//

@@ -21,17 +21,10 @@ func (s Selector) IsEmpty() bool { return s == Selector{} }
 // ToSelection returns the conditions, or a *groupinfo.FieldError. It refuses empty values, so that an unset variable in a script
 // does not select all dead letters.
 func (s Selector) ToSelection() (out groupinfo.Selection, _ error) {
-	for _, f := range []struct {
-		key      string
-		from, to *string
-	}{{"id", s.ID, &out.ID}, {"reason", s.Reason, &out.Reason}, {"outcome", s.Outcome, &out.Outcome}, {"message_topic", s.MessageTopic, &out.Topic}} {
-		if f.from == nil {
-			continue
-		}
-		if *f.from == "" {
-			return out, &groupinfo.FieldError{Field: f.key, Rule: "is empty; omit it to select all dead letters"}
-		}
-		*f.to = *f.from
+	err := copyTexts("dead letters", textField{"id", s.ID, &out.ID}, textField{"reason", s.Reason, &out.Reason},
+		textField{"outcome", s.Outcome, &out.Outcome}, textField{"message_topic", s.MessageTopic, &out.Topic})
+	if err != nil {
+		return out, err
 	}
 	for _, f := range []struct {
 		key  string
@@ -47,6 +40,26 @@ func (s Selector) ToSelection() (out groupinfo.Selection, _ error) {
 		*f.to = f.from.AsTime()
 	}
 	return out, out.Validate()
+}
+
+// textField is a condition of a request, and its place in a selection.
+type textField struct {
+	key      string
+	from, to *string
+}
+
+// copyTexts copies the conditions that are present, and refuses an empty one. things is the plural for what they select.
+func copyTexts(things string, fields ...textField) error {
+	for _, f := range fields {
+		if f.from == nil {
+			continue
+		}
+		if *f.from == "" {
+			return &groupinfo.FieldError{Field: f.key, Rule: "is empty; omit it to select all " + things}
+		}
+		*f.to = *f.from
+	}
+	return nil
 }
 
 // SelectorText has conditions for dead letters as an operator writes them. An empty value was not given.

@@ -54,7 +54,7 @@ func (m *Monitor) describeGroup(g *group, now time.Time) *pb.Group {
 		Waiting: g.Waiting, WaitingBytes: g.WaitingBytes, InFlight: g.InFlight, DeadLetters: g.DeadLetters, OldestSeconds: secondsSince(g.Oldest, now),
 		Accepted: g.Accepted, Completed: g.Completed, Dead: g.Dead, Dropped: g.Dropped, Refused: g.Refused,
 		Retrying: g.Retrying, RetryingBytes: g.RetryingBytes, Moved: g.Moved, Unconfirmed: g.Unconfirmed, DeadLetterBytes: g.DeadLetterBytes,
-		Repeated:   g.Repeated,
+		Repeated: g.Repeated, Cancelled: g.Cancelled,
 		InRate:     base.perSecond(float64(increase(base.Accepted, g.Own.Accepted)), now),
 		OutRate:    base.perSecond(float64(increase(base.Completed, g.Own.Completed)), now),
 		GrowthRate: base.perSecond(float64(g.Waiting-base.waiting), now),

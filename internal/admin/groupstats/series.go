@@ -56,6 +56,7 @@ func (s *series) listMetrics() []metric {
 		newCounter("group_jobs_dropped", "Jobs of a shared group that were dropped at a limit, expired or were purged.", &c.Dropped),
 		newCounter("group_jobs_refused", "Messages that were refused because a shared group was full.", &c.Refused),
 		newCounter("group_jobs_moved", "Jobs that an operator has moved from a shared group to another.", &c.Moved),
+		newCounter("group_jobs_cancelled", "Jobs of a shared group that were cancelled before a worker had them.", &c.Cancelled),
 		newCounter("group_jobs_repeated", "Jobs that a shared group has not delivered, because an earlier one had the same key.", &c.Repeated),
 		newCounter("group_jobs_unconfirmed", "Jobs of a shared group that may not have been done, because their worker was interrupted or had QoS 0.",
 			&c.Unconfirmed),
@@ -179,6 +180,8 @@ func (m *Monitor) addUnmonitored(g *group, now time.Time) {
 	c.Dropped += increase(last.Dropped, g.Own.Dropped)
 	c.Refused += increase(last.Refused, g.Own.Refused)
 	c.Moved += increase(last.Moved, g.Own.Moved)
+	c.Repeated += increase(last.Repeated, g.Own.Repeated)
+	c.Cancelled += increase(last.Cancelled, g.Own.Cancelled)
 	c.Unconfirmed += increase(last.Unconfirmed, g.Own.Unconfirmed)
 	m.others.gauges.add(g, len(m.listFailing(g)), now)
 	m.others.gauges.pausedGrowth += m.followPause(g, now).growth

@@ -50,6 +50,7 @@ func addFigures(g, part *pb.Group) {
 	g.RetryingBytes += part.GetRetryingBytes()
 	g.Moved += part.GetMoved()
 	g.Repeated += part.GetRepeated()
+	g.Cancelled += part.GetCancelled()
 	g.Unconfirmed += part.GetUnconfirmed()
 	g.DeadLetterBytes += part.GetDeadLetterBytes()
 	g.DeadLetters += part.GetDeadLetters()

@@ -17,6 +17,10 @@ func listOptionalSelectors(call protoreflect.MethodDescriptor) []string {
 		return []string{"topic", "new_topic"}
 	case "DeleteGroup", "PurgeGroup", "ReleaseJobs", "ReplayDeadLetters", "DeleteDeadLetters", "SetSink", "DeleteSink":
 		return []string{"topic"}
+	case "CancelJobs", "RetryJobs":
+		return []string{"topic"}
+	case "PublishMessage":
+		return []string{"job_key"}
 	case "MoveJobs":
 		return []string{"topic", "to_topic"}
 	case "CopyHistory":

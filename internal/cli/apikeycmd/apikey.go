@@ -87,7 +87,8 @@ func newCreate(f *command.Factory, runF func(context.Context, createOptions) err
 			"the metrics. The argument expires= takes either a duration, such as 30d, or a timestamp. A timestamp\n" +
 			"is read as local time, unless it ends with Z or a UTC offset.\n\n" +
 			"A key with role=worker can only take the jobs of the groups that groups= names, and publish jobs to\n" +
-			"the topics that topics= names, in any mountpoint.\n\n" +
+			"the topics that topics= names, in any mountpoint. It can also list and cancel the jobs of those\n" +
+			"groups, and the jobs on those topics.\n\n" +
 			"Each call creates a new key, even if a key with that name exists. You can therefore create a\n" +
 			"replacement before you revoke the old key. A script that may be repeated should list its keys in the\n" +
 			"file of \"apply\" instead.",

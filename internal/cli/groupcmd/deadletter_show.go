@@ -68,7 +68,7 @@ func showDead(cmd *cobra.Command, f *command.Factory, l letters, p paging) error
 		},
 	}
 	if l.id != "" {
-		list.writeDetails = writeLetterDetails
+		list.writeDetails = writeJobDetails
 	}
 	return list.printPages(cmd, f, p)
 }
@@ -87,22 +87,30 @@ func fetchLetters(ctx context.Context, f *command.Factory, l letters, s groupspe
 }
 
 func listLetterCells(j *pb.GroupJob, isShort bool) []any {
+	var code any
+	if j.GetCode() != 0 {
+		code = j.GetCode()
+	}
+	cells := []any{
+		j.GetId(), j.GetGroup(), j.GetGroupTopic(), j.GetMountpoint(), j.GetNode(),
+		output.Time(j.GetAcceptedAt()), output.Time(j.GetDeadAt()), output.Time(j.GetExpiresAt()), j.GetReason(), code, j.GetMember(), j.GetAttempts(),
+	}
+	return append(append(cells, listContentCells(j, isShort)...), output.OrNone(j.GetError()), output.OrNone(j.GetOutcome()), output.OrNone(j.GetJobId()))
+}
+
+// listContentCells returns the columns from topic to payload.
+func listContentCells(j *pb.GroupJob, isShort bool) []any {
 	payload, p := j.GetPayload(), j.GetProperties()
 	if isShort {
 		payload = output.ShortenPayload(payload)
 	}
-	var code, correlation any
-	if j.GetCode() != 0 {
-		code = j.GetCode()
-	}
+	var correlation any
 	if p.GetCorrelationData() != nil {
 		correlation = p.GetCorrelationData()
 	}
 	return []any{
-		j.GetId(), j.GetGroup(), j.GetGroupTopic(), j.GetMountpoint(), j.GetNode(),
-		output.Time(j.GetAcceptedAt()), output.Time(j.GetDeadAt()), output.Time(j.GetExpiresAt()), j.GetReason(), code, j.GetMember(), j.GetAttempts(), j.GetTopic(),
-		output.OrNone(p.GetContentType()), output.OrNone(p.GetResponseTopic()), correlation, output.OrNone(formatUserProperties(j)), j.GetPayloadSize(), payload,
-		output.OrNone(j.GetError()), output.OrNone(j.GetOutcome()), output.OrNone(j.GetJobId()),
+		j.GetTopic(), output.OrNone(p.GetContentType()), output.OrNone(p.GetResponseTopic()), correlation, output.OrNone(formatUserProperties(j)),
+		j.GetPayloadSize(), payload,
 	}
 }
 
@@ -128,8 +136,8 @@ func joinUserProperties(p *pb.MessageProperties) string {
 	return strings.Join(pairs, ", ")
 }
 
-// writeLetterDetails lists the fields that the table hides without --wide.
-func writeLetterDetails(w io.Writer, j *pb.GroupJob) {
+// writeJobDetails lists the fields that the table hides without --wide.
+func writeJobDetails(w io.Writer, j *pb.GroupJob) {
 	p := j.GetProperties()
 	details := output.Section{Title: "Details", Columns: []string{"field", "value"}}
 	add := func(field string, value any) {
@@ -140,6 +148,10 @@ func writeLetterDetails(w io.Writer, j *pb.GroupJob) {
 	add("node", j.GetNode())
 	add("accepted_at", output.Time(j.GetAcceptedAt()))
 	add("dead_at", output.Time(j.GetDeadAt()))
+	if j.GetState() != "" { // "dead-letter show" has these in its table
+		add("reason", output.OrNone(j.GetReason()))
+		add("dead_letter_id", findLetterID(j))
+	}
 	add("expires_at", output.Time(j.GetExpiresAt()))
 	add("content_type", output.OrNone(p.GetContentType()))
 	add("response_topic", output.OrNone(p.GetResponseTopic()))

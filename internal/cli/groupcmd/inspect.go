@@ -23,8 +23,8 @@ func newInspect(f *command.Factory) *cobra.Command {
 		Use:   "inspect",
 		Short: "Explain the state of one group",
 		Long: "Says whether the workers keep up, how many more are needed, and which ones do not acknowledge. It\n" +
-			"then lists the members, the jobs on each node, and the oldest waiting jobs. Of the machine-readable\n" +
-			"formats, only --format api includes these lists.",
+			"then lists the members, the jobs on each node, the oldest waiting jobs, and the next retries with\n" +
+			"their errors. Of the machine-readable formats, only --format api includes these lists.",
 		Example: "  mqadmin group inspect name=billing",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			resp, err := inspectGroup(cmd.Context(), f, t)
@@ -88,6 +88,9 @@ func writeFigures(w io.Writer, g *pb.Group) {
 	if g.GetMoved()+g.GetUnconfirmed() > 0 {
 		fmt.Fprintf(w, "          %d moved, %d unconfirmed\n", g.GetMoved(), g.GetUnconfirmed())
 	}
+	if g.GetCancelled() > 0 {
+		fmt.Fprintf(w, "          %d cancelled\n", g.GetCancelled())
+	}
 	if g.GetRepeated() > 0 {
 		fmt.Fprintf(w, "          %d repeated a key, and were not delivered\n", g.GetRepeated())
 	}
@@ -135,7 +138,18 @@ func listSections(resp *pb.InspectGroupResponse) []output.Section {
 		jobs.Title, jobs.Hidden = "Oldest messages", []string{"attempts"}
 		return []output.Section{partitions, jobs}
 	}
+	if len(resp.GetRetryingJobs()) > 0 {
+		return []output.Section{members, partitions, jobs, listRetries(resp.GetRetryingJobs())}
+	}
 	return []output.Section{members, partitions, jobs}
+}
+
+func listRetries(jobs []*pb.GroupJob) output.Section {
+	retries := output.Section{Title: "Next retries", Columns: []string{"due_at", "attempts", "topic", "error"}, Minor: []string{"attempts", "topic"}}
+	for _, j := range jobs {
+		retries.Rows = append(retries.Rows, []any{output.Time(j.GetDueAt()), j.GetAttempts(), j.GetTopic(), output.OrNone(j.GetError())})
+	}
+	return retries
 }
 
 func formatLimit(n int64) any {

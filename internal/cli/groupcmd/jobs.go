@@ -3,45 +3,55 @@ package groupcmd
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 )
 
 func newPurge(f *command.Factory) *cobra.Command {
-	var messageTopic string
+	var messageTopic, until string
 	var t target
 	cmd := &cobra.Command{
 		Use:   "purge",
 		Short: "Delete the waiting and the retrying jobs",
 		Long: "Deletes the jobs that wait for a member or for a retry on all nodes, and counts them as dropped.\n" +
 			"Dead letters and the jobs that members hold are kept. To take back the jobs of a member first, use\n" +
-			"\"group release\".",
+			"\"group release\". To end jobs without counting a loss, use \"job cancel\".",
 		Example: "  mqadmin group purge name=billing\n  mqadmin group purge name=billing message-topic=jobs/test/#",
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			s, err := groupspec.SelectorText{MessageTopic: messageTopic, Until: until}.Parse(time.Now())
+			if err != nil {
+				return explainFieldError(err)
+			}
 			return jobChange{
 				question: fmt.Sprintf("Purge the group %q?", t.name),
 				call: func(ctx context.Context, c pb.GroupServiceClient, isDryRun bool) (effectResponse, error) {
-					req := &pb.PurgeGroupRequest{Name: t.name, Topic: t.topic, Mountpoint: t.mountpoint, DryRun: isDryRun}
-					if messageTopic != "" {
-						req.MessageTopic = &messageTopic
-					}
-					return c.PurgeGroup(ctx, req)
+					return c.PurgeGroup(ctx, &pb.PurgeGroupRequest{
+						Name: t.name, Topic: t.topic, Mountpoint: t.mountpoint, MessageTopic: s.MessageTopic, Until: s.Until, DryRun: isDryRun,
+					})
 				},
 			}.run(cmd.Context(), f)
 		},
 	}
-	bindArgs(cmd, append(t.listArgs(f, "name"), kv.Arg{Key: "message-topic", Usage: "filter for the topic of the job (default: all)", Value: &messageTopic})...)
+	bindArgs(cmd, append(t.listArgs(f, "name"),
+		kv.Arg{Key: "message-topic", Usage: "filter for the topic of the job (default: all)", Value: &messageTopic}, newUntilArg(&until))...)
 	command.MarkDestructive(cmd)
 	return cmd
 }
 
+// newUntilArg returns the argument that keeps a command from the jobs that its caller has not seen.
+func newUntilArg(value *string) kv.Arg {
+	return kv.Arg{Key: "until", Usage: "only jobs accepted before this time, such as 2h or 2026-05-17T08:00:00Z", Value: value}
+}
+
 func newMove(f *command.Factory) *cobra.Command {
 	var t target
-	var to, toTopic string
+	var to, toTopic, until string
 	cmd := &cobra.Command{
 		Use:   "move",
 		Short: "Give the waiting jobs to another group",
@@ -53,18 +63,24 @@ func newMove(f *command.Factory) *cobra.Command {
 			"To change the topic of a group, declare the new group, move the jobs, and delete the old group.",
 		Example: "  mqadmin group move name=billing to=invoices\n  mqadmin group move name=billing topic=jobs to=billing to-topic=jobs/#",
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			s, err := groupspec.SelectorText{Until: until}.Parse(time.Now())
+			if err != nil {
+				return explainFieldError(err)
+			}
 			return jobChange{
 				question:  fmt.Sprintf("Move the jobs of the group %q to %q?", t.name, to),
 				unchanged: "Nothing was moved", reason: "the group has no waiting job that the other group could take",
 				call: func(ctx context.Context, c pb.GroupServiceClient, isDryRun bool) (effectResponse, error) {
-					return c.MoveJobs(ctx, &pb.MoveJobsRequest{Name: t.name, Topic: t.topic, Mountpoint: t.mountpoint, To: to, ToTopic: toTopic, DryRun: isDryRun})
+					return c.MoveJobs(ctx, &pb.MoveJobsRequest{
+						Name: t.name, Topic: t.topic, Mountpoint: t.mountpoint, To: to, ToTopic: toTopic, Until: s.Until, DryRun: isDryRun,
+					})
 				},
 			}.run(cmd.Context(), f)
 		},
 	}
 	bindArgs(cmd, append(t.listArgs(f, "name"),
 		kv.Arg{Key: "to", Usage: "name of the group that receives the jobs", Value: &to, Required: true, Complete: completeNames(f)},
-		kv.Arg{Key: "to-topic", Usage: "its topic filter, if several other groups have that name", Value: &toTopic})...)
+		kv.Arg{Key: "to-topic", Usage: "its topic filter, if several other groups have that name", Value: &toTopic}, newUntilArg(&until))...)
 	command.MarkDestructive(cmd)
 	return cmd
 }

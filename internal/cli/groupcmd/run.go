@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"google.golang.org/grpc"
+
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 )
@@ -23,6 +25,10 @@ type jobChange struct {
 	// isQuick: the default of --timeout applies, because the time does not depend on the backlog.
 	isQuick bool
 	call    func(ctx context.Context, c pb.GroupServiceClient, isDryRun bool) (effectResponse, error)
+	// callService replaces call for a method of another service.
+	callService func(ctx context.Context, conn grpc.ClientConnInterface, isDryRun bool) (effectResponse, error)
+	// check returns the error for a complete answer that falls short of the command's goal. It may be nil.
+	check func(effectResponse) error
 }
 
 // run asks for confirmation, makes the call, and prints its result.
@@ -37,6 +43,12 @@ func (c jobChange) run(ctx context.Context, f *command.Factory) error {
 	effect := resp.GetEffect()
 	if r, ok := resp.(interface{ GetFailures() []*pb.NodeFailure }); ok && len(r.GetFailures()) > 0 {
 		return f.PrintPartialEffect(effect, r.GetFailures())
+	}
+	if c.check != nil {
+		if err := c.check(resp); err != nil {
+			f.NoteChanges(effect.GetCounts())
+			return err
+		}
 	}
 	if c.unchanged != "" && effect != nil && !effect.GetChanged() {
 		f.NoteWarnings(effect.GetWarnings())
@@ -72,6 +84,9 @@ func (c jobChange) send(ctx context.Context, f *command.Factory, isDryRun bool) 
 	conn, err := f.Conn(ctx)
 	if err != nil {
 		return nil, err
+	}
+	if c.callService != nil {
+		return c.callService(ctx, conn, isDryRun)
 	}
 	return c.call(ctx, pb.NewGroupServiceClient(conn), isDryRun)
 }

@@ -37,7 +37,7 @@ func NewPub(f *command.Factory) *cobra.Command {
 			"If a group takes the message, the command prints the ID of the job. If nobody takes it, or if it repeats\n" +
 			"a job with the same key, the command says so, and fails with --must-change.",
 		Example: "  mqadmin pub topic=plant/oven message=21.5\n  mqadmin pub topic=plant/oven/limit message=250 --retain\n" +
-			"  mqadmin pub topic=jobs/invoice message=4711 key=order-4711",
+			"  mqadmin pub topic=jobs/invoice message=4711 job-key=order-4711",
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if !fromStdin && text == "" && req.GetMountpoint() != "" {
 				return &kv.Error{Message: "give either message= or --stdin", Hint: "-m is the mountpoint here, and not the message as in mosquitto_pub"}
@@ -62,7 +62,7 @@ func NewPub(f *command.Factory) *cobra.Command {
 	}
 	kv.Bind(cmd, kv.Arg{Key: "topic", Usage: "topic of the message", Value: &req.Topic, Required: true, Bare: true},
 		kv.Arg{Key: "message", Usage: "payload of the message", Value: &text, Bare: true},
-		kv.Arg{Key: "key", Usage: "key of the job; a declared group delivers only the first job with a key and topic", Value: &req.JobKey})
+		kv.Arg{Key: "job-key", Usage: "key of the job; a declared group delivers only the first job with a key and topic", Value: &req.JobKey})
 	fs := cmd.Flags()
 	fs.Uint32VarP(&req.Qos, "qos", "q", 1, "QoS of the message: 0, 1 or 2")
 	fs.BoolVarP(&req.Retain, "retain", "r", false, "make it the retained message of the topic")

@@ -9,7 +9,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
 
-// Worker is the role of a key that may only take the jobs of its groups, and publish jobs to its topics. It is a role of its own, and not a
+// Worker is the role of a key that may only handle the jobs of its groups and of its topics. It is a role of its own, and not a
 // limit on another one, so that code which does not know the groups grants nothing.
 const Worker = "worker"
 

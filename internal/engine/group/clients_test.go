@@ -227,7 +227,7 @@ func (c *testCluster) expect(want figures) {
 	}
 	got.completed, got.dead, got.dropped, got.moved = int(sum.Completed), int(sum.Dead), int(sum.Dropped), int(sum.Moved)
 	got.repeated = int(sum.Repeated)
-	total := got.repeated + got.waiting + got.retrying + got.inFlight + got.completed + got.dead + got.dropped + got.moved
+	total := got.repeated + got.waiting + got.retrying + got.inFlight + got.completed + got.dead + got.dropped + got.moved + int(sum.Cancelled)
 	if got != want || total != int(sum.Accepted) {
 		c.t.Errorf("of %d accepted jobs:\n got %+v\nwant %+v", sum.Accepted, got, want)
 	}

@@ -52,23 +52,23 @@ func combineCounters(a, b groupinfo.Counters, op func(a, b uint64) uint64) group
 	return groupinfo.Counters{
 		Accepted: op(a.Accepted, b.Accepted), Completed: op(a.Completed, b.Completed), Dead: op(a.Dead, b.Dead),
 		Dropped: op(a.Dropped, b.Dropped), Refused: op(a.Refused, b.Refused), Moved: op(a.Moved, b.Moved),
-		Unconfirmed: op(a.Unconfirmed, b.Unconfirmed), Repeated: op(a.Repeated, b.Repeated),
+		Unconfirmed: op(a.Unconfirmed, b.Unconfirmed), Cancelled: op(a.Cancelled, b.Cancelled), Repeated: op(a.Repeated, b.Repeated),
 	}
 }
 
 // moreCounters announces the counters that records of release 0.4.0 lack. Without them, the next number is the id of a node.
 const moreCounters = math.MaxUint64
 
-// repeatCounter does the same for a counter that only a cluster with the formats of 0.10 has.
-const repeatCounter = moreCounters - 2
+// finalizedCounters announces those that release 0.9 cannot read, and that are 0 until the cluster is finalized.
+const finalizedCounters = moreCounters - 1
 
 func appendCounters(b []byte, c groupinfo.Counters) []byte {
 	b = fields.AppendNumbers(b, c.Accepted, c.Completed, c.Dead, c.Dropped, c.Refused)
 	if c.Moved > 0 || c.Unconfirmed > 0 {
 		b = fields.AppendNumbers(b, moreCounters, c.Moved, c.Unconfirmed)
 	}
-	if c.Repeated > 0 {
-		b = fields.AppendNumbers(b, repeatCounter, c.Repeated)
+	if c.Cancelled > 0 || c.Repeated > 0 {
+		b = fields.AppendNumbers(b, finalizedCounters, c.Cancelled, c.Repeated)
 	}
 	return b
 }
@@ -79,8 +79,8 @@ func readCounters(r *fields.Reader) groupinfo.Counters {
 		c.Moved, c.Unconfirmed = next.Number(), next.Number()
 		*r = next
 	}
-	if next := *r; next.Number() == repeatCounter {
-		c.Repeated = next.Number()
+	if next := *r; next.Number() == finalizedCounters {
+		c.Cancelled, c.Repeated = next.Number(), next.Number()
 		*r = next
 	}
 	return c

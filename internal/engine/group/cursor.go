@@ -24,8 +24,8 @@ func (s *segment) id() string {
 
 func (s *segment) describe(it *disklist.Item) groupinfo.Job {
 	j := &it.Entry.Job
-	job := groupinfo.Job{ID: fmt.Sprintf("%s-%08x", s.id(), it.Seq), Message: it.Message, Accepted: s.p.m.toWall(j.Since), Attempts: int(j.Failures)}
-	job.JobID = j.FindID(it.Message)
+	job := s.p.m.describeJob(it.Message, j)
+	job.ID = fmt.Sprintf("%s-%08x", s.id(), it.Seq)
 	if s.isRetrying() {
 		job.Due = s.p.m.toWall(s.p.findDue(j))
 	}
@@ -74,6 +74,17 @@ func (m *Manager) selectSegments(k Key, isSelected func(*segment) bool, id strin
 	return cursors
 }
 
+// selectFrom selects the jobs in some segments of a group whose ID is at least from, in the order of their IDs.
+func (m *Manager) selectFrom(k Key, isSelected func(*segment) bool, from string) []cursor {
+	segmentID, seq := parseID(from)
+	cursors := m.selectSegments(k, func(s *segment) bool { return isSelected(s) && s.id() >= segmentID }, "")
+	slices.SortFunc(cursors, func(a, b cursor) int { return strings.Compare(a.segment.id(), b.segment.id()) })
+	if len(cursors) > 0 && cursors[0].segment.id() == segmentID {
+		cursors[0].after = max(seq, 1) - 1
+	}
+	return cursors
+}
+
 // withPage runs fn in a transaction in which visitPage finds the next payloads in memory.
 func (c *cursor) withPage(fn func(*txn.Tx)) { c.segment.WithPage(c.after, c.pageSize(), fn) }
 
@@ -117,7 +128,7 @@ func (c *cursor) visitRest(ctx context.Context, visit func(*disklist.Item)) (err
 }
 
 // visitSegments calls visit outside of a transaction, with the descriptions of some jobs, until it returns false.
-func visitSegments[T groupinfo.Job | groupinfo.DeadLetter](cursors []cursor, describe func(*segment, *disklist.Item) T, visit func(T) bool) (err error) {
+func visitSegments[T any](cursors []cursor, describe func(*segment, *disklist.Item) T, visit func(T) bool) (err error) {
 	for _, c := range cursors {
 		for c.after < c.last {
 			var page []T

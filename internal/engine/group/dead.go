@@ -21,6 +21,7 @@ func (p *partition) bury(tx *txn.Tx, job *msgstore.Stored, death msgstore.Death)
 	death.At = tx.WallTime()
 	dead := *job
 	dead.Entry.Job.Death, dead.Entry.Job.Due = &death, 0
+	dead.Entry.Job.LastFailure = nil
 	p.count(tx).Dead++
 	p.addStored(tx, classDead, &dead)
 
@@ -142,18 +143,16 @@ func (p *partition) countEvicted(s *segment, job *msgstore.Stored) {
 
 func (s *segment) describeDead(it *disklist.Item) groupinfo.DeadLetter {
 	d := it.Entry.Job.Death
-	return groupinfo.DeadLetter{Job: s.describe(it), Reason: d.Reason, Code: d.Code, Error: d.Error, Member: d.Member, Died: timeOf(d.At)}
+	letter := groupinfo.DeadLetter{Job: s.describe(it), Reason: d.Reason, Died: timeOf(d.At)}
+	letter.Member, letter.Error = d.Member, d.Error
+	letter.Code = d.Code
+	return letter
 }
 
 // DeadLetters implements groupinfo.Reader.
 func (m *Manager) DeadLetters(k Key, selection groupinfo.Selection, from string, visit func(groupinfo.DeadLetter) bool) error {
 	var cursors []cursor
-	m.cfg.Txns.Do(func(*txn.Tx) { cursors = m.selectSegments(k, (*segment).isDead, "") })
-	segmentID, seq := parseID(from)
-	cursors = slices.DeleteFunc(cursors, func(c cursor) bool { return c.segment.id() < segmentID })
-	if len(cursors) > 0 && cursors[0].segment.id() == segmentID {
-		cursors[0].after = max(seq, 1) - 1
-	}
+	m.cfg.Txns.Do(func(*txn.Tx) { cursors = m.selectFrom(k, (*segment).isDead, from) })
 	if selection.HasFilters() && selection.ID == "" {
 		isSelected := func(s *segment, it *disklist.Item) bool { return selection.Matches(new(s.describeDead(it))) }
 		m.cfg.Txns.Do(func(*txn.Tx) {

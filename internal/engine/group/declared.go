@@ -57,7 +57,7 @@ func (p *partition) isUnused() bool {
 		return false
 	}
 	c := p.sumCounters()
-	isBalanced := c.Accepted == c.Completed+c.Dead+c.Dropped+c.Moved+c.Repeated
+	isBalanced := c.Accepted == c.Completed+c.Dead+c.Dropped+c.Moved+c.Cancelled+c.Repeated
 	return isBalanced && (p.m.cfg.Cluster.HasCurrentView() || p.m.cfg.Failover.IsLastNode())
 }
 

@@ -232,27 +232,39 @@ func (w *Wheel) DeleteDelayed(ctx context.Context, s groupinfo.DelayedSelection,
 		err = w.visitMessages(ctx, s, newDelayedPage("", 0), func(*segment, *disklist.Item) { n++ })
 		return n, err
 	}
+	isSelected := func(_ *segment, it *disklist.Item) bool { return isSelectedBy(s, it) }
+	err = w.takeEach(ctx, listStages(), s, isSelected, func(_ *txn.Tx, it *disklist.Item) {
+		w.recordLoss(it, loss.Purged)
+		n++
+	})
+	return n, err
+}
+
+// takeEach removes the messages for which isSelected is true, and passes them to count. s only narrows the search.
+func (w *Wheel) takeEach(
+	ctx context.Context, stages []func(*segment) bool, s groupinfo.DelayedSelection, isSelected func(*segment, *disklist.Item) bool,
+	count func(*txn.Tx, *disklist.Item),
+) error {
 	remove := func(tx *txn.Tx, seg *segment, it *disklist.Item) error {
 		switch {
-		case !isSelectedBy(s, it):
+		case !isSelected(seg, it):
 			return ctx.Err()
 		case it.Message.Retain && w.isInTurn: // the router retains a message before it calls Release.Take
 			return errNoRoomYet
 		}
-		w.recordLoss(seg.take(tx, it), loss.Purged)
-		n++
+		count(tx, seg.take(tx, it))
 		return nil
 	}
-	for _, stage := range listStages() {
+	for _, stage := range stages {
 		cursors, err := w.selectStage(ctx, stage, s)
 		if err == nil && len(cursors) > 0 {
 			_, err = w.m.changeEach(ctx, cursors, remove)
 		}
 		if err != nil {
-			return n, err
+			return err
 		}
 	}
-	return n, nil
+	return nil
 }
 
 func (w *Wheel) recordLoss(it *disklist.Item, why loss.Reason) {

@@ -3,7 +3,6 @@ package group
 import (
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"time"
 
@@ -38,37 +37,33 @@ func (m *Manager) FindJob(ctx context.Context, id message.JobID, name string) ([
 
 func (s *jobSearch) selects(k Key) bool { return s.name == "" || k.Name == s.name || k == delayedKey() }
 
-// describe reports whether a job is the wanted one, or a copy of it.
-func (s *jobSearch) describe(k Key, m *message.Message, j *msgstore.Job) (groupinfo.Place, bool) {
-	if m.FindJobID(int64(j.FirstReceived())) != s.id && j.FindID(m) != s.id {
-		return groupinfo.Place{}, false
-	}
-	return groupinfo.Place{State: groupinfo.JobWaiting, Group: k, JobID: j.FindID(m).String(), Topic: m.Topic, Attempts: int(j.Failures)}, true
+// isWanted reports whether a job is the wanted one, or a copy of it.
+func (s *jobSearch) isWanted(m *message.Message, j *msgstore.Job) bool {
+	return m.FindJobID(int64(j.FirstReceived())) == s.id || j.FindID(m) == s.id
 }
 
-func (s *jobSearch) add(p groupinfo.Place) {
+func (s *jobSearch) add(k Key, j groupinfo.ListedJob) {
+	p := groupinfo.Place{
+		State: j.State, Group: k, JobID: j.JobID.String(), Topic: j.Message.Topic, Attempts: j.Attempts, Member: j.Member, Due: j.Due,
+		Reason: j.Reason, Error: j.Error,
+	}
+	if j.State == groupinfo.JobDead {
+		p.LetterID = j.ID
+	}
+	if j.State == groupinfo.JobDelayed {
+		p.Group = Key{}
+	}
 	if !slices.Contains(s.found, p) {
 		s.found = append(s.found, p)
 	}
 }
 
 func (s *jobSearch) searchMembers() error {
-	var members []message.SessionID
-	s.m.cfg.Txns.Do(func(*txn.Tx) { members = slices.Collect(maps.Keys(s.m.accounts)) })
-	for _, member := range members {
-		err := s.m.cfg.Queues.Messages(member, 0, msgstore.Inspection{}, func(w queue.WaitingMessage) bool {
-			k := Key{Mountpoint: member.Mountpoint, Name: w.Group, Filter: w.Filter}
-			if p, isWanted := s.describe(k, w.Message, &w.Job); isWanted && w.Job.Since != 0 && s.selects(k) {
-				p.State, p.Member = groupinfo.JobAssigned, member.ClientID
-				s.add(p)
-			}
-			return true
-		})
-		if err != nil && !errors.Is(err, queue.ErrNoSession) {
-			return err
+	return s.m.cfg.Queues.VisitHeldJobs(s.selects, func(held queue.HeldJob) {
+		if s.isWanted(held.Message, held.Job) {
+			s.add(held.Group, s.m.describeHeld(held))
 		}
-	}
-	return nil
+	})
 }
 
 func (s *jobSearch) searchSegments(ctx context.Context) (err error) {
@@ -95,22 +90,7 @@ func (s *jobSearch) searchSegments(ctx context.Context) (err error) {
 }
 
 func (s *jobSearch) examine(in *segment, it *disklist.Item) {
-	j := &it.Entry.Job
-	p, isWanted := s.describe(in.p.key, it.Message, j)
-	switch {
-	case !isWanted:
-		return
-	case in.isDelayed():
-		p.State, p.Due = groupinfo.JobDelayed, s.m.toWall(j.Due)
-		p.Group = Key{}
-	case in.isRetrying():
-		p.State, p.Due = groupinfo.JobRetrying, in.describe(it).Due
-	case in.isHistory():
-		p.State = groupinfo.JobKept
-	case in.isDead():
-		p.State, p.LetterID = groupinfo.JobDead, in.describe(it).ID
-		p.Member, p.Reason = j.Death.Member, j.Death.Reason
-		p.Error = j.Death.Error
+	if s.isWanted(it.Message, &it.Entry.Job) {
+		s.add(in.p.key, in.describeListed(it))
 	}
-	s.add(p)
 }

@@ -78,11 +78,14 @@ func (p *partition) applyFate(tx *txn.Tx, f fate.Fate, member string, job *msgst
 	case fate.Retry:
 		p.m.retried.Inc()
 		j.WasRefused, j.IsBound = true, false
+		p.keepLastFailure(j, member, &end)
 		p.addReturned(tx, job, end.Deferral)
 	case fate.Bury:
 		p.bury(tx, job, msgstore.Death{Reason: f.Reason, Member: member, Code: end.Code, Error: end.Error})
 	case fate.Drop:
 		p.count(tx).Dropped++
+	case fate.Cancel:
+		p.count(tx).Cancelled++
 	case fate.Forget:
 	}
 }
@@ -91,7 +94,7 @@ func traceFate(tracer Tracer, f fate.Fate, member string, job *message.Message) 
 	switch f.Action {
 	case fate.Return, fate.Retry:
 		tracer.OnReturned(member, job)
-	case fate.Complete, fate.Bury, fate.Drop:
+	case fate.Complete, fate.Bury, fate.Drop, fate.Cancel:
 		tracer.OnEnded(member, job)
 	case fate.Forget:
 	}
@@ -109,6 +112,8 @@ func (p *partition) traceResult(f fate.Fate, member string, job *msgstore.Stored
 		result = "failed, to be tried again"
 	case fate.Bury:
 		result = "a dead letter with the reason " + f.Reason
+	case fate.Cancel:
+		result = "cancelled"
 	case fate.Drop, fate.Forget: // the loss is reported, or another node has the job
 		return
 	}

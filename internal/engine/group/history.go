@@ -3,6 +3,7 @@ package group
 import (
 	"context"
 	"math"
+	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
@@ -170,10 +171,10 @@ func (p *partition) dropFromHistory(tx *txn.Tx, j *msgstore.Job, cause groupinfo
 	}
 }
 
-// purgeHistory drops the messages of a history whose topic matches a filter. An empty filter selects all.
-func (m *Manager) purgeHistory(ctx context.Context, k Key, filter string) (n int, err error) {
+// purgeHistory drops the messages of a history that are selected.
+func (m *Manager) purgeHistory(ctx context.Context, k Key, selection groupinfo.JobSelection) (n int, err error) {
 	err = m.changeSegments(ctx, k, (*segment).isHistory, func(tx *txn.Tx, s *segment, it *disklist.Item) error {
-		if filter == "" || topic.Match(filter, it.Message.Topic) {
+		if m.isSelected(selection, it) {
 			s.p.dropFromHistory(tx, &s.take(tx, it).Entry.Job, "")
 			n++
 		}
@@ -183,8 +184,11 @@ func (m *Manager) purgeHistory(ctx context.Context, k Key, filter string) (n int
 }
 
 // moveHistory is Move between two histories, as after a change of the topic.
-func (m *Manager) moveHistory(ctx context.Context, from, to Key) (n groupinfo.Transfer, err error) {
+func (m *Manager) moveHistory(ctx context.Context, from, to Key, until time.Time) (n groupinfo.Transfer, err error) {
 	err = m.changeSegments(ctx, from, (*segment).isHistory, func(tx *txn.Tx, s *segment, it *disklist.Item) error {
+		if !m.isSelected(groupinfo.JobSelection{Until: until}, it) {
+			return nil
+		}
 		if !topic.Match(to.Filter, it.Message.Topic) {
 			n.Skipped++
 			return nil

@@ -296,13 +296,13 @@ func TestHistoryIsPurgedAndFollowsANewTopic(t *testing.T) {
 	withNode(t, func(c *testCluster, a *node) {
 		c.declareHistory(time.Hour, 0)
 		a.record("t:1", "u:2", "v:3", "t:4", "u:5")
-		purged, err := a.Purge(c.t.Context(), historyKey, "u")
+		purged, err := a.Purge(c.t.Context(), historyKey, groupinfo.JobSelection{Topic: "u"})
 		a.must(err)
 		expectEqual(c.t, "purged messages", purged, 2)
 		a.expectHistory("", "t:1", "v:3", "t:4")
 		c.declare(groupinfo.NewHistory(otherKey, time.Hour))
 		for to, want := range map[Key]groupinfo.Transfer{workKey: {}, otherKey: {Done: 2, Skipped: 1}} {
-			moved, err := a.Move(c.t.Context(), historyKey, to)
+			moved, err := a.Move(c.t.Context(), historyKey, to, time.Time{})
 			a.must(err)
 			expectEqual(c.t, "moved messages", moved, want)
 		}

@@ -64,9 +64,9 @@ func (m *Manager) changeEach(ctx context.Context, cursors []cursor, change func(
 }
 
 // Purge implements groupinfo.Engine.
-func (m *Manager) Purge(ctx context.Context, k Key, filter string) (n int, err error) {
+func (m *Manager) Purge(ctx context.Context, k Key, selection groupinfo.JobSelection) (n int, err error) {
 	err = m.changeJobs(ctx, k, func(tx *txn.Tx, s *segment, it *disklist.Item) error {
-		if filter == "" || topic.Match(filter, it.Message.Topic) {
+		if m.isSelected(selection, it) {
 			s.p.drop(tx, s.take(tx, it), loss.Purged)
 			n++
 		}
@@ -75,7 +75,7 @@ func (m *Manager) Purge(ctx context.Context, k Key, filter string) (n int, err e
 	if err != nil {
 		return n, err
 	}
-	inHistory, err := m.purgeHistory(ctx, k, filter)
+	inHistory, err := m.purgeHistory(ctx, k, selection)
 	return n + inHistory, err
 }
 
@@ -98,15 +98,20 @@ func (m *Manager) changeSegments(ctx context.Context, k Key, isSelected func(*se
 }
 
 // Move implements groupinfo.Engine.
-func (m *Manager) Move(ctx context.Context, from, to Key) (n groupinfo.Transfer, err error) {
+func (m *Manager) Move(ctx context.Context, from, to Key, until time.Time) (n groupinfo.Transfer, err error) {
 	if from == to || from.Mountpoint != to.Mountpoint {
 		return n, errors.New("jobs can move only to another group in the same mountpoint")
 	}
 	if m.findDeclaration(to).IsHistory() {
-		return m.moveHistory(ctx, from, to)
+		return m.moveHistory(ctx, from, to, until)
 	}
 	countYield := sync.OnceFunc(func() { m.yields.Count(disorder.Operator) })
+	later := 0
 	err = m.changeJobs(ctx, from, func(tx *txn.Tx, s *segment, it *disklist.Item) error {
+		if !m.isSelected(groupinfo.JobSelection{Until: until}, it) {
+			later++
+			return nil
+		}
 		if !topic.Match(to.Filter, it.Message.Topic) { // a client library would acknowledge it without calling a handler
 			n.Skipped++
 			return nil
@@ -129,7 +134,9 @@ func (m *Manager) Move(ctx context.Context, from, to Key) (n groupinfo.Transfer,
 		return nil
 	})
 	if err != nil {
-		m.cfg.Txns.Do(func(*txn.Tx) { n.Left = max(int(m.findPartition(from).measure((*segment).hasJobs).count)-n.Skipped, 0) })
+		m.cfg.Txns.Do(func(*txn.Tx) {
+			n.Left = max(int(m.findPartition(from).measure((*segment).hasJobs).count)-n.Skipped-later, 0)
+		})
 	}
 	return n, err
 }

@@ -33,12 +33,12 @@ func TestPurgeWaitsForHeldJobs(t *testing.T) {
 		a.addRetrying("retrying")
 		a.publish(numbered("job", 600)...)
 		a.Hold()
-		_, err := a.Purge(c.t.Context(), workKey, "")
+		_, err := a.Purge(c.t.Context(), workKey, groupinfo.JobSelection{})
 		expectEqual(c.t, "the error", err, groupinfo.ErrHeld)
 		_, edition, _ := a.ListSegments()
 		time.AfterFunc(time.Second, func() { a.Release(edition) })
 		for k, want := range map[Key]int{workKey: 601, otherKey: 0} {
-			n, err := a.Purge(c.t.Context(), k, "")
+			n, err := a.Purge(c.t.Context(), k, groupinfo.JobSelection{})
 			a.must(err)
 			expectEqual(c.t, "purged jobs", n, want)
 		}
@@ -52,12 +52,12 @@ func TestMoveToAnotherGroup(t *testing.T) {
 		a.publish("u:1", "t:1", "t:2", "t:3")
 		move := func(want groupinfo.Transfer, wantErr error) {
 			c.t.Helper()
-			got, err := a.Move(c.t.Context(), workKey, otherKey)
+			got, err := a.Move(c.t.Context(), workKey, otherKey, time.Time{})
 			expectEqual(c.t, "the result", got, want)
 			expectEqual(c.t, "the error", err, wantErr)
 		}
 		for _, to := range []Key{workKey, {Mountpoint: "m", Name: "other", Filter: "none"}} {
-			if _, err := a.Move(c.t.Context(), workKey, to); err == nil {
+			if _, err := a.Move(c.t.Context(), workKey, to, time.Time{}); err == nil {
 				c.t.Errorf("jobs may move to %v", to)
 			}
 		}

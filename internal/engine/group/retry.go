@@ -1,6 +1,7 @@
 package group
 
 import (
+	"github.com/mqadmin/mqadmin/internal/engine/disklist"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
@@ -52,11 +53,16 @@ func (p *partition) releaseDue(tx *txn.Tx, s *segment, hasEnded bool) {
 		if s.withhold(it) {
 			continue
 		}
-		job := s.take(tx, it).Stored
-		job.Entry.Job.Due = 0
-		p.traceMove(&job)
-		p.addStored(tx, classReturned, &job)
+		p.endPause(tx, s, it)
 	}
+}
+
+// endPause moves a retrying job to the waiting ones.
+func (p *partition) endPause(tx *txn.Tx, s *segment, it *disklist.Item) {
+	job := s.take(tx, it).Stored
+	job.Entry.Job.Due = 0
+	p.traceMove(&job)
+	p.addStored(tx, classReturned, &job)
 }
 
 // findDue returns the time of a job's next attempt.

@@ -13,7 +13,7 @@ import (
 type JobResult struct {
 	Event   fate.Event
 	Request fate.Request
-	// Error is shown if the job becomes a dead letter.
+	// Error is shown with the job while it is retrying, or a dead letter.
 	Error    string
 	Deferral Deferral
 	// BegunAt is the time at which the member began the attempt, which may be long after it got the job. It may be 0.

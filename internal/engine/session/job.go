@@ -16,7 +16,7 @@ import (
 
 // A worker publishes to $job/ACTION/PACKET_ID to say what should happen to a job that it holds. That works with every version of MQTT
 // and at any point of a QoS 2 exchange. It needs no permission, because it reaches only the worker's own jobs. The payload is
-// the error that a dead letter shows. A retry can have a further level with its delay in seconds. The job's ID can replace the
+// the error that the job then shows. A retry can have a further level with its delay in seconds. The job's ID can replace the
 // packet identifier, which some libraries hide.
 
 const (

@@ -188,7 +188,7 @@ func TestOperatorMovesJobs(t *testing.T) {
 		publish(q.Cluster, connect(q.Cluster, "pub", 5, false, a), "other", "stays", 1, false)
 		move := func(want groupinfo.Transfer, wantErr error) {
 			q.T.Helper()
-			if got, err := a.Parts().Groups.Move(q.T.Context(), from.key, q.key); got != want || !errors.Is(err, wantErr) {
+			if got, err := a.Parts().Groups.Move(q.T.Context(), from.key, q.key, time.Time{}); got != want || !errors.Is(err, wantErr) {
 				q.T.Fatalf("moved %+v: %v", got, err)
 			}
 		}

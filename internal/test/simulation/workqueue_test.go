@@ -181,7 +181,7 @@ func TestWorkQueueCollectsPausesAndEnds(t *testing.T) {
 	runWorkQueue(t, func(q *workQueue, a, b *simulation.Node) {
 		q.declare(groupRules{Paused: true})
 		q.produce(a, 1, numbered("old", 600)...)
-		q.expectChanged(600)(a.Parts().Groups.Purge(q.T.Context(), q.key, ""))
+		q.expectChanged(600)(a.Parts().Groups.Purge(q.T.Context(), q.key, groupinfo.JobSelection{}))
 		for qos := range byte(3) {
 			q.produce(a, qos, fmt.Sprint(qos))
 			time.Sleep(time.Second)

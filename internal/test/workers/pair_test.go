@@ -130,7 +130,7 @@ func (p *pair) awaitGroup(t *testing.T, name string, isReached func(*pb.Group) b
 		if !isReached(g) {
 			return fmt.Errorf("unexpected figures: %v", g)
 		}
-		if g.GetAccepted() != countOpen(g)+g.GetCompleted()+g.GetDead()+g.GetDropped()+g.GetMoved() {
+		if g.GetAccepted() != countOpen(g)+g.GetCompleted()+g.GetDead()+g.GetDropped()+g.GetMoved()+g.GetCancelled() {
 			return fmt.Errorf("the figures do not add up: %v", g)
 		}
 		return nil

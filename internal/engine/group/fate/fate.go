@@ -39,13 +39,15 @@ const (
 	Abandoned
 	// Deleted: the job has expired, or an operator has deleted it or its group.
 	Deleted
+	// Cancelled: a user has cancelled the job before it was sent.
+	Cancelled
 	// Fetched: another node has fetched the job from a replica, and accounts for it.
 	Fetched
 	endOfEvents
 )
 
 func (e Event) isAboutMember() bool {
-	return !slices.Contains([]Event{GivenUp, Abandoned, Deleted, Fetched}, e)
+	return !slices.Contains([]Event{GivenUp, Abandoned, Deleted, Cancelled, Fetched}, e)
 }
 
 // Stage says whether another member may get a job.
@@ -99,6 +101,8 @@ const (
 	Bury
 	// Drop counts the job as dropped.
 	Drop
+	// Cancel counts the job as cancelled, which is not a loss.
+	Cancel
 	// Forget leaves the job to another node.
 	Forget
 )
@@ -151,6 +155,8 @@ func Decide(e Event, j Job, d *groupinfo.Declaration) Fate {
 		return Fate{Action: Bury, Reason: groupinfo.ReasonNoMember}
 	case Deleted:
 		return Fate{Action: Drop}
+	case Cancelled:
+		return Fate{Action: Cancel}
 	case Fetched:
 		return Fate{Action: Forget}
 	case Unavailable, None, endOfEvents: // without a default, the linter reports a new event that has no case

@@ -15,11 +15,11 @@ var (
 	eventWords = [endOfEvents]string{
 		Acknowledged: "acknowledged", Rejected: "rejected", Unavailable: "unavailable", Forbidden: "forbidden", TooLarge: "too large",
 		Interrupted: "interrupted", Exhausted: "exhausted", TimedOut: "timed out", GivenUp: "given up", Deleted: "deleted", Fetched: "fetched",
-		Downgraded: "downgraded", Abandoned: "abandoned",
+		Downgraded: "downgraded", Abandoned: "abandoned", Cancelled: "cancelled",
 	}
 	stageWords   = [endOfStages]string{Free: "free", Bound: "bound", Received: "received", Unwanted: "unwanted"}
 	requestWords = [endOfRequests]string{WantsRetry: "retry requested", WantsDeadLetter: "dead letter requested"}
-	actionWords  = [...]string{Complete: "complete", Return: "return", Retry: "retry", Bury: "dead letter", Drop: "drop", Forget: "forget"}
+	actionWords  = [...]string{Complete: "complete", Return: "return", Retry: "retry", Bury: "dead letter", Drop: "drop", Cancel: "cancel", Forget: "forget"}
 )
 
 type row struct {

@@ -25,7 +25,7 @@ func (k Key) ValidateNew(maxDepth int) error {
 
 // HasFilters reports whether s has a condition other than the ID.
 func (s Selection) HasFilters() bool {
-	return s.Reason != "" || s.Outcome != "" || s.Topic != "" || !s.Since.IsZero() || !s.Until.IsZero()
+	return s.Reason != "" || s.Outcome != "" || s.Topic != "" || !s.Since.IsZero() || !s.Until.IsZero() || s.Job != JobSelection{}
 }
 
 // Validate returns a *FieldError if a condition is invalid.

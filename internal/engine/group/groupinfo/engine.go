@@ -28,6 +28,8 @@ type Selection struct {
 	Topic string
 	// Since and Until limit the time at which the job became a dead letter. Until itself is excluded.
 	Since, Until time.Time
+	// Job has the conditions that apply to jobs in any state.
+	Job JobSelection
 }
 
 // Matches reports whether s selects a dead letter.
@@ -37,6 +39,7 @@ func (s Selection) Matches(d *DeadLetter) bool {
 		s.Reason != "" && s.Reason != d.Reason,
 		s.Outcome != "" && s.Outcome != FindOutcome(d.Reason, d.Error),
 		s.Topic != "" && !topic.Match(s.Topic, d.Message.Topic),
+		!s.Job.Matches(&d.Job),
 		d.Died.Before(s.Since):
 		return false
 	}
@@ -93,15 +96,16 @@ type Reader interface {
 type Engine interface {
 	Reader
 	Histories
+	SingleJobs
 	// FindJob returns the places on this node that have a job, or a copy of it. It reads all jobs, and those of a history around the
 	// time in the ID. An empty name selects all groups.
 	FindJob(ctx context.Context, id message.JobID, name string) ([]Place, error)
-	// Purge drops the jobs that are waiting, retrying or in a history now, and whose topic matches a filter. An empty filter selects all.
-	Purge(ctx context.Context, k Key, filter string) (n int, err error)
+	// Purge drops the jobs that are waiting, retrying or in a history now, as far as they are selected. It ignores s.State.
+	Purge(ctx context.Context, k Key, s JobSelection) (n int, err error)
 	// Move moves the jobs that are waiting or retrying now to another group in the same mountpoint. It skips those whose topic does not
 	// match that group's filter. It waits for room while that group has workers, and otherwise stops with ErrFull.
-	// A history gets only the messages of another history.
-	Move(ctx context.Context, from, to Key) (Transfer, error)
+	// A history gets only the messages of another history. Unless until is zero, the jobs that were accepted from then on stay too.
+	Move(ctx context.Context, from, to Key, until time.Time) (Transfer, error)
 	// ReplayDeadLetters turns dead letters into new jobs of their group. It skips those that have expired, and waits as Move does.
 	ReplayDeadLetters(ctx context.Context, k Key, s Selection) (Transfer, error)
 	// DeleteDeadLetters deletes dead letters.

@@ -23,10 +23,10 @@ type Place struct {
 	// JobID differs from the one that was searched for if this is a copy.
 	JobID, Topic string
 	Attempts     int
-	// Member has the job, or had it last before it became a dead letter.
+	// Member has the job, or has failed it last.
 	Member string
 	// Due is set for a job that is delayed or retrying.
 	Due time.Time
-	// LetterID, Reason and Error belong to a dead letter.
+	// LetterID and Reason belong to a dead letter. Error is that of the last failed attempt.
 	LetterID, Reason, Error string
 }

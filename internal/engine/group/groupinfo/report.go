@@ -7,7 +7,7 @@ import (
 )
 
 // Counters count the events of a group on one node. They are stored, and only their sums over the cluster add up:
-// Accepted = Waiting + Retrying + InFlight + Completed + Dead + Dropped + Moved + Repeated.
+// Accepted = Waiting + Retrying + InFlight + Completed + Dead + Dropped + Moved + Cancelled + Repeated.
 type Counters struct {
 	// Accepted includes replayed dead letters and the jobs that DropNew has dropped.
 	Accepted  uint64
@@ -22,6 +22,8 @@ type Counters struct {
 	Moved uint64
 	// Repeated counts the jobs that were deleted because an earlier one had the same key.
 	Repeated uint64
+	// Cancelled counts the jobs that were cancelled before a worker had them. They are not a loss.
+	Cancelled uint64
 	// Unconfirmed counts the jobs that may not have been done, because their QoS 2 exchange was interrupted or they were sent
 	// at QoS 0. Each is also in Completed or in Dead.
 	Unconfirmed uint64
@@ -111,6 +113,12 @@ type Job struct {
 	Attempts int
 	// Due is the time of the next attempt of a job that waits for a retry, and otherwise zero.
 	Due time.Time
+	// Member is the client id of the member that has failed the job last, or that had a dead letter last.
+	Member string
+	// Code is the reason code with which that member has rejected the job, or 0.
+	Code byte
+	// Error is the text that the member has reported, or the kind of an unconfirmed job.
+	Error string
 }
 
 // DeadLetter is a job that the group has given up.
@@ -118,12 +126,6 @@ type DeadLetter struct {
 	Job
 	// Reason is one of Reasons.
 	Reason string
-	// Code is the reason code with which a member has last rejected the job, or 0.
-	Code byte
-	// Error is the error text that a sink or "group work" has reported for the last attempt, or the kind of an unconfirmed job.
-	Error string
-	// Member is the client id of the member that last had the job.
-	Member string
 	Died   time.Time
 }
 

@@ -58,7 +58,7 @@ class GroupSettings(_message.Message):
     def __init__(self, max_messages: _Optional[int] = ..., max_bytes: _Optional[int] = ..., overflow: _Optional[str] = ..., delivery_limit: _Optional[int] = ..., ack_timeout: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., message_expiry: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., window: _Optional[int] = ..., policy: _Optional[str] = ..., paused: _Optional[bool] = ..., retry_delay: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., max_retry_delay: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., on_reject: _Optional[str] = ..., unconfirmed: _Optional[str] = ..., dead_overflow: _Optional[str] = ..., unconfirmed_overflow: _Optional[str] = ..., history: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., key_window: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., key_field: _Optional[str] = ...) -> None: ...
 
 class Group(_message.Message):
-    __slots__ = ("name", "topic", "mountpoint", "declared", "settings", "members", "online_members", "waiting", "waiting_bytes", "in_flight", "accepted", "completed", "dead", "dropped", "refused", "dead_letters", "oldest_seconds", "in_rate", "out_rate", "growth_rate", "empty_in_seconds", "full_in_seconds", "partitions", "stalled_members", "verdict", "retrying", "retrying_bytes", "moved", "repeated", "unconfirmed", "next_retry_seconds", "dead_letter_bytes", "last_unconfirmed_seconds", "qos0_member_count", "qos0_members", "publishing_members", "single_job_members", "limited_members", "sink_type", "sink_runners", "unfinished", "retired", "new_topic", "last_dead_seconds", "failing_members", "history_gap", "owner", "attempts", "paused_growth", "paused_growth_seconds")
+    __slots__ = ("name", "topic", "mountpoint", "declared", "settings", "members", "online_members", "waiting", "waiting_bytes", "in_flight", "accepted", "completed", "dead", "dropped", "refused", "dead_letters", "oldest_seconds", "in_rate", "out_rate", "growth_rate", "empty_in_seconds", "full_in_seconds", "partitions", "stalled_members", "verdict", "retrying", "retrying_bytes", "moved", "repeated", "cancelled", "unconfirmed", "next_retry_seconds", "dead_letter_bytes", "last_unconfirmed_seconds", "qos0_member_count", "qos0_members", "publishing_members", "single_job_members", "limited_members", "sink_type", "sink_runners", "unfinished", "retired", "new_topic", "last_dead_seconds", "failing_members", "history_gap", "owner", "attempts", "paused_growth", "paused_growth_seconds")
     NAME_FIELD_NUMBER: _ClassVar[int]
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     MOUNTPOINT_FIELD_NUMBER: _ClassVar[int]
@@ -88,6 +88,7 @@ class Group(_message.Message):
     RETRYING_BYTES_FIELD_NUMBER: _ClassVar[int]
     MOVED_FIELD_NUMBER: _ClassVar[int]
     REPEATED_FIELD_NUMBER: _ClassVar[int]
+    CANCELLED_FIELD_NUMBER: _ClassVar[int]
     UNCONFIRMED_FIELD_NUMBER: _ClassVar[int]
     NEXT_RETRY_SECONDS_FIELD_NUMBER: _ClassVar[int]
     DEAD_LETTER_BYTES_FIELD_NUMBER: _ClassVar[int]
@@ -138,6 +139,7 @@ class Group(_message.Message):
     retrying_bytes: int
     moved: int
     repeated: int
+    cancelled: int
     unconfirmed: int
     next_retry_seconds: float
     dead_letter_bytes: int
@@ -159,7 +161,7 @@ class Group(_message.Message):
     attempts: GroupAttempts
     paused_growth: int
     paused_growth_seconds: float
-    def __init__(self, name: _Optional[str] = ..., topic: _Optional[str] = ..., mountpoint: _Optional[str] = ..., declared: _Optional[bool] = ..., settings: _Optional[_Union[GroupSettings, _Mapping]] = ..., members: _Optional[int] = ..., online_members: _Optional[int] = ..., waiting: _Optional[int] = ..., waiting_bytes: _Optional[int] = ..., in_flight: _Optional[int] = ..., accepted: _Optional[int] = ..., completed: _Optional[int] = ..., dead: _Optional[int] = ..., dropped: _Optional[int] = ..., refused: _Optional[int] = ..., dead_letters: _Optional[int] = ..., oldest_seconds: _Optional[float] = ..., in_rate: _Optional[float] = ..., out_rate: _Optional[float] = ..., growth_rate: _Optional[float] = ..., empty_in_seconds: _Optional[float] = ..., full_in_seconds: _Optional[float] = ..., partitions: _Optional[_Iterable[_Union[GroupPartition, _Mapping]]] = ..., stalled_members: _Optional[_Iterable[_Union[GroupMember, _Mapping]]] = ..., verdict: _Optional[_Iterable[_Union[GroupFinding, _Mapping]]] = ..., retrying: _Optional[int] = ..., retrying_bytes: _Optional[int] = ..., moved: _Optional[int] = ..., repeated: _Optional[int] = ..., unconfirmed: _Optional[int] = ..., next_retry_seconds: _Optional[float] = ..., dead_letter_bytes: _Optional[int] = ..., last_unconfirmed_seconds: _Optional[float] = ..., qos0_member_count: _Optional[int] = ..., qos0_members: _Optional[_Iterable[_Union[GroupMember, _Mapping]]] = ..., publishing_members: _Optional[int] = ..., single_job_members: _Optional[int] = ..., limited_members: _Optional[_Iterable[_Union[GroupMember, _Mapping]]] = ..., sink_type: _Optional[str] = ..., sink_runners: _Optional[_Iterable[_Union[SinkRunner, _Mapping]]] = ..., unfinished: _Optional[int] = ..., retired: _Optional[bool] = ..., new_topic: _Optional[str] = ..., last_dead_seconds: _Optional[float] = ..., failing_members: _Optional[_Iterable[_Union[GroupMember, _Mapping]]] = ..., history_gap: _Optional[_Union[_history_pb2.HistoryGap, _Mapping]] = ..., owner: _Optional[str] = ..., attempts: _Optional[_Union[GroupAttempts, _Mapping]] = ..., paused_growth: _Optional[int] = ..., paused_growth_seconds: _Optional[float] = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., topic: _Optional[str] = ..., mountpoint: _Optional[str] = ..., declared: _Optional[bool] = ..., settings: _Optional[_Union[GroupSettings, _Mapping]] = ..., members: _Optional[int] = ..., online_members: _Optional[int] = ..., waiting: _Optional[int] = ..., waiting_bytes: _Optional[int] = ..., in_flight: _Optional[int] = ..., accepted: _Optional[int] = ..., completed: _Optional[int] = ..., dead: _Optional[int] = ..., dropped: _Optional[int] = ..., refused: _Optional[int] = ..., dead_letters: _Optional[int] = ..., oldest_seconds: _Optional[float] = ..., in_rate: _Optional[float] = ..., out_rate: _Optional[float] = ..., growth_rate: _Optional[float] = ..., empty_in_seconds: _Optional[float] = ..., full_in_seconds: _Optional[float] = ..., partitions: _Optional[_Iterable[_Union[GroupPartition, _Mapping]]] = ..., stalled_members: _Optional[_Iterable[_Union[GroupMember, _Mapping]]] = ..., verdict: _Optional[_Iterable[_Union[GroupFinding, _Mapping]]] = ..., retrying: _Optional[int] = ..., retrying_bytes: _Optional[int] = ..., moved: _Optional[int] = ..., repeated: _Optional[int] = ..., cancelled: _Optional[int] = ..., unconfirmed: _Optional[int] = ..., next_retry_seconds: _Optional[float] = ..., dead_letter_bytes: _Optional[int] = ..., last_unconfirmed_seconds: _Optional[float] = ..., qos0_member_count: _Optional[int] = ..., qos0_members: _Optional[_Iterable[_Union[GroupMember, _Mapping]]] = ..., publishing_members: _Optional[int] = ..., single_job_members: _Optional[int] = ..., limited_members: _Optional[_Iterable[_Union[GroupMember, _Mapping]]] = ..., sink_type: _Optional[str] = ..., sink_runners: _Optional[_Iterable[_Union[SinkRunner, _Mapping]]] = ..., unfinished: _Optional[int] = ..., retired: _Optional[bool] = ..., new_topic: _Optional[str] = ..., last_dead_seconds: _Optional[float] = ..., failing_members: _Optional[_Iterable[_Union[GroupMember, _Mapping]]] = ..., history_gap: _Optional[_Union[_history_pb2.HistoryGap, _Mapping]] = ..., owner: _Optional[str] = ..., attempts: _Optional[_Union[GroupAttempts, _Mapping]] = ..., paused_growth: _Optional[int] = ..., paused_growth_seconds: _Optional[float] = ...) -> None: ...
 
 class GroupAttempts(_message.Message):
     __slots__ = ("failed", "success_seconds", "last_failure", "failing_seconds", "failed_jobs_seconds", "failed_attempts_seconds")
@@ -298,7 +300,7 @@ class GroupMember(_message.Message):
     def __init__(self, client_id: _Optional[str] = ..., node: _Optional[str] = ..., is_online: _Optional[bool] = ..., window: _Optional[int] = ..., in_flight: _Optional[int] = ..., completed: _Optional[int] = ..., out_rate: _Optional[float] = ..., oldest_seconds: _Optional[float] = ..., silent_seconds: _Optional[float] = ..., qos: _Optional[int] = ..., is_publishing: _Optional[bool] = ..., error: _Optional[str] = ..., window_limit: _Optional[str] = ...) -> None: ...
 
 class GroupJob(_message.Message):
-    __slots__ = ("id", "node", "topic", "payload", "payload_size", "accepted_at", "attempts", "reason", "member", "dead_at", "code", "expires_at", "properties", "properties_omitted", "group", "group_topic", "mountpoint", "error", "due_at", "outcome", "job_id")
+    __slots__ = ("id", "node", "topic", "payload", "payload_size", "accepted_at", "attempts", "reason", "member", "dead_at", "code", "expires_at", "properties", "properties_omitted", "group", "group_topic", "mountpoint", "error", "due_at", "outcome", "job_id", "state", "job_key")
     ID_FIELD_NUMBER: _ClassVar[int]
     NODE_FIELD_NUMBER: _ClassVar[int]
     TOPIC_FIELD_NUMBER: _ClassVar[int]
@@ -320,6 +322,8 @@ class GroupJob(_message.Message):
     DUE_AT_FIELD_NUMBER: _ClassVar[int]
     OUTCOME_FIELD_NUMBER: _ClassVar[int]
     JOB_ID_FIELD_NUMBER: _ClassVar[int]
+    STATE_FIELD_NUMBER: _ClassVar[int]
+    JOB_KEY_FIELD_NUMBER: _ClassVar[int]
     id: str
     node: str
     topic: str
@@ -341,7 +345,9 @@ class GroupJob(_message.Message):
     due_at: _timestamp_pb2.Timestamp
     outcome: str
     job_id: str
-    def __init__(self, id: _Optional[str] = ..., node: _Optional[str] = ..., topic: _Optional[str] = ..., payload: _Optional[bytes] = ..., payload_size: _Optional[int] = ..., accepted_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., attempts: _Optional[int] = ..., reason: _Optional[str] = ..., member: _Optional[str] = ..., dead_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., code: _Optional[int] = ..., expires_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., properties: _Optional[_Union[_retain_pb2.MessageProperties, _Mapping]] = ..., properties_omitted: _Optional[bool] = ..., group: _Optional[str] = ..., group_topic: _Optional[str] = ..., mountpoint: _Optional[str] = ..., error: _Optional[str] = ..., due_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., outcome: _Optional[str] = ..., job_id: _Optional[str] = ...) -> None: ...
+    state: str
+    job_key: str
+    def __init__(self, id: _Optional[str] = ..., node: _Optional[str] = ..., topic: _Optional[str] = ..., payload: _Optional[bytes] = ..., payload_size: _Optional[int] = ..., accepted_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., attempts: _Optional[int] = ..., reason: _Optional[str] = ..., member: _Optional[str] = ..., dead_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., code: _Optional[int] = ..., expires_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., properties: _Optional[_Union[_retain_pb2.MessageProperties, _Mapping]] = ..., properties_omitted: _Optional[bool] = ..., group: _Optional[str] = ..., group_topic: _Optional[str] = ..., mountpoint: _Optional[str] = ..., error: _Optional[str] = ..., due_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., outcome: _Optional[str] = ..., job_id: _Optional[str] = ..., state: _Optional[str] = ..., job_key: _Optional[str] = ...) -> None: ...
 
 class GroupSample(_message.Message):
     __slots__ = ("age_seconds", "in_rate", "out_rate", "waiting", "nodes")
@@ -482,20 +488,22 @@ class DeleteGroupResponse(_message.Message):
     def __init__(self, effect: _Optional[_Union[_effect_pb2.Effect, _Mapping]] = ...) -> None: ...
 
 class PurgeGroupRequest(_message.Message):
-    __slots__ = ("name", "topic", "mountpoint", "dry_run", "local_only", "message_topic")
+    __slots__ = ("name", "topic", "mountpoint", "dry_run", "local_only", "message_topic", "until")
     NAME_FIELD_NUMBER: _ClassVar[int]
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     MOUNTPOINT_FIELD_NUMBER: _ClassVar[int]
     DRY_RUN_FIELD_NUMBER: _ClassVar[int]
     LOCAL_ONLY_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_TOPIC_FIELD_NUMBER: _ClassVar[int]
+    UNTIL_FIELD_NUMBER: _ClassVar[int]
     name: str
     topic: str
     mountpoint: str
     dry_run: bool
     local_only: bool
     message_topic: str
-    def __init__(self, name: _Optional[str] = ..., topic: _Optional[str] = ..., mountpoint: _Optional[str] = ..., dry_run: _Optional[bool] = ..., local_only: _Optional[bool] = ..., message_topic: _Optional[str] = ...) -> None: ...
+    until: _timestamp_pb2.Timestamp
+    def __init__(self, name: _Optional[str] = ..., topic: _Optional[str] = ..., mountpoint: _Optional[str] = ..., dry_run: _Optional[bool] = ..., local_only: _Optional[bool] = ..., message_topic: _Optional[str] = ..., until: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ...) -> None: ...
 
 class PurgeGroupResponse(_message.Message):
     __slots__ = ("effect", "failures")
@@ -650,7 +658,7 @@ class SearchDeadLettersResponse(_message.Message):
     def __init__(self, dead_letters: _Optional[_Iterable[_Union[GroupJob, _Mapping]]] = ..., next_page_token: _Optional[str] = ..., failures: _Optional[_Iterable[_Union[_query_pb2.NodeFailure, _Mapping]]] = ...) -> None: ...
 
 class MoveJobsRequest(_message.Message):
-    __slots__ = ("name", "topic", "mountpoint", "to", "to_topic", "dry_run", "local_only")
+    __slots__ = ("name", "topic", "mountpoint", "to", "to_topic", "dry_run", "local_only", "until")
     NAME_FIELD_NUMBER: _ClassVar[int]
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     MOUNTPOINT_FIELD_NUMBER: _ClassVar[int]
@@ -658,6 +666,7 @@ class MoveJobsRequest(_message.Message):
     TO_TOPIC_FIELD_NUMBER: _ClassVar[int]
     DRY_RUN_FIELD_NUMBER: _ClassVar[int]
     LOCAL_ONLY_FIELD_NUMBER: _ClassVar[int]
+    UNTIL_FIELD_NUMBER: _ClassVar[int]
     name: str
     topic: str
     mountpoint: str
@@ -665,7 +674,8 @@ class MoveJobsRequest(_message.Message):
     to_topic: str
     dry_run: bool
     local_only: bool
-    def __init__(self, name: _Optional[str] = ..., topic: _Optional[str] = ..., mountpoint: _Optional[str] = ..., to: _Optional[str] = ..., to_topic: _Optional[str] = ..., dry_run: _Optional[bool] = ..., local_only: _Optional[bool] = ...) -> None: ...
+    until: _timestamp_pb2.Timestamp
+    def __init__(self, name: _Optional[str] = ..., topic: _Optional[str] = ..., mountpoint: _Optional[str] = ..., to: _Optional[str] = ..., to_topic: _Optional[str] = ..., dry_run: _Optional[bool] = ..., local_only: _Optional[bool] = ..., until: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ...) -> None: ...
 
 class MoveJobsResponse(_message.Message):
     __slots__ = ("effect", "failures", "skipped", "left")

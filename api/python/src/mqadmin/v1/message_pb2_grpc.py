@@ -56,6 +56,7 @@ class MessageServiceServicer:
         destinations. Repeating the call publishes the message again, but a declared group
         recognizes a job with the same `job_key`. The call also succeeds
         if nobody takes the message, so check `job_id` or `discarded` in the response.
+        An API key with the role worker may publish to its topics, but may not retain the message.
 
         The call can fail with these status codes:
 
