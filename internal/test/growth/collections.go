@@ -22,6 +22,8 @@ const (
 	listsAll
 	// summarizes: the output must not grow with the collection.
 	summarizes
+	// isConstant: neither the output nor the time may grow with the collection.
+	isConstant
 	changes
 )
 
@@ -69,6 +71,11 @@ func listCollections() []collection {
 		}},
 		{"groups", 250, "groups", onDisk(fillGroups), listGroupOperations()},
 		{"backlog", 1500, "jobs", onDisk(fillBacklog), listBacklogOperations()},
+		{"retrying", 1500, "jobs", onDisk(fillRetrying), []operation{
+			{kind: isConstant, line: "job show group={site} state=retrying"},
+			{kind: changes, line: "job retry group={site} --must-change"},
+			{kind: changes, line: "job cancel group={site} message-topic=# --yes --must-change"},
+		}},
 		{"history", 1500, "messages", onDisk(fillHistory), []operation{
 			{kind: listsAll, line: "group read name=history --no-limit --format jsonl", page: "group?name=history"},
 			{kind: listsAll, line: "group read name=history message-topic=jobs/{site}/# --no-limit --format jsonl"},
@@ -79,6 +86,8 @@ func listCollections() []collection {
 		{"delayed", 1000, "messages", onDisk(fillDelayed), []operation{
 			{kind: listsAll, line: "delayed show --no-limit --format jsonl"},
 			{kind: listsAll, line: "delayed show topic=later/{site}/# --no-limit"},
+			{kind: isConstant, line: "job show group=later", prepare: "group add name=later topic=later/#"},
+			{kind: changes, line: "job cancel group=later message-topic=later/{site}/{first} --yes --must-change", prepare: "group add name=later topic=later/#"},
 			{kind: changes, line: "delayed delete topic=later/{site}/# --yes --must-change"},
 		}},
 		{"payloads", 100_000, "bytes in each", fillPayloads, listPayloadOperations()},
@@ -152,12 +161,18 @@ func listBacklogOperations() []operation {
 	return []operation{
 		{kind: summarizes, line: "group inspect name={site}", page: "group?name={site}"},
 		{kind: summarizes, line: "group find id={job}"},
+		{kind: isConstant, line: "job show group={site}"},
+		{kind: summarizes, line: "job show group={site} id={job}"},
+		{kind: listsAll, line: "job show group={site} --no-limit --format jsonl"},
+		{kind: listsAll, line: "job show group=failing message-topic=failing/{site}/# --no-limit --format jsonl"},
+		{kind: summarizes, line: "group purge name={site} until=1h --dry-run"},
 		{kind: summarizes, line: "group set name={site} message-expiry=1s --dry-run"},
 		{kind: listsAll, line: "dead-letter show group=failing --no-limit", page: "group?name=failing"},
 		{kind: listsAll, line: "dead-letter show group=failing message-topic=failing/{site}/# --no-limit --format jsonl"},
 		{kind: changes, line: "node verify --node {node}"},
 		{kind: changes, line: "backup create {dir}/{site}.measured --rate 1000"},
 		{kind: changes, line: "backup verify {dir}/{site}.backup", prepare: backUp},
+		{kind: changes, line: "job cancel group={site} id={job} --yes --must-change"},
 		{kind: changes, line: "dead-letter delete group=failing message-topic=failing/{site}/{first} --yes --must-change"},
 		{kind: changes, line: "dead-letter replay group=failing message-topic=failing/{site}/# --yes --must-change"},
 		{kind: changes, line: "group move name={site} to=next-{site} --yes --must-change", prepare: "group add name=next-{site} topic=+/{site}/#"},

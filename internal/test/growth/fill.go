@@ -136,6 +136,14 @@ func fillBacklog(ctx context.Context, s *site) error {
 	return s.noteJob(ctx, "{site}")
 }
 
+// fillRetrying stores jobs that wait for an hour after their first attempt.
+func fillRetrying(ctx context.Context, s *site) error {
+	if err := s.run(ctx, "group add name={site} topic=jobs/{site}/# on-reject=retry retry-delay=1h max-retry-delay=1h"); err != nil {
+		return err
+	}
+	return s.reject(ctx, []string{s.expand("$share/{site}/jobs/{site}/#")}, s.size, func() error { return s.publishItems(ctx, "jobs", s.size) })
+}
+
 func fillHistory(ctx context.Context, s *site) error {
 	if s == s.sites[0] {
 		if err := s.run(ctx, "group add name=history topic=jobs/# history=1d"); err != nil {

@@ -22,6 +22,8 @@ const (
 	maxGrowth = 15
 	// maxSteppedGrowth replaces it for an operation whose cost for one item rises once between the sizes. A quadratic one approaches 100.
 	maxSteppedGrowth = 40
+	// maxConstantGrowth replaces it for an operation of the kind isConstant, and leaves room for noise.
+	maxConstantGrowth = 4
 	// leastCPU replaces a smaller time in that ratio. One garbage collection or one round of periodic work would outweigh such a time.
 	leastCPU = 10 * time.Millisecond
 	// A row that changes nothing counts with the mean of up to maxRuns runs, and is repeated until they have taken repeatedCPU. The fastest
@@ -79,12 +81,15 @@ func (r result) check() error {
 	if r.outgrowsMemory {
 		limit = maxSteppedGrowth
 	}
+	if r.kind == isConstant {
+		limit = maxConstantGrowth
+	}
 	switch err := cmp.Or(r.small.err, r.large.err); {
 	case err != nil:
 		return err
 	case r.kind == listsAll && r.via != viaConsole && r.large.output < factor/2*r.small.output:
 		return errors.New("the output has not grown with the collection, so the row does not list it")
-	case r.kind == summarizes && r.via != viaREST && r.large.output > 3*r.small.output:
+	case (r.kind == summarizes || r.kind == isConstant) && r.via != viaREST && r.large.output > 3*r.small.output:
 		return errors.New("the output grows with the collection, although it is a summary")
 	case r.measureGrowth() > float64(limit):
 		return fmt.Errorf("%d times the data takes %.0f times the CPU time; the limit is %d", factor, r.measureGrowth(), limit)

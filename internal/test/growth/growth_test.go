@@ -118,6 +118,7 @@ func TestVerdictOfARow(t *testing.T) {
 		"short, then long":     {reads, cost{cpu: ms}, cost{cpu: 200 * ms}, "takes 20 times"},
 		"a list of nothing":    {listsAll, cost{output: 10}, cost{output: 10}, "has not grown"},
 		"a growing summary":    {summarizes, cost{output: 10}, cost{output: 100}, "although it is a summary"},
+		"a slower first page":  {isConstant, cost{cpu: 20 * ms}, cost{cpu: 100 * ms}, "takes 5 times"},
 		"an error":             {reads, cost{}, cost{err: errNoRoute}, errNoRoute.Error()},
 	} {
 		err := result{row{via: viaCommand, operation: operation{kind: tc.kind}}, tc.small, tc.large}.check()
