@@ -1534,7 +1534,7 @@ type GroupJob struct {
 	JobId string `protobuf:"bytes,21,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	// In ShowJobs, one of delayed, waiting, with_worker, retrying and dead_letter.
 	State string `protobuf:"bytes,22,opt,name=state,proto3" json:"state,omitempty"`
-	// The value of the user property job-key. InspectGroup omits it.
+	// The key of the job. InspectGroup omits it, and only ShowJobs reads it from the key_field.
 	JobKey        string `protobuf:"bytes,23,opt,name=job_key,json=jobKey,proto3" json:"job_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -34,7 +34,7 @@ type ShowJobsRequest struct {
 	Mountpoint string `protobuf:"bytes,3,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
 	// Selects the job with this ID, which has 32 hexadecimal digits.
 	Id *string `protobuf:"bytes,4,opt,name=id,proto3,oneof" json:"id,omitempty"`
-	// Selects the jobs whose user property job-key has this value.
+	// Selects the jobs with this key, from the user property job-key or the group's key_field.
 	JobKey *string `protobuf:"bytes,5,opt,name=job_key,json=jobKey,proto3,oneof" json:"job_key,omitempty"`
 	// Selects the jobs in this state: delayed, waiting, with_worker, retrying or dead_letter.
 	State *string `protobuf:"bytes,6,opt,name=state,proto3,oneof" json:"state,omitempty"`
@@ -253,7 +253,7 @@ type CancelJobsRequest struct {
 	Mountpoint string `protobuf:"bytes,3,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
 	// Selects the job with this ID, which has 32 hexadecimal digits.
 	Id *string `protobuf:"bytes,4,opt,name=id,proto3,oneof" json:"id,omitempty"`
-	// Selects the jobs whose user property job-key has this value.
+	// Selects the jobs with this key, from the user property job-key or the group's key_field.
 	JobKey *string `protobuf:"bytes,5,opt,name=job_key,json=jobKey,proto3,oneof" json:"job_key,omitempty"`
 	// Selects the jobs in this state: delayed, waiting, with_worker or retrying.
 	State *string `protobuf:"bytes,6,opt,name=state,proto3,oneof" json:"state,omitempty"`
@@ -492,7 +492,7 @@ type RetryJobsRequest struct {
 	Mountpoint string `protobuf:"bytes,3,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
 	// Selects the job with this ID, which has 32 hexadecimal digits.
 	Id *string `protobuf:"bytes,4,opt,name=id,proto3,oneof" json:"id,omitempty"`
-	// Selects the jobs whose user property job-key has this value.
+	// Selects the jobs with this key, from the user property job-key or the group's key_field.
 	JobKey *string `protobuf:"bytes,5,opt,name=job_key,json=jobKey,proto3,oneof" json:"job_key,omitempty"`
 	// Selects the jobs in this state: retrying, with_worker or dead_letter.
 	State *string `protobuf:"bytes,6,opt,name=state,proto3,oneof" json:"state,omitempty"`

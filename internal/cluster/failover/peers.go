@@ -70,9 +70,6 @@ func (f *Failover) expectsTakeoverOf(m *state.Member, role phase.Role) bool {
 	return f.HasReplica(m.ID) && (role == phase.Survivor || isDownForMajority)
 }
 
-// ChecksKeys implements group.Failover.
-func (f *Failover) ChecksKeys() bool { return f.cfg.Meta.Level() >= state.LevelV10 }
-
 // AwaitsQueue implements group.Failover.
 func (f *Failover) AwaitsQueue(id message.SessionID, from message.NodeID) bool {
 	s, ok := f.cfg.Meta.Session(id)

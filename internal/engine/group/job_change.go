@@ -38,7 +38,7 @@ func (m *Manager) CancelJobs(ctx context.Context, k Key, s groupinfo.JobSelectio
 	if err := m.CheckCancel(); err != nil {
 		return groupinfo.JobTally{}, err
 	}
-	c := &jobCommand{m: m, jobFilter: jobFilter{s, k}, isDryRun: isDryRun}
+	c := &jobCommand{m: m, jobFilter: m.newJobFilter(k, s), isDryRun: isDryRun}
 	err := c.cancelDelayed(ctx)
 	for _, state := range []groupinfo.JobState{groupinfo.JobRetrying, groupinfo.JobWaiting} {
 		if err == nil {
@@ -56,7 +56,7 @@ func (m *Manager) CancelJobs(ctx context.Context, k Key, s groupinfo.JobSelectio
 
 // RetryJobs implements groupinfo.SingleJobs.
 func (m *Manager) RetryJobs(ctx context.Context, k Key, s groupinfo.JobSelection, isDryRun bool) (groupinfo.JobTally, error) {
-	c := &jobCommand{m: m, jobFilter: jobFilter{s, k}, isDryRun: isDryRun}
+	c := &jobCommand{m: m, jobFilter: m.newJobFilter(k, s), isDryRun: isDryRun}
 	// The members come first, because a job that this command releases may reach one at once.
 	err := c.changeHeld(ctx, queue.RetryJobNow, func(held queue.HeldJob) bool { return !held.MayBeOutdated && m.isPausing(held.Job) })
 	if err == nil {
@@ -120,13 +120,19 @@ func (c *jobCommand) changeStored(ctx context.Context, state groupinfo.JobState,
 	if c.isDryRun {
 		return c.countListed(ctx, state, func(j groupinfo.ListedJob) { c.countDone(j.Attempts) })
 	}
-	return c.m.changeSegments(ctx, c.group, isInState(state), func(tx *txn.Tx, s *segment, it *disklist.Item) error {
+	visit := func(tx *txn.Tx, s *segment, it *disklist.Item) error {
 		if c.mayChange(s, it) {
 			c.countDone(int(it.Entry.Job.Failures))
 			change(tx, s, it)
 		}
 		return ctx.Err()
-	})
+	}
+	if state == groupinfo.JobWaiting { // an unchecked job may move to a segment that was visited before its own
+		if err := c.m.changeSegments(ctx, c.group, (*segment).isUnchecked, visit); err != nil {
+			return err
+		}
+	}
+	return c.m.changeSegments(ctx, c.group, isInState(state), visit)
 }
 
 // changeHeld changes the selected jobs of members for which canChange is true, and counts the others as begun.

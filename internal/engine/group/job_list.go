@@ -84,6 +84,13 @@ type jobFilter struct {
 	group Key
 }
 
+func (m *Manager) newJobFilter(k Key, s groupinfo.JobSelection) jobFilter {
+	if d := m.findDeclaration(k); d != nil {
+		s.KeyField = d.KeyField
+	}
+	return jobFilter{s, k}
+}
+
 // matchesItem checks all conditions but the state.
 func (f jobFilter) matchesItem(s *segment, it *disklist.Item) bool {
 	msg, j := it.Message, &it.Entry.Job
@@ -104,7 +111,7 @@ func (m *Manager) isSelected(s groupinfo.JobSelection, it *disklist.Item) bool {
 
 // ListJobs implements groupinfo.SingleJobs.
 func (m *Manager) ListJobs(ctx context.Context, k Key, s groupinfo.JobSelection, from groupinfo.JobPosition, visit func(groupinfo.ListedJob) bool) (err error) {
-	f, wantsMore := jobFilter{s, k}, true
+	f, wantsMore := m.newJobFilter(k, s), true
 	for _, state := range groupinfo.ListedStates() {
 		if !s.HasState(state) || from.Compare(groupinfo.JobPosition{State: state, ID: from.ID}) > 0 {
 			continue
@@ -118,6 +125,7 @@ func (m *Manager) ListJobs(ctx context.Context, k Key, s groupinfo.JobSelection,
 			list = m.listHeld
 		}
 		err = list(ctx, f, groupinfo.JobPosition{State: state, ID: firstID}, func(j groupinfo.ListedJob) bool {
+			j.KeyField = f.KeyField
 			wantsMore = visit(j)
 			return wantsMore
 		})
@@ -152,7 +160,7 @@ func (m *Manager) listStored(ctx context.Context, f jobFilter, from groupinfo.Jo
 		k = delayedKey()
 	}
 	f.State = "" // each segment has only one state, so all lists with the same other conditions share a search
-	needsSearch := k != f.group || f.JobSelection != groupinfo.JobSelection{}
+	needsSearch := k != f.group || f.JobSelection != groupinfo.JobSelection{KeyField: f.KeyField}
 	var cursors []cursor
 	m.cfg.Txns.Do(func(*txn.Tx) {
 		cursors = m.selectFrom(k, isInState(from.State), from.ID)

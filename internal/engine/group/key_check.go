@@ -7,6 +7,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/fifo"
 	"github.com/mqadmin/mqadmin/internal/base/jsonfield"
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/group/jobkey"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -64,12 +65,8 @@ const (
 
 func (s *segment) isUnchecked() bool { return s.class == classUnchecked }
 
-// findJobKey returns "" for a job without a key.
 func (p *partition) findJobKey(m *message.Message) string {
-	if key := m.Properties.FindJobKey(); key != "" || p.keys.field == nil {
-		return key
-	}
-	return p.keys.field.FindText(m.Payload)
+	return groupinfo.FindJobKey(m, p.keys.field)
 }
 
 func (p *partition) findKeyWindow() ticket.Time { return toTicketTime(p.declared.ChooseKeyWindow()) }
@@ -77,7 +74,7 @@ func (p *partition) findKeyWindow() ticket.Time { return toTicketTime(p.declared
 // needsKeyCheck is false until the cluster is finalized, because the previous release can neither answer nor hold such a job.
 func (p *partition) needsKeyCheck(m *message.Message) bool {
 	mayHaveKey := m.Properties != nil || p.keys.field != nil
-	return mayHaveKey && p.declared != nil && p.findJobKey(m) != "" && p.m.cfg.Failover.ChecksKeys()
+	return mayHaveKey && p.declared != nil && p.findJobKey(m) != "" && p.m.isFinalized()
 }
 
 // addUnchecked stores a new job with a key. Its publisher waits for the verdict, unless that would take long.

@@ -227,6 +227,9 @@ func TestKeyComesFromAField(t *testing.T) {
 			`{"order": {"id": null}}`, `{"order": {"id": null}}`, `no JSON`, `no JSON`)
 		a.expectAnswer("u:17", "new")
 		c.expect(figures{waiting: 7, repeated: 1})
+
+		a.expectJobs(groupinfo.JobSelection{Key: "18"}, `{"order": {"id": 18}} waiting`)
+		expectEqual(t, "the listed key", a.listJobs(groupinfo.JobSelection{Key: "17"}, groupinfo.JobPosition{}, 1)[0].FindKey(), "17")
 	})
 }
 
@@ -251,10 +254,25 @@ func TestPurgeEndsTheClaimsOfItsJobs(t *testing.T) {
 	withPair(t, func(c *testCluster, a, b *node) {
 		resume := c.delayLink(a, b)
 		a.publishKeyed("t:1")
-		n, err := a.Purge(c.t.Context(), workKey, "")
+		n, err := a.Purge(c.t.Context(), workKey, groupinfo.JobSelection{})
 		a.must(err)
 		expectEqual(t, "the purged jobs", n, 1)
 		resume()
 		b.expectAnswer("t:1", "new")
+	})
+}
+
+func TestCancelledJobKeepsItsKey(t *testing.T) {
+	withPair(t, func(c *testCluster, a, b *node) {
+		a.expectAnswer("t:1", "new")
+		resume := c.delayLink(a, b)
+		a.publishKeyed("t:2")
+		a.expectJobs(groupinfo.JobSelection{Key: "t:2"}, "t:2 waiting")
+		tally, err := a.CancelJobs(c.t.Context(), workKey, allJobs, false)
+		a.must(err)
+		expectEqual(t, "the cancelled jobs", tally.Done, 2)
+		resume()
+		b.expectAnswer("t:1", "repeat")
+		c.expect(figures{repeated: 1})
 	})
 }

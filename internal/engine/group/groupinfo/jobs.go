@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/jsonfield"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
@@ -24,8 +25,10 @@ func ListedStates() []JobState {
 type JobSelection struct {
 	State JobState
 	ID    message.JobID
-	// Key is the value of the user property job-key, and Topic a topic filter.
+	// Key is the key of a job, and Topic a topic filter.
 	Key, Topic string
+	// KeyField is that of the group's Declaration. The engine sets it.
+	KeyField string
 	// Since and Until limit Job.Accepted. Until itself is excluded.
 	Since, Until time.Time
 	// AnyOf has filters, of which one has to match the topic.
@@ -47,13 +50,21 @@ func (s JobSelection) NamesJob() bool { return s.ID != message.JobID{} || s.Key 
 func (s JobSelection) Matches(j *Job) bool {
 	switch {
 	case s.ID != message.JobID{} && s.ID != j.JobID,
-		s.Key != "" && s.Key != j.Message.Properties.FindJobKey(),
+		s.Key != "" && s.Key != FindJobKey(j.Message, jsonfield.ParsePlaceholder(s.KeyField)),
 		s.Topic != "" && !topic.Match(s.Topic, j.Message.Topic),
 		s.AnyOf != "" && !s.AnyOf.matches(j.Message.Topic),
 		j.Accepted.Before(s.Since):
 		return false
 	}
 	return s.Until.IsZero() || j.Accepted.Before(s.Until)
+}
+
+// FindJobKey returns "" for a job without a key. field is the parsed Declaration.KeyField, or nil.
+func FindJobKey(m *message.Message, field jsonfield.Path) string {
+	if key := m.Properties.FindJobKey(); key != "" || field == nil {
+		return key
+	}
+	return field.FindText(m.Payload)
 }
 
 // Filters is a list of topic filters that can be a part of the key of a map.

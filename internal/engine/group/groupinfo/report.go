@@ -3,6 +3,7 @@ package groupinfo
 import (
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/jsonfield"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -119,7 +120,12 @@ type Job struct {
 	Code byte
 	// Error is the text that the member has reported, or the kind of an unconfirmed job.
 	Error string
+	// KeyField is that of the group's Declaration. Only ListJobs sets it.
+	KeyField string
 }
+
+// FindKey returns "" for a job without a key.
+func (j *Job) FindKey() string { return FindJobKey(j.Message, jsonfield.ParsePlaceholder(j.KeyField)) }
 
 // DeadLetter is a job that the group has given up.
 type DeadLetter struct {
