@@ -88,7 +88,7 @@ func Bind(d *groupinfo.Declaration, api *pb.GroupSettings, stored *metapb.Group)
 		fields: retention{duration{&d.KeyWindow, &api.KeyWindow, &stored.KeyWindow}},
 	}, {
 		Key: "key_field", Scope: Workers | Sinks,
-		Usage:  "field of a JSON payload that is the job's key, such as ${payload.id}, or none",
+		Usage:  "placeholder for the field of a JSON payload that is the job's key, or none",
 		fields: optionalText{word{&d.KeyField, &api.KeyField, &stored.KeyField}},
 	}, {
 		Key: "history", Scope: Histories,

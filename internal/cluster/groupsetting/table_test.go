@@ -98,7 +98,7 @@ func TestEveryRowHasTheNameOfItsFieldInTheAPI(t *testing.T) {
 	var keys []string
 	for i := range Count {
 		api := &pb.GroupSettings{}
-		s := Bind(&groupinfo.Declaration{History: time.Hour}, api, nil)[i]
+		s := Bind(&groupinfo.Declaration{History: time.Hour, KeyWindow: time.Hour, KeyField: "${payload.id}"}, api, nil)[i]
 		s.fields.describe()
 		if m := api.ProtoReflect(); !m.Has(m.Descriptor().Fields().ByName(protoreflect.Name(s.Key))) {
 			t.Errorf("the row %s sets %v", s.Key, api)
