@@ -55,7 +55,7 @@ func newBroker(t testing.TB, logs logging.Options, o Options) *Broker {
 // testConfig puts everything into dir and all listeners on free ports.
 func testConfig(dir string) string {
 	return fmt.Sprintf("data_dir = %[1]s/data\nrun_dir = %[1]s/run\nlog_dir = %[1]s/log\nallow_anonymous = on\nplugins.vmq_passwd = off\nplugins.vmq_acl = off\n"+
-		"listener.tcp.default = 127.0.0.1:0\nlistener.vmq.clustering = 127.0.0.1:0\nlistener.http.default = 127.0.0.1:0\n", dir)
+		"listener.tcp.default = 127.0.0.1:0\nlistener.vmq.clustering = 127.0.0.1:0\nlistener.http.default = 127.0.0.1:0\ncluster.startup_wait = 0s\n", dir)
 }
 
 // connect sends CONNECT and waits for its answer.
