@@ -3,6 +3,7 @@ package callheader
 import (
 	"errors"
 	"net/http"
+	"strings"
 )
 
 // IdempotencyKey is the HTTP header with the key of a job.
@@ -14,7 +15,7 @@ func ReadJobKey(h http.Header, inBody string) (string, error) {
 	key := inBody
 	for _, value := range h.Values(IdempotencyKey) {
 		if last := len(value) - 1; last > 0 && value[0] == '"' && value[last] == '"' {
-			value = value[1:last]
+			value = strings.NewReplacer(`\"`, `"`, `\\`, `\`).Replace(value[1:last])
 		}
 		switch {
 		case value == "": // such as an unset variable in a script

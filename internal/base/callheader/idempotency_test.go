@@ -16,6 +16,7 @@ func TestReadJobKey(t *testing.T) {
 		{header: []string{"a"}, want: "a"},
 		{header: []string{`"a"`}, inBody: "a", want: "a"},
 		{header: []string{`"`}, want: `"`},
+		{header: []string{`"a\"b"`}, want: `a"b`},
 		{header: []string{""}, fails: true},
 		{header: []string{"a"}, inBody: "b", fails: true},
 		{header: []string{"a", "b"}, fails: true},
