@@ -53,6 +53,8 @@ func (c *cursor) advance(ctx context.Context) (err error) {
 	if err != nil {
 		return nodeError(c.node.name, err)
 	}
-	c.w.done++
+	if !c.entry.Entry.Job.IsKeyPage() {
+		c.w.done++
+	}
 	return c.w.throttle(ctx, len(record.GetEntry()))
 }
