@@ -39,6 +39,7 @@ var reasons = []struct {
 	{state.ErrOldMember, pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH},
 	{groupinfo.ErrNotFinalized, pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH},
 	{session.ErrNotReady, pb.ErrorReason_ERROR_REASON_NO_QUORUM},
+	{session.ErrStopping, pb.ErrorReason_ERROR_REASON_SHUTTING_DOWN},
 	{queue.ErrNoSession, pb.ErrorReason_ERROR_REASON_SESSION_UNKNOWN},
 	{queue.ErrImportEnded, pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING},
 	{queue.ErrMoving, pb.ErrorReason_ERROR_REASON_NOT_READY},

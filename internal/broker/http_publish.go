@@ -75,7 +75,7 @@ func convertPublishError(err error, name string) error {
 		return fmt.Errorf("%w: %w", web.ErrRate, err)
 	case errors.Is(err, session.ErrRetainFull):
 		return fmt.Errorf("%w: %w", web.ErrRetainFull, err)
-	case errors.Is(err, session.ErrNotReady), errors.Is(err, session.ErrNoMemory), errors.Is(err, session.ErrFull):
+	case errors.Is(err, session.ErrNotReady), errors.Is(err, session.ErrNoMemory), errors.Is(err, session.ErrFull), errors.Is(err, session.ErrStopping):
 		return fmt.Errorf("%w: %w", web.ErrUnavailable, err)
 	default:
 		return err

@@ -8,6 +8,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
@@ -26,6 +27,8 @@ type Request struct {
 
 // Errors of PublishRequest, beside those of routing, of a delay, and topic.ErrLevels.
 var (
+	// ErrStopping also occurs when a node restarts by itself, to fetch what it has missed.
+	ErrStopping        = errors.New("the node is stopping, and may or may not have stored the message; publish it again, with the same key if it has one")
 	ErrLoginRefused    = errors.New("the client's login was refused")
 	ErrPublishRefused  = errors.New("the client is not allowed to publish to this topic")
 	ErrMessageTooLarge = errors.New("topic, properties and payload exceed max_message_size")
@@ -144,6 +147,9 @@ func (m *Manager) routeRequest(ctx context.Context, h *hook.Publish, due ticket.
 	m.cfg.Chain.OnPublish(h)
 	select {
 	case err := <-done:
+		if errors.Is(err, queue.ErrClosed) {
+			return Receipt{}, ErrStopping
+		}
 		return *o.Receipt, err
 	case <-ctx.Done():
 		return Receipt{}, ctx.Err()
