@@ -1535,7 +1535,9 @@ type GroupJob struct {
 	// In ShowJobs, one of delayed, waiting, with_worker, retrying and dead_letter.
 	State string `protobuf:"bytes,22,opt,name=state,proto3" json:"state,omitempty"`
 	// The key of the job. InspectGroup omits it, and only ShowJobs reads it from the key_field.
-	JobKey        string `protobuf:"bytes,23,opt,name=job_key,json=jobKey,proto3" json:"job_key,omitempty"`
+	JobKey string `protobuf:"bytes,23,opt,name=job_key,json=jobKey,proto3" json:"job_key,omitempty"`
+	// In ShowJobs, "unchecked" for a waiting job that will be deleted if its key turns out to be a repeat. Otherwise it is empty.
+	KeyStatus     string `protobuf:"bytes,24,opt,name=key_status,json=keyStatus,proto3" json:"key_status,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1727,6 +1729,13 @@ func (x *GroupJob) GetState() string {
 func (x *GroupJob) GetJobKey() string {
 	if x != nil {
 		return x.JobKey
+	}
+	return ""
+}
+
+func (x *GroupJob) GetKeyStatus() string {
+	if x != nil {
+		return x.KeyStatus
 	}
 	return ""
 }
@@ -4321,7 +4330,7 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\ris_publishing\x18\v \x01(\bR\fisPublishing\x12\x14\n" +
 	"\x05error\x18\f \x01(\tR\x05error\x12!\n" +
 	"\fwindow_limit\x18\r \x01(\tR\vwindowLimitB\x06\n" +
-	"\x04_qos\"\xfc\x05\n" +
+	"\x04_qos\"\x9b\x06\n" +
 	"\bGroupJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x14\n" +
@@ -4353,7 +4362,9 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\aoutcome\x18\x14 \x01(\tR\aoutcome\x12\x15\n" +
 	"\x06job_id\x18\x15 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05state\x18\x16 \x01(\tR\x05state\x12\x17\n" +
-	"\ajob_key\x18\x17 \x01(\tR\x06jobKey\"\x92\x01\n" +
+	"\ajob_key\x18\x17 \x01(\tR\x06jobKey\x12\x1d\n" +
+	"\n" +
+	"key_status\x18\x18 \x01(\tR\tkeyStatus\"\x92\x01\n" +
 	"\vGroupSample\x12\x1f\n" +
 	"\vage_seconds\x18\x01 \x01(\rR\n" +
 	"ageSeconds\x12\x17\n" +

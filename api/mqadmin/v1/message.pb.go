@@ -138,7 +138,8 @@ type PublishMessageResponse struct {
 	// has dropped it. It is empty if a group, a subscriber or a history has the message, if the message is retained, and in a dry run.
 	Discarded string `protobuf:"bytes,4,opt,name=discarded,proto3" json:"discarded,omitempty"`
 	// "repeat" if each group of the message has had a job with the same key and topic. `job_id` is then that of the first job.
-	// "unchecked" if the job is stored, and will be deleted if it turns out to be a repeat. Otherwise it is empty.
+	// "unchecked" if the job is stored, and will be deleted if it turns out to be a repeat. "ignored" if a group has taken the job
+	// without a check, because it is not declared, or because an upgrade is not finalized. Otherwise it is empty.
 	KeyStatus     string `protobuf:"bytes,5,opt,name=key_status,json=keyStatus,proto3" json:"key_status,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -39,7 +39,7 @@ type MessageServiceClient interface {
 	//
 	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
 	//   - RESOURCE_EXHAUSTED, with the error reason LIMIT_REACHED
-	//   - UNAVAILABLE, with the error reason NO_QUORUM
+	//   - UNAVAILABLE, with the error reason NO_QUORUM, or SHUTTING_DOWN if the message may have been stored
 	PublishMessage(ctx context.Context, in *PublishMessageRequest, opts ...grpc.CallOption) (*PublishMessageResponse, error)
 	// WatchMessages subscribes with a temporary session and streams the matching
 	// messages, including retained ones. The first response only confirms the
@@ -108,7 +108,7 @@ type MessageServiceServer interface {
 	//
 	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
 	//   - RESOURCE_EXHAUSTED, with the error reason LIMIT_REACHED
-	//   - UNAVAILABLE, with the error reason NO_QUORUM
+	//   - UNAVAILABLE, with the error reason NO_QUORUM, or SHUTTING_DOWN if the message may have been stored
 	PublishMessage(context.Context, *PublishMessageRequest) (*PublishMessageResponse, error)
 	// WatchMessages subscribes with a temporary session and streams the matching
 	// messages, including retained ones. The first response only confirms the

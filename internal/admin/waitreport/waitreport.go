@@ -114,7 +114,10 @@ func (r report) describeWork() (subject, cause string) {
 			return r.countJobsAndMessages() + " whose publishers or receivers have come from " + r.awaited,
 				"because that node may have delivered them, or older ones of their topics"
 		}
-		return jobs + " with keys, or whose publishers or workers have come from " + r.awaited, "because that node may have done that work too"
+		if r.Unchecked > 0 {
+			return jobs, "because " + r.awaited + " may know their keys, or may have done that work"
+		}
+		return jobs + " whose publishers or workers have come from " + r.awaited, "because that node may have done that work too"
 	case waits.DispatchedJobs:
 		return jobs, "which sinks or workers with clean sessions on " + r.awaited + " may have finished"
 	case waits.TopicOrder:

@@ -40,7 +40,7 @@ func showJobs(cmd *cobra.Command, f *command.Factory, c jobConditions, p paging)
 	list := listing[*pb.ShowJobsResponse, *pb.GroupJob]{
 		field: "jobs", none: "no jobs were found", rowsOf: (*pb.ShowJobsResponse).GetJobs, isLong: true,
 		columns: []string{
-			"job_id", "state", "node", "accepted_at", "due_at", "expires_at", "member", "attempts", "job_key", "topic",
+			"job_id", "state", "node", "accepted_at", "due_at", "expires_at", "member", "attempts", "job_key", "key_status", "topic",
 			"content_type", "response_topic", "correlation_data", "user_properties", "payload_size", "payload", "error", "reason", "dead_letter_id",
 		},
 		fetch: func(limit uint32, token string) (*pb.ShowJobsResponse, error) {
@@ -51,10 +51,11 @@ func showJobs(cmd *cobra.Command, f *command.Factory, c jobConditions, p paging)
 		},
 		cellsOf: func(j *pb.GroupJob) []any { return listJobCells(j, f.OutputFormat() == output.Human && c.id == "") },
 		isNeeded: map[string]func(*pb.GroupJob) bool{
-			"due_at":  func(j *pb.GroupJob) bool { return j.GetDueAt() != nil },
-			"member":  func(j *pb.GroupJob) bool { return j.GetMember() != "" },
-			"job_key": func(j *pb.GroupJob) bool { return j.GetJobKey() != "" },
-			"error":   func(j *pb.GroupJob) bool { return j.GetError() != "" },
+			"due_at":     func(j *pb.GroupJob) bool { return j.GetDueAt() != nil },
+			"member":     func(j *pb.GroupJob) bool { return j.GetMember() != "" },
+			"job_key":    func(j *pb.GroupJob) bool { return j.GetJobKey() != "" },
+			"key_status": func(j *pb.GroupJob) bool { return j.GetKeyStatus() != "" },
+			"error":      func(j *pb.GroupJob) bool { return j.GetError() != "" },
 		},
 	}
 	if c.id != "" {
@@ -66,7 +67,7 @@ func showJobs(cmd *cobra.Command, f *command.Factory, c jobConditions, p paging)
 func listJobCells(j *pb.GroupJob, isShort bool) []any {
 	cells := []any{
 		j.GetJobId(), j.GetState(), j.GetNode(), output.Time(j.GetAcceptedAt()), output.Time(j.GetDueAt()), output.Time(j.GetExpiresAt()),
-		output.OrNone(j.GetMember()), j.GetAttempts(), output.OrNone(j.GetJobKey()),
+		output.OrNone(j.GetMember()), j.GetAttempts(), output.OrNone(j.GetJobKey()), output.OrNone(j.GetKeyStatus()),
 	}
 	return append(append(cells, listContentCells(j, isShort)...), output.OrNone(j.GetError()), output.OrNone(j.GetReason()), findLetterID(j))
 }

@@ -25,13 +25,13 @@ func newShow(f *command.Factory) *cobra.Command {
 			"the accepted and completed jobs per second over the last 10 seconds. The column state names the main\n" +
 			"problem, and says when the group will be empty or full at these rates. The column retrying appears\n" +
 			"while failed jobs wait for their next attempt. dead_letters is the number that the group has now.\n\n" +
-			"--wide adds the counts, which survive restarts:\naccepted = waiting + retrying + in_flight + completed + dead + dropped + moved + cancelled.",
+			"--wide adds the counts, which survive restarts:\naccepted = waiting + retrying + in_flight + completed + dead + dropped + moved + cancelled\n+ repeated.",
 		Example: "  mqadmin group show\n  mqadmin group show name=billing --wide",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return listing[*pb.ShowGroupsResponse, *pb.Group]{
-				field: "groups", none: "no groups were found", columns: append(listGroupColumns(), "owner", "cancelled"), rowsOf: (*pb.ShowGroupsResponse).GetGroups,
+				field: "groups", none: "no groups were found", columns: append(listGroupColumns(), "owner", "cancelled", "repeated"), rowsOf: (*pb.ShowGroupsResponse).GetGroups,
 				cellsOf: func(g *pb.Group) []any {
-					return append(listShownCells(f, g), output.OrNone(g.GetOwner()), g.GetCancelled())
+					return append(listShownCells(f, g), output.OrNone(g.GetOwner()), g.GetCancelled(), g.GetRepeated())
 				},
 				isNeeded: map[string]func(*pb.Group) bool{"retrying": func(g *pb.Group) bool { return g.GetRetrying() > 0 }},
 				warn:     func(g *pb.Group) { warnOfWaits(f, g) },
@@ -49,7 +49,7 @@ func newShow(f *command.Factory) *cobra.Command {
 	command.MarkReading(cmd)
 	command.MarkMinor(cmd, "in_rate", "topic", "dead_letters", "in_flight", "members", "out_rate")
 	command.MarkWide(cmd, "mountpoint", "declared", "online_members", "oldest_seconds", "next_retry_seconds", "accepted", "completed", "dead", "dropped",
-		"moved", "refused", "unconfirmed", "dead_letter_bytes", "owner", "cancelled")
+		"moved", "refused", "unconfirmed", "dead_letter_bytes", "owner", "cancelled", "repeated")
 	return cmd
 }
 

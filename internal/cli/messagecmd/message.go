@@ -88,6 +88,9 @@ func printReceipt(f *command.Factory, resp *pb.PublishMessageResponse) error {
 	case resp.GetJobId() != "":
 		sentence += " as job " + resp.GetJobId()
 	}
+	if resp.GetKeyStatus() == "ignored" {
+		f.NoteWarnings([]string{`a group has ignored the key, and would deliver a repeat; declare it with "mqadmin group add", or finalize the upgrade`})
+	}
 	f.SetChanged(why == "")
 	return f.Summary(sentence, command.Figure{Name: "bytes", Value: resp.GetBytes()}, command.Figure{Name: "dry_run", Value: f.DryRun},
 		command.Figure{Name: "job_id", Value: output.OrNone(resp.GetJobId())}, command.Figure{Name: "discarded", Value: output.OrNone(resp.GetDiscarded())},

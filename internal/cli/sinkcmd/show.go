@@ -100,8 +100,12 @@ func printDetails(f *command.Factory, s *pb.Sink) error {
 		fmt.Fprintf(w, "Group     %s\nState     %s\n", output.Escape(groupspec.KeyOf(s).String()), s.GetState())
 		fmt.Fprintf(w, "Target    %s\nSettings  %s\n", output.Escape(settings), groupSettings)
 		fmt.Fprintf(w, "Jobs      %d waiting, %d in flight, %d retrying\n", g.GetWaiting(), g.GetInFlight(), g.GetRetrying())
-		fmt.Fprintf(w, "Totals    %d accepted, %d completed, %d dead, %d dropped, %d refused\n\n",
+		fmt.Fprintf(w, "Totals    %d accepted, %d completed, %d dead, %d dropped, %d refused\n",
 			g.GetAccepted(), g.GetCompleted(), g.GetDead(), g.GetDropped(), g.GetRefused())
+		if g.GetCancelled()+g.GetRepeated() > 0 {
+			fmt.Fprintf(w, "          %d cancelled, %d repeated a key\n", g.GetCancelled(), g.GetRepeated())
+		}
+		fmt.Fprintln(w)
 		for _, finding := range g.GetVerdict() {
 			fmt.Fprintln(w, output.Escape(strings.TrimSpace(finding.GetText()+" "+finding.GetHelp())))
 			for _, line := range remedy.ListCommands(finding) {

@@ -89,6 +89,9 @@ func (m *Manager) Accept(tx *txn.Tx, a *Arrival) bool {
 	}
 	m.cfg.Queues.CountJobIn()
 	it.Entry.Job.IsUnchecked = p.needsKeyCheck(a.Message)
+	if a.KeyResult != nil && !it.Entry.Job.IsUnchecked && a.Message.Properties.FindJobKey() != "" {
+		a.KeyResult.IsIgnored = true
+	}
 	switch isUnchecked := it.Entry.Job.IsUnchecked; {
 	case m.mayBeRepeat(a.Resent):
 		p.addResent(tx, new(it), *a.Resent)
@@ -96,6 +99,8 @@ func (m *Manager) Accept(tx *txn.Tx, a *Arrival) bool {
 			a.KeyResult.IsUnchecked = true
 		}
 	case !isUnchecked && p.dispatchAtOnce(tx, &it, a.IsOwned):
+	case isUnchecked && p.overflow() == groupinfo.DropOld: // a repeat must not displace a job, so addAdmitted makes the room
+		p.addUnchecked(tx, new(it), a.KeyResult)
 	case !p.makeRoom(tx, a):
 		p.drop(tx, &it, loss.QueueFull)
 	case isUnchecked:
@@ -170,11 +175,15 @@ func (p *partition) makeRoom(tx *txn.Tx, a *Arrival) bool {
 	}
 	overflow := p.overflow()
 	if overflow == groupinfo.DropOld {
-		p.displaced.count++
-		p.displaced.bytes += int64(a.Message.Size())
+		p.displaceFor(a.Message)
 		return true
 	}
 	return overflow == groupinfo.Refuse && a.MayRefuse // Check has admitted it
+}
+
+func (p *partition) displaceFor(m *message.Message) {
+	p.displaced.count++
+	p.displaced.bytes += int64(m.Size())
 }
 
 // findLimits returns the limits for the waiting and retrying jobs; -1 is no limit. Without a declaration, they are what the queues of all members

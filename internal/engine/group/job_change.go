@@ -69,6 +69,9 @@ func (m *Manager) RetryJobs(ctx context.Context, k Key, s groupinfo.JobSelection
 }
 
 func cancelStored(tx *txn.Tx, s *segment, it *disklist.Item) {
+	if s.isUnchecked() {
+		s.p.keepKey(tx, &it.Stored)
+	}
 	s.take(tx, it)
 	s.p.m.cfg.Queues.CountJobOut()
 	s.p.applyFate(tx, fate.Fate{Action: fate.Cancel}, "", &it.Stored, queue.JobEnd{})

@@ -41,7 +41,7 @@ func isInState(state groupinfo.JobState) func(*segment) bool {
 
 // describeJob returns the fields that do not depend on where a job is.
 func (m *Manager) describeJob(msg *message.Message, j *msgstore.Job) groupinfo.Job {
-	job := groupinfo.Job{JobID: j.FindID(msg), Message: msg, Accepted: m.toWall(j.Since), Attempts: int(j.Failures)}
+	job := groupinfo.Job{JobID: j.FindID(msg), Message: msg, Accepted: m.toWall(j.Since), Attempts: int(j.Failures), IsUnchecked: j.IsUnchecked}
 	if f := j.LastFailure; f != nil {
 		job.Member, job.Error = f.Member, f.Error
 		job.Code = f.Code

@@ -12,6 +12,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // A job with a key is stored at once, in a segment of classUnchecked. The partition then asks the other nodes about the first jobs of that
@@ -128,6 +130,7 @@ func (p *partition) checkKeys(tx *txn.Tx) {
 	if !p.m.mayAdmitKeys() {
 		k.endRound()
 		k.releasePublishers(tx, tx.Now())
+		p.trimUnchecked(tx)
 		return
 	}
 	if k.edition != peers.edition { // records may have moved from a node that has not answered to one that has
@@ -150,6 +153,7 @@ func (p *partition) checkKeys(tx *txn.Tx) {
 	}
 	if k.isStalled {
 		k.releasePublishers(tx, tx.Now())
+		p.trimUnchecked(tx)
 	}
 }
 
@@ -261,8 +265,41 @@ func (p *partition) carryOut(tx *txn.Tx, it *disklist.Item, u jobkey.Use, f jobk
 // addAdmitted skips the segment if a member can take the job at once, as Accept does.
 func (p *partition) addAdmitted(tx *txn.Tx, it *disklist.Item) {
 	_, isDropped := p.findDropReason(tx, it, false)
-	if isDropped || p.isByTopic(&it.Entry.Job) || !p.dispatchAtOnce(tx, it, false) {
-		p.add(tx, classNew, it)
+	if !isDropped && !p.isByTopic(&it.Entry.Job) && p.dispatchAtOnce(tx, it, false) {
+		return
+	}
+	load := p.measure(func(s *segment) bool { return s.isLimited() && !s.isUnchecked() })
+	if p.overflow() == groupinfo.DropOld && p.isFull(load.count, load.bytes) {
+		p.displaceFor(it.Message)
+	}
+	p.add(tx, classNew, it)
+}
+
+// trimUnchecked applies the limits of a group with DropOld to the jobs that cannot be checked. They displace no others, because they
+// may be repeats.
+func (p *partition) trimUnchecked(tx *txn.Tx) {
+	for p.overflow() == groupinfo.DropOld {
+		s := p.chooseUnchecked(tx)
+		if s == nil || !s.isOwn() {
+			return
+		}
+		oldest, load := s.Front()[0], p.measure(func(s *segment) bool { return s.isLimited() && s.isUnchecked() })
+		if !p.isFull(load.count-1, load.bytes-int64(oldest.Message.Size())) {
+			return
+		}
+		s.take(tx, oldest)
+		p.m.cfg.Queues.CountJobOut()
+		p.drop(tx, oldest, loss.QueueFull)
+	}
+}
+
+// keepKey records the key of an unchecked job that is cancelled, so that no repeat takes its place. That needs no round, because no
+// worker gets the job.
+func (p *partition) keepKey(tx *txn.Tx, job *msgstore.Stored) {
+	key := p.findJobKey(job.Message)
+	u := jobkey.Use{Hash: jobkey.HashOf(job.Message.Topic, key), Since: job.Entry.Job.Since}
+	if f, _ := p.findKey(u, p.findKeyWindow()); key != "" && f.Verdict != jobkey.Repeat { // after an error, a second record does no harm
+		p.storeKey(tx, jobkey.Record{Use: u, Job: job.Entry.Job.FindID(job.Message)})
 	}
 }
 

@@ -3,6 +3,7 @@ package group
 import (
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -13,11 +14,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// keyedJob is what a publisher has learned about a job.
-type keyedJob struct {
-	message.KeyResult
-	isAnswered bool
-}
+// keyedJob has what a publisher has learned about a job, or nil until it is acknowledged.
+type keyedJob = atomic.Pointer[message.KeyResult]
 
 // publishKeyed sends jobs whose key is the part of the payload before "#".
 func (n *node) publishKeyed(payloads ...string) (jobs []*keyedJob) {
@@ -26,7 +24,12 @@ func (n *node) publishKeyed(payloads ...string) (jobs []*keyedJob) {
 		job := new(keyedJob)
 		jobs = append(jobs, job)
 		a.Message.Properties = &message.Properties{User: []message.UserProperty{{Name: message.JobKeyProperty, Value: key}}}
-		a.KeyResult, a.Done = &job.KeyResult, func(err error, _ wake.Waker) { job.isAnswered = err == nil }
+		result := new(message.KeyResult)
+		a.KeyResult, a.Done = result, func(err error, _ wake.Waker) {
+			if err == nil {
+				job.Store(result)
+			}
+		}
 	}, payloads...)
 	return jobs
 }
@@ -34,11 +37,13 @@ func (n *node) publishKeyed(payloads ...string) (jobs []*keyedJob) {
 func (n *node) expectAnswer(payload, want string) *keyedJob {
 	n.t.Helper()
 	job, got := n.publishKeyed(payload)[0], "new"
-	switch {
-	case !job.isAnswered:
+	switch job := job.Load(); {
+	case job == nil:
 		got = "none"
 	case job.IsUnchecked:
 		got = "unchecked"
+	case job.IsIgnored:
+		got = "ignored"
 	case job.Repeats > 0:
 		got = "repeat"
 	}
@@ -74,7 +79,7 @@ func TestKeyReachesItsGroupOnceThroughAnyNode(t *testing.T) {
 		w := b.join("w", durable2)
 		w.complete("t:1")
 		for _, n := range c.nodes {
-			expectEqual(t, "the first job", n.expectAnswer("t:1#again", "repeat").First, first[0].JobID)
+			expectEqual(t, "the first job", n.expectAnswer("t:1#again", "repeat").Load().First, first[0].JobID)
 		}
 		b.publishKeyed("t:2", "t:2#in the same round")
 		b.publish("t:2#without a key")
@@ -102,7 +107,7 @@ func TestNodesThatGetAKeyAtOnceAdmitItOnce(t *testing.T) {
 		rest()
 		expectEqual(t, "the jobs", slices.Sorted(slices.Values(w.answerAll(w.acknowledge))), slices.Sorted(slices.Values(jobs)))
 		c.expect(figures{completed: len(jobs), repeated: len(jobs)})
-		expectEqual(t, "a publisher lacks its answer", slices.ContainsFunc(sent, func(j *keyedJob) bool { return !j.isAnswered }), false)
+		expectEqual(t, "a publisher lacks its answer", slices.ContainsFunc(sent, func(j *keyedJob) bool { return j.Load() == nil }), false)
 	})
 }
 
@@ -134,7 +139,7 @@ func TestLostQuestionAboutKeysIsRepeated(t *testing.T) {
 		b.set(func(c *conditions) { c.losesNotes = true })
 		job := a.expectAnswer("t:1", "none")
 		awaitTicks(3)
-		expectEqual(t, "the late answer", job.isAnswered && job.IsUnchecked, true)
+		expectEqual(t, "the late answer", job.Load(), &message.KeyResult{IsUnchecked: true})
 		w.expect()
 		b.set(func(c *conditions) { c.losesNotes = false })
 		awaitTicks(2)
@@ -205,6 +210,8 @@ func TestKeyLastsForItsWindowAndLeavesNothing(t *testing.T) {
 		c.undeclare()
 		awaitTicks(2)
 		expectEqual(t, "the generations of a deleted group", a.countGenerations(), 0)
+		a.join("w", durable2)
+		a.expectAnswer("t:2", "ignored")
 		a.cfg.Txns.Do(func(*txn.Tx) { expectEqual(t, "the memory of the filters", a.filterBytes, 0) })
 	})
 }
@@ -273,6 +280,24 @@ func TestCancelledJobKeepsItsKey(t *testing.T) {
 		expectEqual(t, "the cancelled jobs", tally.Done, 2)
 		resume()
 		b.expectAnswer("t:1", "repeat")
-		c.expect(figures{repeated: 1})
+		b.expectAnswer("t:2", "repeat")
+		c.expect(figures{repeated: 2})
+	})
+}
+
+func TestOnlyANewKeyDisplacesAJob(t *testing.T) {
+	withAwaitedPair(t, func(c *testCluster, a, b *node) {
+		c.declare(groupinfo.Declaration{MaxMessages: 2, Overflow: groupinfo.DropOld})
+		a.publishKeyed("t:1", "t:2", "t:1#again", "t:1#again", "t:2#again", "t:1#again")
+		c.expect(figures{waiting: 2, repeated: 4})
+		a.expectAnswer("t:3", "new")
+		c.expect(figures{waiting: 2, repeated: 4, dropped: 1})
+
+		b.set(func(c *conditions) { c.isCutOff = true })
+		a.publishKeyed("t:4", "t:5", "t:2#again", "t:3#again")
+		b.set(func(c *conditions) { c.isCutOff = false })
+		awaitTicks(2)
+		c.expect(figures{waiting: 2, repeated: 6, dropped: 3})
+		a.join("w", durable2).complete("t:2", "t:3")
 	})
 }

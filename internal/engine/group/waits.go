@@ -27,7 +27,9 @@ func (m *Manager) DescribeDoubtful() waits.Wait {
 	w := waits.Wait{Kind: waits.DoubtfulJobs}
 	m.cfg.Txns.Do(func(*txn.Tx) {
 		for _, p := range m.partitions {
-			w.AddGroup(p.key, p.measure(func(s *segment) bool { return s.resent != nil || s.isUnchecked() && s.isOwn() }).count)
+			unchecked := p.measure(func(s *segment) bool { return s.isUnchecked() && s.isOwn() && s.resent == nil }).count
+			w.Unchecked += unchecked
+			w.AddGroup(p.key, unchecked+p.measure(func(s *segment) bool { return s.resent != nil }).count)
 		}
 		m.cfg.Queues.CountJobsInDoubt(func(member message.SessionID, name, filter string) {
 			w.AddGroup(Key{Mountpoint: member.Mountpoint, Name: name, Filter: filter}, 1)

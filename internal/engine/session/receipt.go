@@ -34,11 +34,15 @@ const (
 	KeyRepeat KeyStatus = "repeat"
 	// KeyUnchecked: the job is stored, and will be deleted if it turns out to be a repeat.
 	KeyUnchecked KeyStatus = "unchecked"
+	// KeyIgnored: a group has taken the job without a check, because it is not declared, or because the upgrade is not finalized.
+	KeyIgnored KeyStatus = "ignored"
 )
 
 // FindKeyStatus combines the verdicts of the groups.
 func (r Receipt) FindKeyStatus() KeyStatus {
 	switch {
+	case r.Key.IsIgnored:
+		return KeyIgnored
 	case r.Key.IsUnchecked:
 		return KeyUnchecked
 	case r.Groups > 0 && r.Key.Repeats == r.Groups:

@@ -74,6 +74,8 @@ type Wait struct {
 	Groups map[groupinfo.Key]int64
 	// Messages is the part of Count that consists of QoS 2 messages for ordinary subscribers. Those of an offline session may be missing.
 	Messages int64
+	// Unchecked is the part of Count that consists of jobs whose keys that node may know.
+	Unchecked int64
 	// Until is the time at which the wait ends without that node. It is zero or has passed if no time limit applies.
 	Until    time.Time
 	Obstacle Obstacle
@@ -130,6 +132,7 @@ func (w *Wait) merge(other Wait) {
 		w.AddGroup(k, count)
 	}
 	w.Count, w.Messages = total, w.Messages+other.Messages
+	w.Unchecked += other.Unchecked
 	if other.Until.After(w.Until) {
 		w.Until = other.Until
 	}

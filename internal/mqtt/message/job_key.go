@@ -23,4 +23,6 @@ type KeyResult struct {
 	First   JobID
 	// IsUnchecked says that the job is stored, but is not known yet to be new or a repeat.
 	IsUnchecked bool
+	// IsIgnored says that a group has taken the job without regard to its key.
+	IsIgnored bool
 }

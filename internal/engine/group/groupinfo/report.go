@@ -122,6 +122,8 @@ type Job struct {
 	Error string
 	// KeyField is that of the group's Declaration. Only ListJobs sets it.
 	KeyField string
+	// IsUnchecked says that the job waits for the verdict on its key.
+	IsUnchecked bool
 }
 
 // FindKey returns "" for a job without a key.

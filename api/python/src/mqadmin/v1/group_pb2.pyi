@@ -300,7 +300,7 @@ class GroupMember(_message.Message):
     def __init__(self, client_id: _Optional[str] = ..., node: _Optional[str] = ..., is_online: _Optional[bool] = ..., window: _Optional[int] = ..., in_flight: _Optional[int] = ..., completed: _Optional[int] = ..., out_rate: _Optional[float] = ..., oldest_seconds: _Optional[float] = ..., silent_seconds: _Optional[float] = ..., qos: _Optional[int] = ..., is_publishing: _Optional[bool] = ..., error: _Optional[str] = ..., window_limit: _Optional[str] = ...) -> None: ...
 
 class GroupJob(_message.Message):
-    __slots__ = ("id", "node", "topic", "payload", "payload_size", "accepted_at", "attempts", "reason", "member", "dead_at", "code", "expires_at", "properties", "properties_omitted", "group", "group_topic", "mountpoint", "error", "due_at", "outcome", "job_id", "state", "job_key")
+    __slots__ = ("id", "node", "topic", "payload", "payload_size", "accepted_at", "attempts", "reason", "member", "dead_at", "code", "expires_at", "properties", "properties_omitted", "group", "group_topic", "mountpoint", "error", "due_at", "outcome", "job_id", "state", "job_key", "key_status")
     ID_FIELD_NUMBER: _ClassVar[int]
     NODE_FIELD_NUMBER: _ClassVar[int]
     TOPIC_FIELD_NUMBER: _ClassVar[int]
@@ -324,6 +324,7 @@ class GroupJob(_message.Message):
     JOB_ID_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
     JOB_KEY_FIELD_NUMBER: _ClassVar[int]
+    KEY_STATUS_FIELD_NUMBER: _ClassVar[int]
     id: str
     node: str
     topic: str
@@ -347,7 +348,8 @@ class GroupJob(_message.Message):
     job_id: str
     state: str
     job_key: str
-    def __init__(self, id: _Optional[str] = ..., node: _Optional[str] = ..., topic: _Optional[str] = ..., payload: _Optional[bytes] = ..., payload_size: _Optional[int] = ..., accepted_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., attempts: _Optional[int] = ..., reason: _Optional[str] = ..., member: _Optional[str] = ..., dead_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., code: _Optional[int] = ..., expires_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., properties: _Optional[_Union[_retain_pb2.MessageProperties, _Mapping]] = ..., properties_omitted: _Optional[bool] = ..., group: _Optional[str] = ..., group_topic: _Optional[str] = ..., mountpoint: _Optional[str] = ..., error: _Optional[str] = ..., due_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., outcome: _Optional[str] = ..., job_id: _Optional[str] = ..., state: _Optional[str] = ..., job_key: _Optional[str] = ...) -> None: ...
+    key_status: str
+    def __init__(self, id: _Optional[str] = ..., node: _Optional[str] = ..., topic: _Optional[str] = ..., payload: _Optional[bytes] = ..., payload_size: _Optional[int] = ..., accepted_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., attempts: _Optional[int] = ..., reason: _Optional[str] = ..., member: _Optional[str] = ..., dead_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., code: _Optional[int] = ..., expires_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., properties: _Optional[_Union[_retain_pb2.MessageProperties, _Mapping]] = ..., properties_omitted: _Optional[bool] = ..., group: _Optional[str] = ..., group_topic: _Optional[str] = ..., mountpoint: _Optional[str] = ..., error: _Optional[str] = ..., due_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., outcome: _Optional[str] = ..., job_id: _Optional[str] = ..., state: _Optional[str] = ..., job_key: _Optional[str] = ..., key_status: _Optional[str] = ...) -> None: ...
 
 class GroupSample(_message.Message):
     __slots__ = ("age_seconds", "in_rate", "out_rate", "waiting", "nodes")

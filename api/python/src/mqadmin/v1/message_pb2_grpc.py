@@ -62,7 +62,7 @@ class MessageServiceServicer:
 
         - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
         - RESOURCE_EXHAUSTED, with the error reason LIMIT_REACHED
-        - UNAVAILABLE, with the error reason NO_QUORUM
+        - UNAVAILABLE, with the error reason NO_QUORUM, or SHUTTING_DOWN if the message may have been stored
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
