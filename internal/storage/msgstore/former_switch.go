@@ -98,7 +98,8 @@ func (in *instance) endJournal() error {
 	defer func() { _ = pb.Close() }()
 	err := firstError(pb.Set(appendName(nil, keyStore, storeFormat), []byte{formatTickets}, nil), pb.Delete([]byte(journalMarkKey), nil))
 	if l.Store != 0 {
-		err = firstError(err, pb.Set(appendName(nil, keyStore, storeLineage), l.appendBinary(nil), nil), setGroupEnd(pb, storeChanged, groupEnd{position: l.Position}))
+		err = firstError(err, pb.Set(appendName(nil, keyStore, storeLineage), l.appendBinary(nil), nil),
+			setGroupEnd(pb, storeChanged, groupEnd{position: l.Position}))
 	}
 	if err = firstError(err, in.db.Write(pb, pebble.Sync), in.db.SyncLogs(), in.db.RemoveJournal()); err != nil {
 		return err

@@ -56,7 +56,8 @@ func (r reclaimer) run(ctx context.Context) {
 			return
 		}
 		isBusy := r.db.Metrics().Flush.Count > flushes
-		if err := firstError(r.reclaimJournal(ctx, &records), r.reclaimOnce(ctx, isBusy)); err != nil && ctx.Err() == nil && !r.db.IsStarved() { // the database logs that
+		err := firstError(r.reclaimJournal(ctx, &records), r.reclaimOnce(ctx, isBusy))
+		if err != nil && ctx.Err() == nil && !r.db.IsStarved() { // the database logs that
 			r.log.Warn("message store cannot reclaim disk space", "error", err)
 		}
 		flushes = r.db.Metrics().Flush.Count

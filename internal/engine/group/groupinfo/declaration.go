@@ -184,8 +184,10 @@ func (d Declaration) Validate() error {
 		{d.AckTimeout == 0 || !d.IsSink(), "ack_timeout", "must be 0 for a sink, whose own timeout limits each write"},
 		{isTime(d.MessageExpiry), "message_expiry", timeRule},
 		{isTime(d.KeyWindow), "key_window", timeRule},
-		{d.KeyField == "" || isText(d.KeyField) && d.ParseKeyField() != nil, "key_field",
-			"must name a field of the payload, such as ${payload.order.id}, or be none; in a shell, put it in single quotes"},
+		{
+			d.KeyField == "" || isText(d.KeyField) && d.ParseKeyField() != nil, "key_field",
+			"must name a field of the payload, such as ${payload.order.id}, or be none; in a shell, put it in single quotes",
+		},
 		{isTime(d.History), "history", timeRule},
 		{!d.IsHistory() || !d.IsSink(), "history", "does not apply to a sink"},
 		{isTime(d.RetryDelay), "retry_delay", timeRule},
