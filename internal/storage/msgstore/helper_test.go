@@ -17,7 +17,7 @@ import (
 
 var (
 	update = os.Getenv("UPDATE_GOLDEN") != ""
-	seeds  = flag.Uint64("seeds", 150, "crashes to try")
+	seeds  = flag.Uint64("seeds", defaultSeeds, "crashes to try")
 )
 
 func testConfig(fs vfs.FS) Config {

@@ -1,0 +1,5 @@
+//go:build !race
+
+package msgstore
+
+const defaultSeeds = 150
