@@ -110,7 +110,7 @@ func judgeGroup(g *pb.Group, isPartial bool) []*pb.GroupFinding {
 			remarks = append(remarks, f)
 		}
 	}
-	findings = append(append(findings, judgeTrend(g), judgeRetries(g)), remarks...)
+	findings = append(append(findings, judgeTrend(g, isPartial), judgeRetries(g)), remarks...)
 	findings = append(findings, judgeDeadLetters(g), judgeSinkOrder(g), judgeWindow(g))
 	return slices.DeleteFunc(findings, func(f *pb.GroupFinding) bool { return f == nil })
 }
@@ -166,7 +166,11 @@ func judgeLimit(g *pb.Group) *pb.GroupFinding {
 }
 
 // judgeTrend returns nil if another finding explains why the jobs wait.
-func judgeTrend(g *pb.Group) *pb.GroupFinding {
+func judgeTrend(g *pb.Group, isPartial bool) *pb.GroupFinding {
+	where := ""
+	if isPartial {
+		where = " on the nodes that answered"
+	}
 	switch {
 	case isGrowing(g):
 		text := "The backlog grows by " + formatRate(min(g.GetGrowthRate(), g.GetInRate()-g.GetOutRate())) // the growth alone would include a takeover
@@ -187,12 +191,14 @@ func judgeTrend(g *pb.Group) *pb.GroupFinding {
 	case g.GetWaiting() > 0:
 		return &pb.GroupFinding{Kind: "steady", Text: fmt.Sprintf("The backlog is steady at %s, and the oldest has waited for %s.",
 			plural.Count(g.GetWaiting(), "job"), FormatSeconds(g.GetOldestSeconds()))}
+	case CountHeldBeyondBacklog(g) > 0:
+		return nil
 	case g.GetOutRate() > 0 || g.GetInFlight() > 0:
-		return &pb.GroupFinding{Kind: "steady", Text: "No job is waiting, and the workers complete " + formatRate(g.GetOutRate()) + "."}
+		return &pb.GroupFinding{Kind: "steady", Text: "No job is waiting" + where + ", and the workers complete " + formatRate(g.GetOutRate()) + "."}
 	case g.GetRetrying() > 0:
 		return nil
 	}
-	return &pb.GroupFinding{Kind: "idle", Text: "The group is idle."}
+	return &pb.GroupFinding{Kind: "idle", Text: "The group is idle" + where + "."}
 }
 
 // adviseWorkers estimates how many workers are missing. While jobs wait, each member works at its full speed.
