@@ -18,8 +18,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
 
-// findGroupProblems covers all groups.
-func findGroupProblems(ctx context.Context, conn grpc.ClientConnInterface) (problems []Problem) {
+// findGroupProblems covers all groups, and also counts their dead letters.
+func findGroupProblems(ctx context.Context, conn grpc.ClientConnInterface) (problems []Problem, deadLetters int64) {
 	const largestPage = 1000
 	req := &pb.ShowGroupsRequest{Limit: largestPage}
 	for hasMore := true; hasMore; hasMore = req.GetPageToken() != "" {
@@ -27,6 +27,7 @@ func findGroupProblems(ctx context.Context, conn grpc.ClientConnInterface) (prob
 		resp, _ := pb.NewGroupServiceClient(conn).ShowGroups(ctx, req)
 		cancel()
 		for _, g := range resp.GetGroups() {
+			deadLetters += g.GetDeadLetters()
 			for _, f := range g.GetVerdict() {
 				if f.GetIsProblem() || groupstats.IsNoteworthy(g, f) {
 					problems = append(problems, describeGroupFinding(g, f))
@@ -35,7 +36,7 @@ func findGroupProblems(ctx context.Context, conn grpc.ClientConnInterface) (prob
 		}
 		req.PageToken = resp.GetNextPageToken()
 	}
-	return problems
+	return problems, deadLetters
 }
 
 // namedGroups is the number of groups that are named for one kind of problem.
@@ -78,7 +79,7 @@ func sumEqualProblems(sorted []Problem) (summed []Problem) {
 // describeOtherGroups returns the problem that stands for a number of groups, of which first has the worst case.
 func describeOtherGroups(first Problem, count int) Problem {
 	return Problem{
-		kind: first.kind, severity: first.severity, amount: first.amount, Manual: first.Manual,
+		kind: first.kind, severity: first.severity, amount: first.amount, Manual: first.Manual, awaited: first.awaited,
 		Text: fmt.Sprintf("%s are in a similar state. %s", display.CountOf(int64(count), "more group"), strings.Replace(first.Text, "Group", "One of them is", 1)),
 		Help: "To see all groups and their states, run:", Steps: steps(remedy.ShowGroups.With("--no-limit", "")),
 	}
@@ -95,6 +96,8 @@ func describeGroupFinding(g *pb.Group, f *pb.GroupFinding) Problem {
 		p.severity = losing
 	case groupstats.KindDeadLettersFull, groupstats.KindSinkUnavailable, groupstats.KindFailing, groupstats.KindJobsFailing:
 		p.severity = faulty
+	case groupstats.KindHeld, groupstats.KindWaitsForNode:
+		p.awaited = listAwaited(g)
 	}
 	if !f.GetIsProblem() {
 		p.severity, p.amount = noted, g.GetDeadLetters()

@@ -49,7 +49,9 @@ func clusterProblems(view *pb.ShowClusterResponse) []Problem {
 	for _, m := range view.GetMembers() {
 		switch {
 		case !m.GetRunning():
-			out = append(out, downProblem(view, m))
+			p := downProblem(view, m)
+			p.downNode = m.GetNode()
+			out = append(out, p)
 		case readiness.HasReason(m, readiness.NewDisk):
 			out = append(out, newDiskProblem(m, finding.NotReadyNewDisk))
 		case m.GetDiverged():

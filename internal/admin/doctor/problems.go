@@ -49,6 +49,9 @@ type Problem struct {
 	Group groupspec.Named
 	// Manual is a section from package remedy.
 	Manual string
+	// downNode is set if the problem says that this node is down. awaited has the nodes for which its work waits.
+	downNode string
+	awaited  []string
 }
 
 func steps(list ...*pb.Step) []*pb.Step {

@@ -25,6 +25,8 @@ type Findings struct {
 	Problems, Notes []Problem
 	// Histories has the metrics of each node that has answered.
 	Histories map[string]*pb.MetricHistory
+	// DeadLetters are those of all groups on the nodes that have answered.
+	DeadLetters int64
 }
 
 // Run asks all nodes at the same time, so that a silent one delays the caller only once. The checks of the whole cluster report no
@@ -33,15 +35,17 @@ func (s *Survey) Run(ctx context.Context, conn grpc.ClientConnInterface, view *p
 	var asking sync.WaitGroup
 	var ofLosses, ofRefusals, ofGroups []Problem
 	var queues []longQueue
+	var deadLetters int64
 	asking.Go(func() { ofLosses = findEarlierLosses(ctx, conn) })
 	asking.Go(func() { ofRefusals = findRefusedPublishers(ctx, conn) })
-	asking.Go(func() { ofGroups = findGroupProblems(ctx, conn) })
+	asking.Go(func() { ofGroups, deadLetters = findGroupProblems(ctx, conn) })
 	asking.Go(func() {
 		queues, _ = s.longQueues.get("", longQueuesAge, func() ([]longQueue, error) { return findLongQueues(ctx, conn, view) })
 	})
 	nodes := fanout.AskEach(ctx, fanout.ListRunning(view), func(ctx context.Context, node string) (state, error) { return s.readState(ctx, conn, node) })
 	asking.Wait()
 	f := Findings{Problems: problemsOf(view, nodes, queues, slices.Concat(ofRefusals, ofLosses, ofGroups)...), Histories: map[string]*pb.MetricHistory{}}
+	f.DeadLetters = deadLetters
 	if i := slices.IndexFunc(f.Problems, Problem.IsNote); i >= 0 {
 		f.Problems, f.Notes = f.Problems[:i], f.Problems[i:]
 	}

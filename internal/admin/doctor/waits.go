@@ -30,6 +30,7 @@ func waitProblems(node string, list []*pb.Wait) (out []Problem) {
 		p := Problem{
 			kind: finding.WorkWaiting, Manual: remedy.Waits, severity: upcoming, amount: w.GetCount(),
 			Text: strings.TrimSuffix(w.GetText(), "."), Help: w.GetHelp(), Steps: waitreport.ListSteps(node, w), command: w.GetCommand(),
+			awaited: []string{w.GetAwaitedNode()},
 		}
 		switch {
 		case w.GetKind() == string(waits.HeldWork): // it includes the messages of sessions
