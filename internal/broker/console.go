@@ -22,15 +22,16 @@ import (
 // webConsole has the parts of the console that all listeners share.
 type webConsole struct {
 	consoleDeps
-	charts *console.Recorder
-	links  *console.Links
+	charts     *console.Recorder
+	links      *console.Links
+	operations *console.Operations
 }
 
 func newWebConsole(d consoleDeps) webConsole {
 	file := chartFile{d.disk, filepath.Join(d.cfg.String("data_dir"), "console-charts")}
 	return webConsole{
 		consoleDeps: d, charts: console.NewRecorder(file, d.log.With("part", "console")),
-		links: console.NewLinks(d.cfg.Duration("console.link_lifetime"), d.cfg.Int("console.max_links"), d.metrics),
+		links: console.NewLinks(d.cfg.Duration("console.link_lifetime"), d.cfg.Int("console.max_links"), d.metrics), operations: &console.Operations{},
 	}
 }
 
@@ -40,7 +41,8 @@ func (c webConsole) newPages(modules []web.Module) (http.Handler, error) {
 		c.charts.Enable()
 	}
 	return console.New(console.Config{
-		Keys: c.keys, Links: c.links, IsOpen: slices.Contains(modules, web.Module{Name: web.ModuleConsole}), Recorder: c.charts,
+		Keys: c.keys, Links: c.links, Operations: c.operations,
+		IsOpen: slices.Contains(modules, web.Module{Name: web.ModuleConsole}), Recorder: c.charts,
 		Secret: c.secret, MaxAge: c.cfg.Duration("console.login_lifetime"), SignOn: c.signOn, URL: strings.TrimSuffix(c.cfg.String("console.url"), "/"),
 		Connect: c.servers.connectIdentity, OnRefused: func(r admin.Refusal) { c.servers.http.AuditRefusal(r) }, Logger: c.log.With("part", "console"),
 	}), nil
@@ -50,8 +52,9 @@ func (c webConsole) createLink(id admin.Identity, dryRun bool) (target string, e
 	return c.links.Create(id, dryRun)
 }
 
-// recordCharts collects the data for the charts until ctx ends. It does nothing unless a listener serves the console.
-func (c webConsole) recordCharts(ctx context.Context) {
+// run collects the data for the charts until ctx ends, and then stops the long actions. It does nothing unless a listener serves the console.
+func (c webConsole) run(ctx context.Context) {
+	defer c.operations.Close()
 	c.charts.Run(ctx, c.servers.http.Connect(admin.Identity{Name: admin.ChartRecorder, Role: pb.Role_ROLE_VIEWER}, nil))
 }
 

@@ -28,7 +28,7 @@ func (b *Broker) exportMetrics(ctx context.Context, group *errgroup.Group) {
 	})
 	group.Go(func() error { keepHistory(ctx, b.history); return nil })
 	group.Go(func() error { b.groupMonitor.Run(ctx); return nil })
-	group.Go(func() error { b.console.recordCharts(ctx); return nil })
+	group.Go(func() error { b.console.run(ctx); return nil })
 	group.Go(func() error { tree.Run(ctx); return nil })
 	group.Go(func() error { pusher.Run(ctx); return nil })
 }

@@ -70,4 +70,4 @@ func (webConsole) createLink(admin.Identity, bool) (string, time.Time, error) {
 	return "", time.Time{}, errNoConsole
 }
 
-func (webConsole) recordCharts(context.Context) {}
+func (webConsole) run(context.Context) {}

@@ -7,13 +7,10 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strings"
 	"time"
 
-	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin"
 	"github.com/mqadmin/mqadmin/internal/admin/effect"
 )
@@ -25,40 +22,49 @@ import (
 type action struct {
 	// call returns the response of the admin API, and writes nothing to the browser.
 	call func(*request) (any, error)
-	// asksOnWarnings: a dry run comes first, and the user has to confirm its warnings.
-	asksOnWarnings bool
+	// ask comes first, also after a confirmation, and returns nil if the action may go ahead. It is optional.
+	ask func(*request, action) (*question, error)
+	// verb is the title and the button of the action's questions.
+	verb string
+	// destroys makes that button red.
+	destroys bool
+	// endsQueue: the action takes a whole queue, including what has arrived since its question.
+	endsQueue bool
+	// long is set if the action may take minutes.
+	long *longAction
 	// keepsForm: the form stays filled in after a success.
 	keepsForm bool
 }
 
 // actions has the actions by their paths.
 var actions = map[string]action{
-	"client/disconnect":  {call: disconnectClient},
-	"client/purge":       {call: purgeQueue},
-	"clients/disconnect": {call: disconnectSelected},
-	"bans/add":           {call: addBan, asksOnWarnings: true},
+	"client/disconnect":  {call: disconnectClient, verb: "Delete the session", destroys: true, endsQueue: true},
+	"client/purge":       {call: purgeQueue, verb: "Clear the queue", destroys: true, endsQueue: true},
+	"clients/disconnect": {call: disconnectSelected, ask: askBeforeCleanup, verb: "Delete the sessions", destroys: true},
+	"bans/add":           {call: addBan, ask: askBeforeBan, verb: "Add the ban"},
 	"bans/delete":        {call: deleteBan},
 	"messages/publish":   {call: publishMessage, keepsForm: true},
-	"retained/delete":    {call: deleteRetained},
+	"retained/delete":    {call: deleteRetained, verb: "Delete the retained message", destroys: true},
 	"trace/stop":         {call: stopTraces},
 
-	"group/add":     {call: addGroup, asksOnWarnings: true},
-	"group/set":     {call: setGroup, asksOnWarnings: true},
+	"group/add":     {call: addGroup, ask: askOnWarnings, verb: "Declare the group"},
+	"group/set":     {call: setGroup, ask: askOnWarnings, verb: "Save the settings", destroys: true},
 	"group/pause":   {call: pauseGroup},
-	"group/delete":  {call: deleteGroup},
-	"group/purge":   {call: purgeGroup},
-	"group/move":    {call: moveJobs},
-	"group/release": {call: releaseJobs},
-	"group/replay":  {call: replayDeadLetters},
-	"group/discard": {call: deleteDeadLetters},
-	"group/copy":    {call: copyHistory},
-	"sink/add":      {call: addSink, asksOnWarnings: true},
+	"group/delete":  {call: deleteGroup, ask: askIfJobsArrived, verb: "Delete the group", destroys: true, endsQueue: true},
+	"group/purge":   {call: purgeGroup, verb: "Delete the jobs", destroys: true},
+	"group/move":    {call: moveJobs, verb: "Move the jobs"},
+	"group/release": {call: releaseJobs, verb: "Take back the jobs", endsQueue: true},
+	"group/replay":  {call: replayDeadLetters, verb: "Replay the dead letters"},
+	"group/discard": {call: deleteDeadLetters, verb: "Delete the dead letters", destroys: true},
+	"group/copy":    {call: copyHistory, ask: askBeforeCopy, verb: "Copy the messages", long: &longAction{title: "Copying messages"}},
+	"sink/add":      {call: addSink, ask: askOnWarnings, verb: "Add the sink"},
 	"sink/set":      {call: setSink},
 	"sink/test":     {call: testSink, keepsForm: true},
-	"sink/delete":   {call: deleteSink},
+	"sink/delete":   {call: deleteSink, ask: askIfJobsArrived, verb: "Delete the sink", destroys: true, endsQueue: true},
 
-	"nodes/drain":    {call: drainNode},
+	"nodes/drain":    {call: drainNode, long: &longAction{title: "Draining the node", afterStop: "the node stays cordoned until you uncordon it"}},
 	"nodes/uncordon": {call: uncordonNode},
+	"nodes/release":  {call: releaseHeldWork, ask: askBeforeRelease, verb: "Release the held work", destroys: true},
 	"bridges/start":  {call: startBridge},
 	"bridges/stop":   {call: stopBridge},
 	"settings/set":   {call: changeSetting},
@@ -68,7 +74,7 @@ var actions = map[string]action{
 	"users/set":          {call: setUser},
 	"users/password":     {call: setPassword},
 	"users/delete":       {call: deleteUser},
-	"permissions/add":    {call: addRule},
+	"permissions/add":    {call: addRule, verb: "Replace the rule"},
 	"permissions/delete": {call: deleteRule},
 	"keys/create":        {call: createKey},
 	"keys/revoke":        {call: revokeKey},
@@ -77,53 +83,55 @@ var actions = map[string]action{
 // ListActions returns the paths below Path to which forms send their actions.
 func ListActions() []string { return slices.Sorted(maps.Keys(actions)) }
 
-// result is the outcome of an action.
-type result struct {
-	effect.Report
-	Time     time.Time
-	response any
-	err      error
-	// next is the page to show instead of that of the form, or empty.
-	next string
-	// Action is the address to which the form was sent. Sent there with Confirmation, the same form skips the question.
-	Action, Confirmation string
-	keepsForm            bool
-}
-
 type resultKey struct{}
 
 // serveAction performs an action unless the same form has already done so, and responds with a page.
 func (s *Console) serveAction(a action) func(*request) error {
 	return func(r *request) error {
 		r.removeDeadlines()
-		confirmation := s.sign("confirmation", r.URL.Path, r.encodeIntention())
-		res := s.attempts.runOnce(r, s.sign("attempt", r.URL.Path, r.PostForm.Encode()), func(r *request) result {
-			return a.perform(r, isSame(r.PostForm.Get("confirmed"), confirmation))
-		})
-		res.Action, res.Confirmation, res.keepsForm = r.URL.Path, confirmation, a.keepsForm
-		page := r.Clone(context.WithValue(r.Context(), resultKey{}, &res))
-		page.Method = http.MethodGet
-		page.URL, _ = url.Parse(ownPage(cmp.Or(res.next, r.formText("from")))) // ownPage has parsed it
-		s.mux.ServeHTTP(r.w, page)
+		key := s.sign("attempt", r.URL.Path, r.PostForm.Encode())
+		res := result{err: s.openQuestion(r)}
+		if res.err == nil {
+			res = s.attempts.runOnce(r, key, func(r *request) result { return s.perform(r, a) })
+		}
+		res.Action, res.Verb, res.Destroys, res.keepsForm = r.URL.Path, a.verb, a.destroys, a.keepsForm
+		if res.Question != nil {
+			res.Sealed = s.sealQuestion(r, res.Question)
+		}
+		s.showAgain(r, &res)
 		return nil
 	}
 }
 
-func (a action) perform(r *request, isConfirmed bool) result {
-	if a.asksOnWarnings && !isConfirmed {
-		trial := *r
-		trial.conn = effect.WithDryRun(r.conn)
-		preview, err := a.call(&trial)
-		if warnings := effect.Read(preview).Warnings; err == nil && len(warnings) > 0 {
-			err = status.Error(admin.AboveCeiling, strings.Join(warnings, "; "))
-		}
-		if err != nil {
-			return result{err: err}
+// showAgain responds to a form with its page. res may be nil.
+func (s *Console) showAgain(r *request, res *result) {
+	ctx, address := r.Context(), r.formText("from")
+	if res != nil {
+		ctx, address = context.WithValue(ctx, resultKey{}, res), cmp.Or(res.next, address)
+	}
+	page := r.Clone(ctx)
+	page.Method = http.MethodGet
+	page.URL, _ = url.Parse(ownPage(address)) // ownPage has parsed it
+	s.mux.ServeHTTP(r.w, page)
+}
+
+func (s *Console) perform(r *request, a action) result {
+	if a.ask != nil {
+		if q, err := a.ask(r, a); q != nil || err != nil {
+			return result{Question: q, err: err}
 		}
 	}
-	if !isConfirmed {
-		r = r.withContext(admin.WithCeilings(r.Context(), r.PostForm[ceilingField]...))
+	if a.long != nil {
+		return s.Operations.start(r, a)
 	}
+	res := a.run(r.withContext(admin.WithCeilings(r.Context(), r.PostForm[ceilingField]...)))
+	if status.Code(res.err) == admin.AboveCeiling {
+		res.Question, res.err = a.askAgain(r)
+	}
+	return res
+}
+
+func (a action) run(r *request) result {
 	response, err := a.call(r)
 	if err != nil {
 		return result{err: err}
@@ -139,36 +147,4 @@ func (r *request) removeDeadlines() {
 	control := http.NewResponseController(r.w)
 	_ = control.SetReadDeadline(time.Time{}) // a recorder has none
 	_ = control.SetWriteDeadline(time.Time{})
-}
-
-// Summary returns the numbers of the change as mqadmin prints them. It is empty if the action is not one that changes something.
-func (res *result) Summary() string {
-	switch text := effect.Describe(res.Counts, res.IsDryRun); {
-	case res.Counts == nil || text != "":
-		return sentence(text)
-	case res.IsDryRun:
-		return "Nothing would change."
-	}
-	return "Nothing was changed."
-}
-
-// Refusal returns why the action was not performed, or "".
-func (res *result) Refusal() string { return describeError(res.err) }
-
-// IsQuestion reports whether the user can have the action performed in spite of the refusal.
-func (res *result) IsQuestion() bool { return status.Code(res.err) == admin.AboveCeiling }
-
-// IsOutage reports whether the action has failed because nodes are missing.
-func (res *result) IsOutage() bool { return status.Code(res.err) == codes.Unavailable }
-
-// Secret returns that of an API key that the action has created.
-func (res *result) Secret() string {
-	created, _ := res.response.(*pb.CreateApiKeyResponse)
-	return created.GetSecret()
-}
-
-// SinkTest returns the results of the test of a sink, or nil.
-func (res *result) SinkTest() *pb.TestSinkResponse {
-	tested, _ := res.response.(*pb.TestSinkResponse)
-	return tested
 }

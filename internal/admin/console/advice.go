@@ -23,7 +23,7 @@ var stepPages = map[remedy.Kind]struct{ label, page string }{
 	remedy.RotateCookie:     {"How to rotate the cookie", "manual/clustering#the-cookie"},
 	remedy.ShowNode:         {"How to see what uses the memory", "manual/sizing#the-memory-budget"},
 	remedy.UncordonNode:     {"Uncordon the node", "nodes#maintenance"},
-	remedy.ReleaseHeld:      {"How to release held work", "manual/reliability#when-a-node-is-silent"},
+	remedy.ReleaseHeld:      {"Show the held work", "nodes#held"},
 	remedy.ShowListeners:    {"Show the listeners", "nodes#listeners"},
 	remedy.ShowCertificates: {"Show the certificates", "nodes#certificates"},
 	remedy.ReloadConfig:     {"How to reload the configuration", "manual/scripting#apply-a-changed-configuration-file"},
@@ -57,6 +57,23 @@ var stepPages = map[remedy.Kind]struct{ label, page string }{
 var stepParameters = map[string]string{
 	"name": "name", "group": "name", "topic": "topic", "mountpoint": "mountpoint", "outcome": "outcome",
 	"client-id": "id", "by": "by", "since": "since", "type": "q",
+}
+
+// The kinds of steps whose pages are of no use without the role admin, or without the role operator.
+var (
+	adminSteps    = []remedy.Kind{remedy.UncordonNode, remedy.ChangeSettings, remedy.StartBridge, remedy.AddSink, remedy.SetSink, remedy.TestSink}
+	operatorSteps = []remedy.Kind{
+		remedy.DeleteSession, remedy.AddGroup, remedy.SetGroup, remedy.PauseGroup, remedy.ResumeGroup, remedy.MoveJobs, remedy.PurgeGroup,
+		remedy.ReleaseJobs, remedy.ReplayDeadLetters, remedy.DeleteDeadLetters,
+	}
+)
+
+// linkStepsFor is linkSteps without the steps that the user of a page may not take.
+func linkStepsFor(page layout, steps []*pb.Step) []tab {
+	return linkSteps(slices.DeleteFunc(slices.Clone(steps), func(s *pb.Step) bool {
+		kind := remedy.Kind(s.GetKind())
+		return !page.CanAdmin && slices.Contains(adminSteps, kind) || !page.CanAct && slices.Contains(operatorSteps, kind)
+	}))
 }
 
 // linkSteps returns the links for the steps of some advice. It leaves out kinds that only a newer node knows.

@@ -2,6 +2,8 @@ package console
 
 import (
 	"cmp"
+	"math"
+	"net"
 	"net/http"
 	"net/netip"
 	"net/url"
@@ -13,6 +15,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/display"
+	"github.com/mqadmin/mqadmin/internal/admin/fanout"
 )
 
 // banPage has the bans.
@@ -53,6 +57,52 @@ func (s *Console) bans(r *request) error {
 	p.Bans = found[from:to]
 	s.render(r, http.StatusOK, "bans", "Bans", p)
 	return nil
+}
+
+// askBeforeBan asks if a ban has warnings, or would disconnect clients that its name does not list.
+func askBeforeBan(r *request, a action) (*question, error) {
+	if r.isConfirmed {
+		return nil, nil
+	}
+	preview, err := a.preview(r)
+	if err != nil {
+		return nil, err
+	}
+	q := r.newQuestion(preview)
+	added, _ := preview.(*pb.AddBanResponse)
+	if ban := added.GetBan(); ban.GetUser() != "" || ban.GetAddress() != "" {
+		connected, failures, err := r.countConnections(ban)
+		if err != nil {
+			return nil, err
+		}
+		if connected > 0 {
+			q.Warnings = append(q.Warnings, "the ban disconnects "+display.CountOf(connected, "client")+" now, and any that connect before you confirm")
+		}
+		for _, f := range failures {
+			q.Warnings = append(q.Warnings, "the clients of "+f.GetNode()+" could not be counted: "+describeFailure(f))
+		}
+	}
+	if len(q.Warnings) == 0 {
+		return nil, nil
+	}
+	return q, nil
+}
+
+// countConnections returns the number of connections that a ban would close, and the nodes that it lacks.
+func (r *request) countConnections(b *pb.Ban) (n int64, failures []*pb.NodeFailure, err error) {
+	req := &pb.ShowSessionsRequest{
+		Fields: []string{"client_id", "mountpoint", "user", "peer_host"}, Filters: []*pb.Filter{requireEqual("is_online", "true")}, Limit: math.MaxUint32,
+	}
+	stream, err := pb.NewSessionServiceClient(r.conn).ShowSessions(r.Context(), req)
+	err = fanout.ReceiveAll(stream, err, func(resp *pb.ShowSessionsResponse) {
+		failures = append(failures, resp.GetSummary().GetFailures()...)
+		for _, row := range resp.GetRows() {
+			if appliesTo(b, &pb.Event{Mountpoint: row.GetMountpoint(), User: row.GetUser(), Address: net.JoinHostPort(row.GetPeerHost(), "0")}) {
+				n++
+			}
+		}
+	})
+	return n, failures, err
 }
 
 // addBan keeps a client, a user or an address out.

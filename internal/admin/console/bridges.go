@@ -5,6 +5,7 @@ import (
 	"context"
 	"net/http"
 	"slices"
+	"strings"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -94,6 +95,11 @@ func changeBridge(r *request, call func(context.Context) (any, error)) (any, err
 	}
 	if report.Counts == nil {
 		return nil, err
+	}
+	for key, nodes := range report.Counts { // each node has counted the same bridge
+		if strings.HasPrefix(key, "bridges_") {
+			report.Counts[key] = min(nodes, 1)
+		}
 	}
 	return report, nil
 }

@@ -49,6 +49,8 @@ type Config struct {
 	URL string
 	// Links has the login links of this node; optional.
 	Links *Links
+	// Operations has the long actions of this node; optional.
+	Operations *Operations
 	// IsOpen: no login is needed, and every user is an administrator.
 	IsOpen bool
 	// Secret signs logins. They hold on all members that have the same one.
@@ -76,6 +78,9 @@ type Console struct {
 func New(c Config) *Console {
 	if c.Links == nil {
 		c.Links = &Links{}
+	}
+	if c.Operations == nil {
+		c.Operations = &Operations{}
 	}
 	s := &Console{Config: c, mux: http.NewServeMux(), attempts: newAttempts()}
 	s.mux.Handle("GET "+assetPath, http.HandlerFunc(serveAsset))
@@ -112,8 +117,9 @@ func (s *Console) mapPages() map[string]func(*request) error {
 		"GET settings": s.settings, "GET setting": s.setting,
 		"GET manual": s.manualIndex, "GET manual/{$}": s.manualIndex, "GET manual/{page}": s.manual,
 		"GET messages": s.messages, "GET trace-client": s.showClientTrace, "GET trace-topic": s.showTopicTrace,
-		// These are no actions, because they change nothing in the broker.
+		// These are no actions, because they begin no change in the broker.
 		"POST messages/subscribe": s.subscribe, "POST trace/client": s.traceClient, "POST trace/topic": s.traceTopic, "POST logout": s.logout,
+		"POST operations/stop": s.stopOperation, "POST operations/dismiss": s.dismissOperation,
 	}
 }
 
@@ -176,6 +182,12 @@ type request struct {
 	token string
 	// next is set by an action after which the page of its form is of no use.
 	next string
+	// isConfirmed: the form is the answer to a question of the action.
+	isConfirmed bool
+	// browser ends when the browser has disconnected. The context of an action lasts longer.
+	browser context.Context //nolint:containedctx // it is that of the HTTP request
+	// onProgress is set in an operation.
+	onProgress func(done, total int64)
 }
 
 func (r *request) withContext(ctx context.Context) *request {
@@ -200,7 +212,7 @@ func (s *Console) page(show func(*request) error) http.Handler {
 			s.sendToLogin(w, r)
 			return
 		}
-		req := &request{Request: r, w: w, id: id, conn: s.Connect(id, r.RemoteAddr), token: s.formToken(r, id)}
+		req := &request{Request: r, w: w, id: id, conn: s.Connect(id, r.RemoteAddr), token: s.formToken(r, id), browser: r.Context()}
 		if r.Method == http.MethodPost {
 			r.Body = http.MaxBytesReader(w, r.Body, consoleurl.MaxBody)
 			if err := r.ParseForm(); err != nil {

@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/fullstorydev/grpchan/inprocgrpc"
@@ -56,6 +57,15 @@ func keyRing() ring {
 	return ring{"boss": {Hash: apikey.Hash{1}, Role: "admin"}, "guest": {Hash: apikey.Hash{2}, Role: "viewer"}}
 }
 
+// inVirtualTime ends all actions of a test before its bubble. A finalizer would otherwise cancel their streams from outside it.
+func inVirtualTime(t *testing.T, test func(*testing.T)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		defer time.Sleep(2 * attemptGrace)
+		test(t)
+	})
+}
+
 // visitor is a browser with one cookie.
 type visitor struct {
 	t      *testing.T
@@ -96,7 +106,9 @@ func newConsole(a services, keys ring, secret byte) *Console {
 
 func (v *visitor) send(method, target string, form url.Values) *http.Response {
 	v.t.Helper()
-	r := httptest.NewRequest(method, target, strings.NewReader(form.Encode()))
+	ctx, cancel := context.WithCancel(v.t.Context())
+	defer cancel() // as a server does
+	r := httptest.NewRequestWithContext(ctx, method, target, strings.NewReader(form.Encode()))
 	r.Header = http.Header{"Content-Type": {"application/x-www-form-urlencoded"}}
 	maps.Copy(r.Header, v.header)
 	if v.cookie != nil {

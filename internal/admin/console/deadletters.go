@@ -28,8 +28,25 @@ func (f letterFilter) listParameters() []string {
 	return []string{"reason", f.Reason, "outcome", f.Outcome, "message_topic", f.MessageTopic, "since", f.Since, "until", f.Until}
 }
 
+// parseSelector takes a time without a zone for UTC, in which the pages show all times.
 func (f letterFilter) parseSelector() (groupspec.Selector, error) {
+	for _, text := range []*string{&f.Since, &f.Until} {
+		for _, layout := range []string{time.DateTime, "2006-01-02T15:04:05", "2006-01-02 15:04"} {
+			if t, err := time.Parse(layout, *text); err == nil {
+				*text = t.Format(time.RFC3339Nano)
+			}
+		}
+	}
 	return groupspec.SelectorText(f).Parse(time.Now())
+}
+
+// DescribePeriod is for a result of fixTimes.
+func (f letterFilter) DescribePeriod() string {
+	until, _ := time.Parse(time.RFC3339Nano, f.Until) // fixTimes has written it
+	if since, err := time.Parse(time.RFC3339Nano, f.Since); err == nil {
+		return "from " + moment(since) + " to " + moment(until)
+	}
+	return "from before " + moment(until)
 }
 
 // fixTimes returns the filter with the times of s, so that a later action applies only to the period that the page has shown.

@@ -2,12 +2,11 @@ package console
 
 import (
 	"context"
-	"html"
 	"net/http"
 	"net/url"
-	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"google.golang.org/protobuf/testing/protocmp"
@@ -39,19 +38,18 @@ func TestOnlyEditedSettingsAreSent(t *testing.T) {
 
 func TestLosingJobsNeedsAConfirmation(t *testing.T) {
 	a := &api{}
-	v := enter(t, newConsole(a, keyRing(), 1), "boss")
-	form := url.Values{"name": {"g"}}
-	for _, expiry := range []string{"1h", "1s"} { // the confirmation of the first does not apply to the second
-		form.Set("message_expiry", expiry)
-		_, page := v.post("group/set", form)
-		confirmed := regexp.MustCompile(`name="confirmed" value="([^"]+)"`).FindStringSubmatch(page)
-		if a.changed != nil || confirmed == nil || !strings.Contains(page, "The group loses 3 jobs.") {
-			t.Fatalf("%s: %v: %s", expiry, a.changed, page)
-		}
-		form.Set("confirmed", html.UnescapeString(confirmed[1]))
+	c := newConsole(a, keyRing(), 1)
+	v := enter(t, c, "boss")
+	_, page := v.post("group/set", url.Values{"name": {"g"}, "message_expiry": {"1h"}})
+	expectOnPage(t, page, "The group loses 3 jobs.")
+	expectOnPage(t, enter(t, c, "boss").confirm("group/set", page), "belongs to another login")
+	expectOnPage(t, v.confirm("group/delete", page), "belongs to another login")
+	if a.changed != nil {
+		t.Fatalf("saved without a confirmation: %v", a.changed)
 	}
-	if _, page := v.post("group/set", form); a.changed == nil {
-		t.Errorf("nothing was saved: %s", page)
+	v.post("group/set", url.Values{questionField: sealedQuestion.FindStringSubmatch(page)[1:], "message_expiry": {"1s"}})
+	if saved, _ := a.changed.(*pb.SetGroupRequest); saved.GetSettings().GetMessageExpiry().AsDuration() != time.Hour {
+		t.Errorf("the question was about 1h, and the request is %v", saved)
 	}
 }
 

@@ -3,8 +3,6 @@ package console
 import (
 	"encoding/base64"
 	"html/template"
-	"maps"
-	"net/url"
 	"strconv"
 	"strings"
 
@@ -18,6 +16,8 @@ const (
 	seenPrefix = "seen_"
 	// ceilingField has the numbers that the question of a form has announced, for admin.WithCeilings.
 	ceilingField = seenPrefix + "counts"
+	// arrivalsField has the number of jobs that a group had ever received when its question was made.
+	arrivalsField = seenPrefix + "arrivals"
 	// formerPrefix begins the name of the hidden field with the value that a setting had when the form was opened.
 	formerPrefix = "former_"
 )
@@ -42,13 +42,6 @@ func (r *request) formText(field string) string {
 		return string(b)
 	}
 	return strings.TrimSpace(r.PostForm.Get(field))
-}
-
-// encodeIntention returns the fields that say what the user wants. A confirmation applies only while they stay the same.
-func (r *request) encodeIntention() string {
-	fields := maps.Clone(r.PostForm)
-	maps.DeleteFunc(fields, func(name string, _ []string) bool { return name == "confirmed" || strings.HasPrefix(name, seenPrefix) })
-	return url.Values.Encode(fields)
 }
 
 // refuseField returns an error that the page shows beside a field.

@@ -12,6 +12,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/display"
 	"github.com/mqadmin/mqadmin/internal/admin/doctor"
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
@@ -27,13 +28,17 @@ var functions = template.FuncMap{
 	"clientQuery": clientQuery, "userURL": userURL, "access": describeAccess, "seconds": formatSeconds, "sentence": sentence, "join": strings.Join,
 	"groupURL": groupURL, "sinkError": findSinkError, "groupClass": classifyGroup, "groupState": groupstats.Summarize, "age": groupstats.FormatSeconds,
 	"backlogBytes": measureBacklog, "manual": linkManual, "groupRemedy": doctor.FindGroupRemedy,
-	"failure": describeFailure, "title": capitalize, "linkSettings": linkSettings, "linkSteps": linkSteps,
+	"failure": describeFailure, "title": capitalize, "linkSettings": linkSettings, "linkSteps": linkSteps, "linkStepsFor": linkStepsFor,
 	"sinkURL": sinkURL, "sinkType": labelSinkType, "previewTraced": previewTraced,
 	"difference": describeDifference, "atMost": announceCount, "jobURL": jobURL, "retainedURL": retainedURL,
-	"clock": func(t time.Time) string { return t.UTC().Format("15:04:05.000") },
-	"since": func(t time.Time) string { return display.Span(time.Since(t)) },
-	"lines": func(s string) string { return display.EscapeHidden(s, layoutControls) },
-	"int64": func(n uint64) int64 { return int64(n) },
+	"dialog": openDialog, "answers": listAnswers, "reword": reword, "arrivals": announceArrivals, "on": onPage,
+	"problemText": describeProblem, "problemHelp": explainProblem, "heldIn": findHeldWork[*pb.GroupPartition],
+	"lossMeaning": func(reason string) string { return lossMeanings[reason] },
+	"clock":       func(t time.Time) string { return t.UTC().Format("15:04:05.000") },
+	"since":       func(t time.Time) string { return display.Span(time.Since(t)) },
+	"lines":       func(s string) string { return display.EscapeHidden(s, layoutControls) },
+	"length":      func(problems []doctor.Problem) int64 { return int64(len(problems)) },
+	"int64":       func(n uint64) int64 { return int64(n) },
 }
 
 func capitalize(s string) string { return strings.ToUpper(s[:1]) + s[1:] }

@@ -1,6 +1,10 @@
 package console
 
 import (
+	"maps"
+	"net/url"
+	"time"
+
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/fanout"
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
@@ -12,19 +16,46 @@ func (p groupPage) IsHistory() bool { return groupstats.IsHistory(p.GetGroup()) 
 // Reach returns the seconds for which a history has all messages.
 func (p groupPage) Reach() float64 { return groupstats.MeasureReach(p.GetGroup()) }
 
-// copyHistory copies the messages that the form selects, or only counts them.
+// askBeforeCopy counts the messages, and fixes the period at the times of the question.
+func askBeforeCopy(r *request, a action) (*question, error) {
+	if r.isConfirmed {
+		return nil, nil
+	}
+	filter := readLetterFilter(r.formText)
+	selector, err := filter.parseSelector()
+	if err != nil {
+		return nil, err
+	}
+	fixed, counting := filter.fixTimes(selector, time.Now()), r.withContext(r.Context())
+	bounds := url.Values{seenPrefix + "since": {fixed.Since}, seenPrefix + "until": {fixed.Until}}
+	counting.PostForm = maps.Clone(r.PostForm)
+	maps.Copy(counting.PostForm, bounds)
+	preview, err := a.preview(counting)
+	if err != nil {
+		return nil, err
+	}
+	q := r.newQuestion(preview)
+	q.bounds = bounds
+	q.Lines = append(q.Lines, "The group "+r.formText("to")+" gets them as new jobs. The copy covers the messages "+fixed.DescribePeriod()+".")
+	return q, nil
+}
+
 func copyHistory(r *request) (any, error) {
-	selector, err := readLetterFilter(r.formText).parseSelector()
+	selector, err := r.readSelector()
 	if err != nil {
 		return nil, err
 	}
 	req := &pb.CopyHistoryRequest{
 		To: r.formText("to"), ToTopic: r.formText("to_topic"), MessageTopic: selector.MessageTopic, Since: selector.Since, Until: selector.Until,
-		DryRun: r.PostForm.Has("dry_run"),
+		FromNode: r.formText("from_node"), Restart: r.PostForm.Has("restart"),
 	}
 	req.Name, req.Topic, req.Mountpoint = r.readGroup()
 	var result *pb.CopyHistoryResult
 	stream, err := pb.NewGroupServiceClient(r.conn).CopyHistory(r.Context(), req)
-	err = fanout.ReceiveAll(stream, err, func(resp *pb.CopyHistoryResponse) { result = resp.GetResult() })
+	err = fanout.ReceiveAll(stream, err, func(resp *pb.CopyHistoryResponse) {
+		if result = resp.GetResult(); result == nil {
+			r.reportProgress(resp.GetProgress().GetDone(), resp.GetProgress().GetTotal())
+		}
+	})
 	return result, err
 }

@@ -40,7 +40,9 @@ func expectOnPage(t *testing.T, page string, texts ...string) {
 	}
 }
 
-func TestPagesOfAHistory(t *testing.T) {
+func TestPagesOfAHistory(t *testing.T) { inVirtualTime(t, checkPagesOfAHistory) }
+
+func checkPagesOfAHistory(t *testing.T) {
 	v := enter(t, newConsole(&api{id: "<h>"}, keyRing(), 1), "boss")
 	_, page := v.page("group?name=history")
 	expectOnPage(t, page, "reaches back only 3 h instead of 7 d", `action="/console/group/copy"`, "&lt;h&gt;")
@@ -58,8 +60,9 @@ func TestPagesOfAHistory(t *testing.T) {
 		"to": {"billing"}, "since": {"3d"}, "message_topic": {"a/#"},
 	}
 	_, page = v.post("group/copy", form)
-	expectOnPage(t, page, "2 messages were copied", "incomplete on n2", "To billing a/# 72h0m0s")
-	form.Set("dry_run", "1")
+	expectOnPage(t, page, "2 messages would be copied", "do not include n2", `value="3d"`)
+	expectOnPage(t, v.confirm("group/copy", page), "2 messages were copied", "incomplete on n2", "To billing a/# 72h0m0s")
+	form.Set("since", "1999-01-09 11:58:46")
 	_, page = v.post("group/copy", form)
-	expectOnPage(t, page, "2 messages would be copied", `value="3d"`)
+	expectOnPage(t, page, "from 1999-01-09 11:58:46 UTC to")
 }

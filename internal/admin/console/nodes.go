@@ -23,6 +23,8 @@ type node struct {
 	// Error is the reason for a missing description; Away: the member was not queried.
 	Error string
 	Away  bool
+	// isAwaited: the holder of its second copy holds its work back.
+	isAwaited bool
 	facts
 }
 
@@ -101,7 +103,7 @@ func (s *Console) nodes(r *request) error {
 	p := nodePage{Cluster: view}
 	answers := fanout.AskEach(r.Context(), running, func(ctx context.Context, name string) (facts, error) { return s.factsOf(ctx, r, name) })
 	for _, m := range view.GetMembers() {
-		n := node{Member: m, Away: true}
+		n := node{Member: m, Away: true, isAwaited: p.Held().awaits(m.GetNode())}
 		for _, a := range answers {
 			if a.Node == m.GetNode() {
 				n.facts, n.Error, n.Away = a.Value, describeError(a.Err), false
@@ -143,6 +145,8 @@ func (n node) CopyLabel() string {
 	switch {
 	case n.GetCopyStale():
 		return "not in use yet"
+	case n.IsCopyCurrent() && n.Away && n.isAwaited:
+		return "current, with held work"
 	case n.IsCopyCurrent() && n.Away:
 		return "serves the queues"
 	case n.IsCopyCurrent():
@@ -158,4 +162,31 @@ func (n node) CopyLabel() string {
 // HasZones reports whether any member has a cluster.zone.
 func (p nodePage) HasZones() bool {
 	return slices.ContainsFunc(p.Nodes, func(n node) bool { return n.GetZone() != "" })
+}
+
+// Held returns the work that waits for a silent node.
+func (p nodePage) Held() heldWork { return findHeldWork(p.Cluster.GetMembers()) }
+
+// State returns the state of the node in a word or two, and the class of its colour.
+func (n node) State() badge {
+	switch {
+	case n.Away:
+		return badge{"down", "bad"}
+	case n.GetCordoned():
+		return badge{"cordoned", "warn"}
+	case n.Ready != nil && !n.GetReady():
+		return badge{"not ready", "warn"}
+	}
+	return badge{"running", "ok"}
+}
+
+// Copy is State for the node's second copy.
+func (n node) Copy() badge {
+	switch {
+	case n.IsCopyCurrent():
+		return badge{n.CopyLabel(), "ok"}
+	case n.Away:
+		return badge{n.CopyLabel(), "bad"}
+	}
+	return badge{n.CopyLabel(), "warn"}
 }

@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -30,6 +31,19 @@ func (v *visitor) post(path string, form url.Values) (int, string) {
 		v.t.Fatal(err)
 	}
 	return resp.StatusCode, string(b)
+}
+
+var sealedQuestion = regexp.MustCompile(`name="question" value="([^"]+)"`)
+
+// confirm answers the question of a page.
+func (v *visitor) confirm(path, page string) string {
+	v.t.Helper()
+	sealed := sealedQuestion.FindStringSubmatch(page)
+	if sealed == nil {
+		v.t.Fatalf("the page has no question: %s", page)
+	}
+	_, page = v.post(path, url.Values{questionField: {sealed[1]}})
+	return page
 }
 
 // changedNothing is the result of a call for which the fake API counts nothing.
@@ -104,7 +118,7 @@ func TestSelectedClients(t *testing.T) {
 	form.Set("cleanup", "1")
 	form.Set("from", "https://example.org/console/")
 	_, page = v.post("clients/disconnect", form)
-	expectOnPage(t, page, `data-url="/console/"`, "2 sessions were deleted.")
+	expectOnPage(t, v.confirm("clients/disconnect", page), `data-url="/console/"`, "2 sessions were deleted.")
 	if code, _ := v.post("clients/disconnect", url.Values{}); code != http.StatusBadRequest {
 		t.Errorf("%d without a selection", code)
 	}

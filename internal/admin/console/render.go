@@ -19,7 +19,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/admin"
 	"github.com/mqadmin/mqadmin/internal/admin/display"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
@@ -63,7 +62,8 @@ func parsePages(names ...string) map[string]func() *template.Template {
 	out := map[string]func() *template.Template{}
 	for _, name := range names {
 		out[name] = sync.OnceValue(func() *template.Template {
-			return template.Must(template.New("layout.html").Funcs(functions).ParseFS(assets, "assets/layout.html", "assets/parts.html", "assets/"+name+".html"))
+			return template.Must(template.New("layout.html").Funcs(functions).ParseFS(assets, "assets/layout.html", "assets/parts.html", "assets/actions.html",
+				"assets/"+name+".html"))
 		})
 	}
 	return out
@@ -85,6 +85,8 @@ type layout struct {
 	Time       time.Time
 	// Result is nil unless the page answers a form.
 	Result *result
+	// Operations are the long actions that concern the page.
+	Operations []operationState
 	// Body is the data of the page's own template.
 	Body any
 }
@@ -99,6 +101,7 @@ func (s *Console) render(r *request, code int, name, title string, body any) {
 	if r.id.Role != pb.Role_ROLE_UNSPECIFIED {
 		l.Role = strings.ToLower(strings.TrimPrefix(r.id.Role.String(), "ROLE_"))
 	}
+	l.Operations = s.Operations.listFor(name, r.URL.Query().Get("name"))
 	l.Result, _ = r.Context().Value(resultKey{}).(*result)
 	b := pageBuffer{err: r.Context().Err}
 	err := pages[name]().Execute(&b, l)
@@ -143,7 +146,7 @@ var statusOf = map[codes.Code]int{
 	codes.NotFound: http.StatusNotFound, codes.FailedPrecondition: http.StatusConflict, codes.Aborted: http.StatusConflict,
 	codes.AlreadyExists: http.StatusConflict, codes.Unimplemented: http.StatusNotImplemented,
 	codes.ResourceExhausted: http.StatusTooManyRequests, codes.Unavailable: http.StatusServiceUnavailable,
-	codes.DeadlineExceeded: http.StatusGatewayTimeout, admin.AboveCeiling: http.StatusConflict, codes.OK: http.StatusOK,
+	codes.DeadlineExceeded: http.StatusGatewayTimeout, codes.OK: http.StatusOK,
 }
 
 // statusOfError is the HTTP status of an error of the admin API or of a form.
@@ -161,7 +164,9 @@ func statusOfError(err error) int {
 func messageOf(err error) string { return status.Convert(err).Message() }
 
 // describeError returns the text of an error for a page; empty for none.
-func describeError(err error) string { return display.Name(sentence(messageOf(err))) }
+func describeError(err error) string {
+	return display.Name(sentence(reword(labelField(messageOf(err), findField(err)))))
+}
 
 // separateMistake returns the text of an error that the user's input has caused, so that the page can show it next to
 // the form. It returns any other error unchanged.

@@ -19,7 +19,7 @@ import (
 
 // restoreForm fills in the form that was sent, except its secrets, and moves the refusal into it. The page may no longer have that form.
 func (res *result) restoreForm(page *bytes.Buffer, sent url.Values) error {
-	if res.err == nil && !res.keepsForm && !res.IsDryRun {
+	if res.err == nil && !res.keepsForm && res.Question == nil {
 		return nil
 	}
 	document, err := html.Parse(page)
@@ -32,7 +32,7 @@ func (res *result) restoreForm(page *bytes.Buffer, sent url.Values) error {
 			refill(control, sent)
 		}
 		for n := range forms[i].Ancestors() {
-			setFlag(n, "open", n.Data == "details")
+			setFlag(n, "open", n.Data == "dialog" && res.err != nil)
 		}
 		res.moveRefusal(document, forms[i])
 	}
@@ -81,12 +81,22 @@ func (res *result) moveRefusal(document, form *html.Node) {
 	notes[i].Parent.RemoveChild(notes[i])
 	control := findControl(form, res.err)
 	if control == nil {
-		form.AppendChild(notes[i])
+		form.InsertBefore(notes[i], findAnswers(form))
 		return
 	}
 	setAttribute(control, "aria-invalid", "true")
 	setAttribute(control, "aria-describedby", "refusal")
 	control.Parent.InsertBefore(notes[i], control.NextSibling)
+}
+
+// findAnswers returns the buttons at the end of a form in a dialog, or nil.
+func findAnswers(form *html.Node) *html.Node {
+	for n := range form.ChildNodes() {
+		if readAttribute(n, "class") == "answers" {
+			return n
+		}
+	}
+	return nil
 }
 
 // findControl returns the field that an error is about, or nil. An invalid request can only be about the one field in which a user types.

@@ -86,6 +86,9 @@ func (r *request) readSinkChanges() (*pb.SinkSettings, error) {
 	var emptied []string
 	defaults := sinkspec.FormatDefaults(read("type"), r.formText("name"))
 	if read("sql") != "" {
+		if table := read("table"); table != "" && table != read(formerPrefix+"table") {
+			return nil, refuseField("table", "cannot be combined with an SQL statement; empty one of the two fields")
+		}
 		defaults.Table = "" // a statement replaces the table
 	}
 	for i, field := range changes.Fields() {

@@ -75,6 +75,7 @@ func TestSinkFormsCallTheAPI(t *testing.T) {
 		{"sink/set", "name=http&type=http&parallel=&former_parallel=2", changedNothing, set(&pb.SinkSettings{Parallel: new(int64(16))})},
 		{"sink/set", "name=http&type=postgres&sql=&former_sql=x", changedNothing, set(&pb.SinkSettings{Sql: new(""), Table: new("http")})},
 		{"sink/set", "name=http&type=postgres&sql=x&table=&former_table=t", changedNothing, set(&pb.SinkSettings{Sql: new("x"), Table: new("")})},
+		{"sink/set", "name=http&type=postgres&sql=x&former_sql=x&table=t", "cannot be combined with an SQL statement", nil},
 		{"sink/test", "name=http", "<bdi>&lt;b&gt;</bdi>", &pb.TestSinkRequest{Name: "http"}},
 		{
 			"sink/test", "name=postgres&sample_topic=t&sample_payload=1", "not tested",

@@ -73,3 +73,14 @@ func roleName(r pb.MemberRole) string {
 // hasTopics reports whether the session of these rows has subscriptions. A session without any has
 // a row without a topic.
 func hasTopics(p sessionPage) bool { return len(p.Rows) > 0 && p.Rows[0].Topic != nil }
+
+// pagePart gives a template both the page and a value.
+type pagePart struct {
+	Page  layout
+	Value any
+}
+
+func onPage(page layout, value any) pagePart { return pagePart{page, value} }
+
+// badge is a state with the class of its colour.
+type badge struct{ Text, Class string }

@@ -61,7 +61,7 @@ for (const type of ['pointermove', 'pointercancel']) {
 
 document.addEventListener('keydown', (event) => {
   const search = document.querySelector('input[type=search]');
-  if (event.key !== '/' || !search || event.ctrlKey || event.metaKey || event.altKey || event.target.matches('input, select, textarea')) return;
+  if (event.key !== '/' || !search || event.ctrlKey || event.metaKey || event.altKey || event.target.matches('input, select, textarea, dialog *')) return;
   event.preventDefault();
   search.focus();
   search.select();

@@ -12,9 +12,12 @@ const noNode = 'The node that serves it does not answer.';
 
 let interval = 0; // milliseconds; 0 if the page is not live
 let updatedAt = Date.now();
+let askedAt = 0; // when a dialog last held back a refresh
 let trouble = ''; // why the last attempt has failed
 /** @type {?AbortController} */
 let refreshing = null;
+/** @type {?HTMLFormElement} The form of the last action, which a question may have followed. */
+let begunIn = null;
 
 /**
  * Returns what tells a node from its siblings. A question must not end up in the row of another object.
@@ -37,7 +40,9 @@ function identify(node) {
  * @returns {boolean}
  */
 function isInUse(element) {
-  if (element.matches('#result, details[open] > form, form[aria-busy], form:has(#refusal)')) return true;
+  if (element.matches('#result, form[aria-busy], form[data-unanswered], table:has(tbody :checked), table:has(tbody :checked) ~ #selected')) return true;
+  // The question in a closed dialog has to stay current. While one is open, the page is not refreshed at all.
+  if (element.matches('form:not(dialog *):has(input:not([type=hidden]), select, textarea, #refusal)')) return true;
   const selection = document.getSelection();
   return !selection.isCollapsed && element.matches('tr, p, dd, h1, .payload') && selection.containsNode(element, true);
 }
@@ -61,7 +66,9 @@ function morph(node, next, isRefresh) {
   }
   const unused = Map.groupBy(node.childNodes, identify);
   const pairs = Array.from(next.childNodes, (child) => [unused.get(identify(child))?.shift(), child]);
-  for (const gone of [...unused.values()].flat()) gone.remove();
+  for (const gone of [...unused.values()].flat()) {
+    if (!isRefresh || !gone.matches?.('form[data-unanswered], table:has(tbody :checked), table:has(tbody :checked) ~ #selected')) gone.remove();
+  }
   let place = node.firstChild;
   for (const [kept, child] of pairs) {
     if (kept) morph(kept, child, isRefresh);
@@ -70,13 +77,28 @@ function morph(node, next, isRefresh) {
   }
 }
 
+/** @returns {?HTMLDialogElement} */
+function findDialog() {
+  return document.querySelector('dialog[open]');
+}
+
+/** Makes the dialog modal that the broker has sent open. */
+function raiseDialog() {
+  const dialog = findDialog();
+  dialog?.close();
+  dialog?.showModal();
+}
+
 /**
  * @param {Document} page
  * @param {boolean} isRefresh
  */
 function showPage(page, isRefresh) {
+  findDialog()?.close();
   restoreFolds(page);
   morph(document.body, page.body, isRefresh);
+  raiseDialog();
+  readInterval();
   document.title = page.title;
   showValues();
   updatedAt = Date.now();
@@ -101,7 +123,7 @@ async function refresh() {
     const answer = await fetch(location.href, { signal: AbortSignal.any([attempt.signal, AbortSignal.timeout(pageTimeout)]) });
     if (answer.redirected) location.reload(); // the login has ended
     const { page, error } = await parsePage(answer);
-    if (answer.redirected || attempt.signal.aborted) return;
+    if (answer.redirected || attempt.signal.aborted || findDialog()) return;
     if (!page || error && answer.status !== 404) trouble = error;
     else showPage(page, true);
   } catch {
@@ -115,7 +137,7 @@ async function refresh() {
 function showAge() {
   const age = Date.now() - updatedAt;
   const notice = document.getElementById('stale');
-  notice.hidden = !interval || !trouble && age < interval + lateness;
+  notice.hidden = !interval || !trouble && (age < interval + lateness || Date.now() - askedAt < lateness);
   document.body.classList.toggle('stale', !notice.hidden);
   if (notice.hidden) return;
   const [cause, since] = notice.querySelectorAll('span');
@@ -128,7 +150,8 @@ async function keepCurrent() {
   if (interval && !document.hidden) {
     try {
       await fetch(document.querySelector('link[rel=icon]').href, { method: 'HEAD', cache: 'no-store', signal: AbortSignal.timeout(heartbeatTimeout) });
-      if (!refreshing && (trouble || Date.now() - updatedAt > interval - heartbeat / 2)) refresh();
+      if (findDialog()) askedAt = Date.now();
+      else if (!refreshing && (trouble || Date.now() - updatedAt > interval - heartbeat / 2)) refresh();
     } catch {
       trouble = noNode;
     }
@@ -173,9 +196,10 @@ function post(form, button, signal) {
  */
 async function sendAction(form, button) {
   const result = document.getElementById('result');
+  const status = form.closest('dialog') ? findStatus(form) : result; // a dialog covers the page
   form.ariaBusy = 'true';
-  showNote(result, 'Waiting for the broker …', 'quiet');
-  result.firstChild.role = null;
+  showNote(status, 'Waiting for the broker …', 'quiet');
+  status.firstChild.role = null;
   try {
     const answer = await post(form, button);
     if (answer.redirected) { // the login has ended
@@ -183,28 +207,41 @@ async function sendAction(form, button) {
       return;
     }
     const { page, error } = await parsePage(answer);
-    if (!page || !page.querySelector('#result > *, #refusal')) {
-      showNote(result, error, 'note bad');
+    if (!page || !page.querySelector('#result > *, #refusal, #question') && !(answer.ok && 'quiet' in form.dataset)) {
+      form.dataset.unanswered = ''; // a proxy may have given up
+      showNote(status, error, 'note bad');
       return;
     }
     refreshing?.abort();
+    if (!form.closest('#question')) begunIn = form;
     showPage(page, false);
-    if (answer.ok) form.reset();
+    if (answer.ok && !findDialog()) begunIn?.reset();
     const address = document.querySelector('main').dataset.url;
     if (address !== location.pathname + location.search) history.replaceState(null, '', address);
-    readInterval();
   } catch {
-    showNote(result, 'The connection to the broker was lost. The action may or may not have been done.', 'note bad');
+    form.dataset.unanswered = ''; // so that it keeps its nonce
+    showNote(status, 'The connection to the broker was lost, and the action may have been done. Click again to get its result.', 'note bad');
   } finally {
     form.ariaBusy = null;
     const mistake = document.querySelector('[aria-invalid]') ?? document.getElementById('refusal');
-    if (mistake || !document.activeElement.closest('main') || !document.activeElement.checkVisibility()) (mistake ?? result).focus();
-    else result.scrollIntoView({ block: 'nearest' });
+    const hasLostFocus = !document.activeElement.closest('main') || !document.activeElement.checkVisibility();
+    if (mistake || hasLostFocus && !findDialog()) (mistake ?? result).focus();
+    else if (!findDialog()) result.scrollIntoView({ block: 'nearest' });
   }
 }
 
+/**
+ * Returns the place above the buttons of a dialog's form.
+ * @param {HTMLFormElement} form
+ * @returns {Element}
+ */
+function findStatus(form) {
+  if (!form.querySelector('.status')) form.querySelector('.answers').insertAdjacentHTML('beforebegin', '<div class="status"></div>');
+  return form.querySelector('.status');
+}
+
 document.addEventListener('submit', (event) => {
-  if (!event.target.querySelector('[name=from]') || event.target.dataset.stream) return;
+  if (!event.target.querySelector('[name=from]') || event.target.dataset.stream || event.submitter?.formMethod === 'dialog') return;
   event.preventDefault();
   if (!event.target.ariaBusy) sendAction(event.target, event.submitter);
 });
@@ -217,5 +254,11 @@ document.addEventListener('click', (event) => {
 // A browser may restore a page from its memory when the user goes back.
 window.addEventListener('pageshow', (event) => event.persisted && location.reload());
 
+// Browsers from before 2026 may lack the commands of buttons.
+if (!('commandForElement' in HTMLButtonElement.prototype)) {
+  document.addEventListener('click', (event) => document.getElementById(event.target.getAttribute('commandfor'))?.showModal());
+}
+
+raiseDialog();
 readInterval();
 setTimeout(keepCurrent, heartbeat);

@@ -1,0 +1,65 @@
+package console
+
+import (
+	"github.com/mqadmin/mqadmin/internal/admin/display"
+	"github.com/mqadmin/mqadmin/internal/admin/doctor"
+	"github.com/mqadmin/mqadmin/internal/admin/finding"
+)
+
+// This file turns the findings of doctor into the cards of the overview.
+
+// problemList has problems, the most severe first.
+type problemList []doctor.Problem
+
+// shownProblems is the number of problems that the overview shows without a click.
+const shownProblems = 3
+
+// Worst returns the problems that are shown without a click.
+func (l problemList) Worst() problemList { return l[:min(len(l), shownProblems)] }
+
+// Others returns the problems that are not among the worst.
+func (l problemList) Others() problemList { return l[len(l.Worst()):] }
+
+// incident is the card for the nodes that are down.
+type incident struct {
+	doctor.Incident
+	// Text is one sentence with the cause and the held work.
+	Text string
+}
+
+// findIncident returns nil and all problems if no node is down.
+func findIncident(problems []doctor.Problem, held heldWork) (*incident, problemList) {
+	found, unrelated := doctor.SplitIncident(problems)
+	if len(found.Causes) == 0 {
+		return nil, unrelated
+	}
+	text, pronoun := found.Causes[0].Text, "it"
+	if others := int64(len(found.Causes) - 1); others > 0 {
+		text, pronoun = text+", "+display.CountOf(others, "other node")+" cannot be reached either", "them"
+	}
+	switch n := held.Count(); {
+	case n == 1:
+		text += ", and " + held.Describe() + " waits for " + pronoun
+	case n > 1:
+		text += ", and " + held.Describe() + " wait for " + pronoun
+	case len(held) > 0:
+		text += ", and work waits for " + pronoun
+	}
+	return &incident{found, text + "."}, unrelated
+}
+
+// describeProblem returns the text of a problem, with the meanings of any reasons of losses.
+func describeProblem(p doctor.Problem) string {
+	if p.Kind() == finding.EarlierLosses || p.Kind() == finding.PublishersRefused {
+		return explainLosses(p.Text)
+	}
+	return p.Text
+}
+
+// explainProblem returns the advice for a problem.
+func explainProblem(p doctor.Problem) string {
+	if p.Kind() == finding.PublishersRefused { // its help explains the reasons that describeProblem has replaced
+		return "Their programs may not have noticed it. If there was no room, the log names the queue, the group or the node."
+	}
+	return reword(p.Help)
+}
