@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -122,7 +123,7 @@ func (s *Server) audit(ctx context.Context, c call, err error) {
 		return
 	}
 	e := audit.Entry{
-		Time: time.Now(), Caller: c.id.Name, Method: strings.TrimPrefix(c.method, ownPrefix), Arguments: c.describeArguments(),
+		Time: time.Now(), Caller: c.id.Name, Method: strings.TrimPrefix(c.method, ownPrefix), Arguments: c.describeArguments(s.cfg.Name),
 		Target: c.target, Code: code.String(), Took: time.Since(c.start),
 	}
 	if c.id.isNode() {
@@ -203,18 +204,36 @@ func isOpenEnded(req proto.Message) bool {
 	return false
 }
 
-// describeArguments also names the API key that a call has created or deleted, because the request may identify it only by its secret.
-func (c *call) describeArguments() string {
+// describeArguments adds the object of a call if the request does not name it: the node that it is sent to, or the API key, which the
+// request may identify only by its secret.
+func (c *call) describeArguments(ownNode string) string {
 	text := arguments(c.request)
+	switch c.request.(type) {
+	case *pb.DrainNodeRequest, *pb.CordonNodeRequest, *pb.UncordonNodeRequest, *pb.ReleaseHeldWorkRequest:
+		return addArgument(text, "node", cmp.Or(c.target, ownNode))
+	}
 	resp, ok := c.response.(interface{ GetKey() *pb.ApiKey })
 	if !ok || resp.GetKey().GetId() == "" || c.method == pb.IdentityService_ShowIdentity_FullMethodName {
 		return text
 	}
+	return addArgument(text, "key_label", strings.TrimSpace(resp.GetKey().GetId()+" "+resp.GetKey().GetName()))
+}
+
+func addArgument(text, name, value string) string {
 	fields := map[string]any{}
-	_ = json.Unmarshal([]byte(text), &fields) // the label is worth having without the other fields
-	fields["key_label"] = strings.TrimSpace(resp.GetKey().GetId() + " " + resp.GetKey().GetName())
+	_ = json.Unmarshal([]byte(text), &fields) // the new field is worth having without the others
+	fields[name] = value
 	encoded, _ := json.Marshal(fields) // it has only the types of JSON
 	return string(encoded)
+}
+
+// AuditLogin writes a login to the console to the audit log. route is the method and path of its request.
+func (s *Server) AuditLogin(id Identity, remote, route string) {
+	e := audit.Entry{Time: time.Now(), Caller: id.Name, Remote: remote, Method: route, Code: codes.OK.String()}.Bounded()
+	s.logEntry(context.Background(), slog.LevelInfo, e)
+	if s.cfg.Audit != nil {
+		s.keepEntry(e)
+	}
 }
 
 // arguments returns a request as text for the audit log, without the values of

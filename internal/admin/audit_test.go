@@ -77,3 +77,12 @@ func TestRefusedCallersCannotFillTheAuditLog(t *testing.T) {
 		}
 	})
 }
+
+func TestCallsOnANodeNameIt(t *testing.T) {
+	for target, want := range map[string]string{"": `{"node":"n1"}`, "n2": `{"node":"n2"}`} {
+		c := call{request: &pb.DrainNodeRequest{}, target: target}
+		if got := c.describeArguments("n1"); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}

@@ -47,7 +47,8 @@ func (v eventService) WatchEvents(req *pb.WatchEventsRequest, stream grpc.Server
 // watchEvents sends the past events of this node, and then the new ones if the request follows them.
 func (s *Server) watchEvents(ctx context.Context, req *pb.WatchEventsRequest, send func(*pb.WatchEventsResponse) error) error {
 	match := eventFilter(req, s.cfg.Name)
-	sendMatching := func(events []event.Event) error {
+	matchPast := func(e *event.Event) bool { return !e.IsRepeat && match(e) }
+	sendMatching := func(events []event.Event, match func(*event.Event) bool) error {
 		for i := range events {
 			if e := &events[i]; match(e) {
 				if err := send(&pb.WatchEventsResponse{Event: eventToProto(e, s.cfg.Name)}); err != nil {
@@ -62,10 +63,10 @@ func (s *Server) watchEvents(ctx context.Context, req *pb.WatchEventsRequest, se
 		limit = req.GetLimit()
 	}
 	var events []event.Event
-	next, end := s.cfg.Events.FindLatest(limit, match)
+	next, end := s.cfg.Events.FindLatest(limit, matchPast)
 	for next < end {
 		events, next, _ = s.cfg.Events.Read(next, end) // past events are only those that are still kept
-		if err := cmp.Or(limitsOf(ctx).Garbage.Add(ctx, len(events)*int(unsafe.Sizeof(event.Event{}))), sendMatching(events)); err != nil {
+		if err := cmp.Or(limitsOf(ctx).Garbage.Add(ctx, len(events)*int(unsafe.Sizeof(event.Event{}))), sendMatching(events, matchPast)); err != nil {
 			return err
 		}
 	}
@@ -83,7 +84,7 @@ func (s *Server) watchEvents(ctx context.Context, req *pb.WatchEventsRequest, se
 				return err
 			}
 		}
-		if err := sendMatching(events); err != nil {
+		if err := sendMatching(events, match); err != nil {
 			return err
 		}
 	}
@@ -125,13 +126,13 @@ func eventFilter(req *pb.WatchEventsRequest, node string) func(*event.Event) boo
 			(req.Mountpoint == nil || e.Client.Mountpoint == req.GetMountpoint()) &&
 			(req.GetUser() == "" || e.User == req.GetUser()) &&
 			(req.GetNode() == "" || node == req.GetNode() || e.Member == req.GetNode()) &&
-			!e.Time.Before(since)
+			(!e.Time.Before(since) || e.LastRepeat.After(since))
 	}
 }
 
 func eventToProto(e *event.Event, node string) *pb.Event {
 	return &pb.Event{
 		Time: timestamppb.New(e.Time), Type: eventTypes[e.Type], Node: node, ClientId: e.Client.ClientID, Mountpoint: e.Client.Mountpoint,
-		User: e.User, Address: e.Place(), Reason: e.Reason, Topic: e.Topic, Member: e.Member,
+		User: e.User, Address: e.Place(), Reason: e.Reason, Topic: e.Topic, Member: e.Member, Repeats: e.Repeats, LastRepeatTime: timestamp(e.LastRepeat),
 	}
 }

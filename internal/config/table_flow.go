@@ -220,7 +220,8 @@ func jobSettings() []Setting {
 		{
 			Key: "events.kept", Type: TypeInt, Min: 1, Max: 1000000, Default: "1000",
 			Doc: "The number of connections and disconnections that this node keeps for `mqadmin events`. " +
-				"It keeps as many refusals and other problems of clients, and as many events about nodes, listeners and bans.",
+				"It keeps as many refusals and other problems of clients, as many repeats of those, " +
+				"and as many events about nodes, listeners and bans.",
 		},
 		{
 			Key: "losses.topic_levels", Type: TypeInt, Min: 1, Max: 100, Default: "2",

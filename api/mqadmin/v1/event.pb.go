@@ -383,9 +383,14 @@ type Event struct {
 	// The node that the event is about.
 	Member string `protobuf:"bytes,9,opt,name=member,proto3" json:"member,omitempty"`
 	// The topic or topic filter that was denied.
-	Topic         string `protobuf:"bytes,10,opt,name=topic,proto3" json:"topic,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Topic string `protobuf:"bytes,10,opt,name=topic,proto3" json:"topic,omitempty"`
+	// Number of later events that were equal to this one. A node lists five equal refusals or denials in ten
+	// minutes, and counts further ones in the fifth. A stream that follows new events gets each of them.
+	Repeats uint64 `protobuf:"varint,11,opt,name=repeats,proto3" json:"repeats,omitempty"`
+	// When the last of those happened. The field is absent if repeats is 0.
+	LastRepeatTime *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=last_repeat_time,json=lastRepeatTime,proto3" json:"last_repeat_time,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Event) Reset() {
@@ -488,6 +493,20 @@ func (x *Event) GetTopic() string {
 	return ""
 }
 
+func (x *Event) GetRepeats() uint64 {
+	if x != nil {
+		return x.Repeats
+	}
+	return 0
+}
+
+func (x *Event) GetLastRepeatTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.LastRepeatTime
+	}
+	return nil
+}
+
 var File_mqadmin_v1_event_proto protoreflect.FileDescriptor
 
 const file_mqadmin_v1_event_proto_rawDesc = "" +
@@ -515,7 +534,7 @@ const file_mqadmin_v1_event_proto_rawDesc = "" +
 	"\fmissing_node\x18\x03 \x01(\tR\vmissingNode\x12\x12\n" +
 	"\x04live\x18\x04 \x01(\bR\x04live\x12\x1a\n" +
 	"\boutdated\x18\x05 \x01(\bR\boutdated\x123\n" +
-	"\bfailures\x18\x06 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\xa7\x02\n" +
+	"\bfailures\x18\x06 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\x87\x03\n" +
 	"\x05Event\x12.\n" +
 	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12)\n" +
 	"\x04type\x18\x02 \x01(\x0e2\x15.mqadmin.v1.EventTypeR\x04type\x12\x12\n" +
@@ -529,7 +548,9 @@ const file_mqadmin_v1_event_proto_rawDesc = "" +
 	"\x06reason\x18\b \x01(\tR\x06reason\x12\x16\n" +
 	"\x06member\x18\t \x01(\tR\x06member\x12\x14\n" +
 	"\x05topic\x18\n" +
-	" \x01(\tR\x05topic*\xd9\x04\n" +
+	" \x01(\tR\x05topic\x12\x18\n" +
+	"\arepeats\x18\v \x01(\x04R\arepeats\x12D\n" +
+	"\x10last_repeat_time\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\x0elastRepeatTime*\xd9\x04\n" +
 	"\tEventType\x12\x1a\n" +
 	"\x16EVENT_TYPE_UNSPECIFIED\x10\x00\x12\x1f\n" +
 	"\x1bEVENT_TYPE_CLIENT_CONNECTED\x10\x01\x12\"\n" +
@@ -583,13 +604,14 @@ var file_mqadmin_v1_event_proto_depIdxs = []int32{
 	5, // 3: mqadmin.v1.WatchEventsResponse.failures:type_name -> mqadmin.v1.NodeFailure
 	4, // 4: mqadmin.v1.Event.time:type_name -> google.protobuf.Timestamp
 	0, // 5: mqadmin.v1.Event.type:type_name -> mqadmin.v1.EventType
-	1, // 6: mqadmin.v1.EventService.WatchEvents:input_type -> mqadmin.v1.WatchEventsRequest
-	2, // 7: mqadmin.v1.EventService.WatchEvents:output_type -> mqadmin.v1.WatchEventsResponse
-	7, // [7:8] is the sub-list for method output_type
-	6, // [6:7] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	4, // 6: mqadmin.v1.Event.last_repeat_time:type_name -> google.protobuf.Timestamp
+	1, // 7: mqadmin.v1.EventService.WatchEvents:input_type -> mqadmin.v1.WatchEventsRequest
+	2, // 8: mqadmin.v1.EventService.WatchEvents:output_type -> mqadmin.v1.WatchEventsResponse
+	8, // [8:9] is the sub-list for method output_type
+	7, // [7:8] is the sub-list for method input_type
+	7, // [7:7] is the sub-list for extension type_name
+	7, // [7:7] is the sub-list for extension extendee
+	0, // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_event_proto_init() }

@@ -487,9 +487,12 @@ type SessionRow struct {
 	// Total size of the MQTT packets that the broker has sent on this connection.
 	BytesSent *int64 `protobuf:"varint,83,opt,name=bytes_sent,json=bytesSent,proto3,oneof" json:"bytes_sent,omitempty"`
 	// When the last packet of any type arrived from the client, in Unix milliseconds.
-	LastPacketAt  *int64 `protobuf:"varint,84,opt,name=last_packet_at,json=lastPacketAt,proto3,oneof" json:"last_packet_at,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	LastPacketAt *int64 `protobuf:"varint,84,opt,name=last_packet_at,json=lastPacketAt,proto3,oneof" json:"last_packet_at,omitempty"`
+	// Number of messages that were sent and are not acknowledged, whether or not the client is connected.
+	// The rest of queue_size is waiting, and a purge of the queue deletes only that rest.
+	InflightMessages *int64 `protobuf:"varint,85,opt,name=inflight_messages,json=inflightMessages,proto3,oneof" json:"inflight_messages,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *SessionRow) Reset() {
@@ -840,6 +843,13 @@ func (x *SessionRow) GetBytesSent() int64 {
 func (x *SessionRow) GetLastPacketAt() int64 {
 	if x != nil && x.LastPacketAt != nil {
 		return *x.LastPacketAt
+	}
+	return 0
+}
+
+func (x *SessionRow) GetInflightMessages() int64 {
+	if x != nil && x.InflightMessages != nil {
+		return *x.InflightMessages
 	}
 	return 0
 }
@@ -2171,7 +2181,7 @@ const file_mqadmin_v1_session_proto_rawDesc = "" +
 	"\askipped\x18\x03 \x01(\x04R\askipped\x123\n" +
 	"\bfailures\x18\x04 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\x12&\n" +
 	"\x0fnext_page_token\x18\x05 \x01(\tR\rnextPageToken\x12\x16\n" +
-	"\x06before\x18\x06 \x01(\x04R\x06before\"\xda!\n" +
+	"\x06before\x18\x06 \x01(\x04R\x06before\"\xe0\"\n" +
 	"\n" +
 	"SessionRow\x126\n" +
 	"\x04node\x18\x01 \x01(\tB\x1d\xda\xc1\x18\x19node that holds the queueH\x00R\x04node\x88\x01\x01\x12E\n" +
@@ -2229,7 +2239,8 @@ const file_mqadmin_v1_session_proto_rawDesc = "" +
 	"\x0ebytes_received\x18R \x01(\x03B,\xda\xc1\x18(bytes from the client on this connectionH+R\rbytesReceived\x88\x01\x01\x12N\n" +
 	"\n" +
 	"bytes_sent\x18S \x01(\x03B*\xda\xc1\x18&bytes to the client on this connectionH,R\tbytesSent\x88\x01\x01\x12S\n" +
-	"\x0elast_packet_at\x18T \x01(\x03B(\xda\xc1\x18$when the client sent its last packetH-R\flastPacketAt\x88\x01\x01B\a\n" +
+	"\x0elast_packet_at\x18T \x01(\x03B(\xda\xc1\x18$when the client sent its last packetH-R\flastPacketAt\x88\x01\x01\x12n\n" +
+	"\x11inflight_messages\x18U \x01(\x03B<\xda\xc1\x188part of queue_size that was sent and is not acknowledgedH.R\x10inflightMessages\x88\x01\x01B\a\n" +
 	"\x05_nodeB\r\n" +
 	"\v_mountpointB\f\n" +
 	"\n" +
@@ -2285,7 +2296,8 @@ const file_mqadmin_v1_session_proto_rawDesc = "" +
 	"\x0e_messages_sentB\x11\n" +
 	"\x0f_bytes_receivedB\r\n" +
 	"\v_bytes_sentB\x11\n" +
-	"\x0f_last_packet_at\"\xa9\x01\n" +
+	"\x0f_last_packet_atB\x14\n" +
+	"\x12_inflight_messages\"\xa9\x01\n" +
 	"\x18DisconnectSessionRequest\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x1e\n" +
 	"\n" +

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"maps"
 	"math"
@@ -255,7 +256,7 @@ var columns = []string{"time", "node", "type", "client_id", "mountpoint", "user"
 func write(f *command.Factory, t *output.Table, e *pb.Event) error {
 	if t != nil {
 		cells := []any{e.GetTime().AsTime(), e.GetNode(), typeName(e.GetType())}
-		for _, s := range []string{e.GetClientId(), e.GetMountpoint(), e.GetUser(), e.GetAddress(), e.GetReason(), e.GetTopic(), e.GetMember()} {
+		for _, s := range []string{e.GetClientId(), e.GetMountpoint(), e.GetUser(), e.GetAddress(), describeReason(e), e.GetTopic(), e.GetMember()} {
 			if s == "" {
 				cells = append(cells, nil)
 			} else {
@@ -281,9 +282,18 @@ func write(f *command.Factory, t *output.Table, e *pb.Event) error {
 		}
 	}
 	line := strings.Join(words, " ")
-	if e.GetReason() != "" {
-		line += ": " + e.GetReason()
+	if reason := describeReason(e); reason != "" {
+		line += ": " + reason
 	}
 	_, err := io.WriteString(f.IO.Out, output.WrapMessage(output.Escape(line), f.Room())+"\n")
 	return err
+}
+
+// describeReason adds the repeats to the reason, because the columns of a released table must not change.
+func describeReason(e *pb.Event) string {
+	if e.GetRepeats() == 0 {
+		return e.GetReason()
+	}
+	until := e.GetLastRepeatTime().AsTime().UTC().Format(time.RFC3339)
+	return strings.TrimSpace(fmt.Sprintf("%s (repeats until %s: %d)", e.GetReason(), until, e.GetRepeats()))
 }

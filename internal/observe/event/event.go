@@ -53,6 +53,11 @@ type Event struct {
 	Topic string
 	// Member is the one that the event is about.
 	Member string
+	// Repeats is the number of later events that this one stands for, the last of them at LastRepeat.
+	Repeats    uint64
+	LastRepeat time.Time
+	// IsRepeat marks those later events. They are kept only for readers that follow the log.
+	IsRepeat bool
 }
 
 // Place returns the address of the event's subject; empty if it has none.
@@ -68,6 +73,7 @@ const (
 	ofConnections = iota
 	ofTroubles
 	ofCluster
+	ofRepeats
 	ringCount
 )
 
@@ -90,11 +96,12 @@ type Log struct {
 	changed latch.Broadcast // woken by each event
 	// failures and probes limit the events about strangers, see AddFailure and AddProbe.
 	failures, probes limiter
+	series           map[sameness]series
 }
 
 // New returns a Log that keeps the given number of events in each of its rings.
 func New(kept int) *Log {
-	l := &Log{next: 1}
+	l := &Log{next: 1, series: map[sameness]series{}}
 	for i := range l.rings {
 		l.rings[i].size = kept
 	}
@@ -114,7 +121,15 @@ func (l *Log) Add(e Event) {
 // add requires that the caller has locked mu.
 func (l *Log) add(e Event) {
 	e.Time = time.Now()
-	l.rings[e.Type.chooseRing()].put(numbered{l.next, e})
+	chosen := e.Type.chooseRing()
+	if e.IsRepeat = l.foldRepeat(&e); e.IsRepeat {
+		chosen = ofRepeats
+	}
+	r := &l.rings[chosen]
+	if chosen == ofTroubles && len(r.s) == r.size {
+		l.forgetSeries(r.last(r.size))
+	}
+	r.put(numbered{l.next, e})
 	l.next++
 	l.changed.Wake()
 }
