@@ -12,3 +12,8 @@ var Pages embed.FS
 //
 //go:embed README.md
 var Index string
+
+// Files has the files for Prometheus and Grafana to which the pages link.
+//
+//go:embed guides/monitor/*.yaml guides/monitor/*.json
+var Files embed.FS

@@ -60,6 +60,10 @@ func listManualPages(w io.Writer) {
 // printManual prints the page that the first word names, or the section of it that the second word names. If there is none,
 // it prints a section of that name from another page.
 func printManual(f *command.Factory, words []string) error {
+	if content, isFile := manual.ReadFile(words[0]); isFile && len(words) == 1 {
+		_, err := f.IO.Out.Write(content)
+		return err
+	}
 	ref := manual.ParseReference(words[0])
 	switch {
 	case words[0] == searchWord:

@@ -13,17 +13,20 @@ import (
 )
 
 // RenderHTML returns the document as HTML, without pictures and without any HTML that its source has. addressOf
-// returns the address of an embedded page. A link to any other file of the repository becomes plain text.
+// returns the address of an embedded page or file. A link to any other file of the repository becomes plain text.
 // RenderHTML changes the document, so call it only once.
 func (d *Document) RenderHTML(addressOf func(Reference) string) (string, error) {
 	for _, picture := range collect[*ast.Image](d.Blocks) {
 		picture.Parent().RemoveChild(picture)
 	}
 	for _, link := range collect[*ast.Link](d.Blocks) {
-		switch target, isEmbedded := d.resolveLink(link); {
-		case isEmbedded:
+		target, isEmbedded := d.resolveLink(link)
+		isRelative := !strings.HasPrefix(link.Destination.Value(d.source), "https://")
+		_, isOffered := ReadFile(target.Page)
+		switch {
+		case isEmbedded, isOffered && isRelative:
 			link.Destination = text.NewSingleLineValueFromString(addressOf(target), text.IdentityDecoder)
-		case !strings.HasPrefix(link.Destination.Value(d.source), "https://"):
+		case isRelative:
 			unwrapLink(link)
 		}
 	}

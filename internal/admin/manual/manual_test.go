@@ -40,7 +40,7 @@ func TestEveryLinkOpens(t *testing.T) {
 		}
 	}
 	for target := range targets {
-		if !exists[target] {
+		if _, isFile := ReadFile(target.Page); !exists[target] && !isFile {
 			t.Errorf("a link leads to %v, which does not exist", target)
 		}
 	}
