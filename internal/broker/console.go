@@ -44,6 +44,7 @@ func (c webConsole) newPages(modules []web.Module) (http.Handler, error) {
 		Keys: c.keys, Links: c.links, Operations: c.operations,
 		IsOpen: slices.Contains(modules, web.Module{Name: web.ModuleConsole}), Recorder: c.charts,
 		Secret: c.secret, MaxAge: c.cfg.Duration("console.login_lifetime"), SignOn: c.signOn, URL: strings.TrimSuffix(c.cfg.String("console.url"), "/"),
+		OnLogin: func(id admin.Identity, remote, route string) { c.servers.http.AuditLogin(id, remote, route) },
 		Connect: c.servers.connectIdentity, OnRefused: func(r admin.Refusal) { c.servers.http.AuditRefusal(r) }, Logger: c.log.With("part", "console"),
 	}), nil
 }

@@ -82,7 +82,7 @@ func TestMQTTWorkerGivesItsReason(t *testing.T) {
 	}
 
 	failJob(t, b, "markup", 1, "dead", "<b>bold</b>\x1b[31m")
-	_, page := browse(t, http.DefaultClient, "http://"+addressOf(t, b, "listener.http.default")+"/console/group?name=markup&topic=markup")
+	_, page := browse(t, http.DefaultClient, "http://"+addressOf(t, b, "listener.http.default")+"/console/group?name=markup&state=dead_letter")
 	if !strings.Contains(page, "&lt;b&gt;bold") || strings.Contains(page, "<b>bold") || strings.Contains(page, "\x1b") {
 		t.Errorf("the console does not show the error as text:\n%s", page)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"google.golang.org/grpc/status"
 
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin"
 	"github.com/mqadmin/mqadmin/internal/admin/effect"
 )
@@ -38,8 +39,8 @@ type action struct {
 
 // actions has the actions by their paths.
 var actions = map[string]action{
-	"client/disconnect":  {call: disconnectClient, verb: "Delete the session", destroys: true, endsQueue: true},
-	"client/purge":       {call: purgeQueue, verb: "Clear the queue", destroys: true, endsQueue: true},
+	"client/disconnect":  {call: disconnectClient, ask: askIfMoreArrived(readClientArrivals), verb: "Delete the session", destroys: true, endsQueue: true},
+	"client/purge":       {call: purgeQueue, ask: askIfMoreArrived(readClientArrivals), verb: "Clear the queue", destroys: true, endsQueue: true},
 	"clients/disconnect": {call: disconnectSelected, ask: askBeforeCleanup, verb: "Delete the sessions", destroys: true},
 	"bans/add":           {call: addBan, ask: askBeforeBan, verb: "Add the ban"},
 	"bans/delete":        {call: deleteBan},
@@ -50,17 +51,24 @@ var actions = map[string]action{
 	"group/add":     {call: addGroup, ask: askOnWarnings, verb: "Declare the group"},
 	"group/set":     {call: setGroup, ask: askOnWarnings, verb: "Save the settings", destroys: true},
 	"group/pause":   {call: pauseGroup},
-	"group/delete":  {call: deleteGroup, ask: askIfJobsArrived, verb: "Delete the group", destroys: true, endsQueue: true},
-	"group/purge":   {call: purgeGroup, verb: "Delete the jobs", destroys: true},
-	"group/move":    {call: moveJobs, verb: "Move the jobs"},
+	"group/delete":  {call: deleteGroup, ask: askIfMoreArrived(readGroupArrivals), verb: "Delete the group", destroys: true, endsQueue: true},
 	"group/release": {call: releaseJobs, verb: "Take back the jobs", endsQueue: true},
-	"group/replay":  {call: replayDeadLetters, verb: "Replay the dead letters"},
-	"group/discard": {call: deleteDeadLetters, verb: "Delete the dead letters", destroys: true},
 	"group/copy":    {call: copyHistory, ask: askBeforeCopy, verb: "Copy the messages", long: &longAction{title: "Copying messages"}},
-	"sink/add":      {call: addSink, ask: askOnWarnings, verb: "Add the sink"},
-	"sink/set":      {call: setSink},
-	"sink/test":     {call: testSink, keepsForm: true},
-	"sink/delete":   {call: deleteSink, ask: askIfJobsArrived, verb: "Delete the sink", destroys: true, endsQueue: true},
+	"group/purge":   {call: purgeGroup, long: &longAction{title: "Deleting jobs", measure: (*pb.Group).GetDropped}},
+	"group/move":    {call: moveJobs, long: &longAction{title: "Moving jobs", measure: (*pb.Group).GetMoved}},
+	"group/replay": newJobAction(replayDeadLetters, "Replay the dead letters", "Replaying dead letters",
+		"Each becomes a new job. A worker may already have done it, above all if its outcome is completed or unknown.", countRemovedLetters),
+	"group/discard": newJobAction(deleteDeadLetters, "Delete the dead letters", "Deleting dead letters",
+		"It cannot be undone.", countRemovedLetters).markDestroying(),
+	"jobs/cancel": newJobAction(cancelJobs, "Cancel the jobs", "Cancelling jobs",
+		"A job that a worker has begun goes on. A delayed message is cancelled for all its receivers. It cannot be undone.",
+		(*pb.Group).GetCancelled).markDestroying(),
+	"jobs/retry": newJobAction(retryJobs, "Retry the jobs now", "Retrying jobs", "Their pause ends, and the next failure uses up an attempt as usual.", nil),
+
+	"sink/add":    {call: addSink, ask: askOnWarnings, verb: "Add the sink"},
+	"sink/set":    {call: setSink},
+	"sink/test":   {call: testSink, keepsForm: true},
+	"sink/delete": {call: deleteSink, ask: askIfMoreArrived(readGroupArrivals), verb: "Delete the sink", destroys: true, endsQueue: true},
 
 	"nodes/drain":    {call: drainNode, long: &longAction{title: "Draining the node", afterStop: "the node stays cordoned until you uncordon it"}},
 	"nodes/uncordon": {call: uncordonNode},

@@ -45,9 +45,9 @@ var stepPages = map[remedy.Kind]struct{ label, page string }{
 	remedy.MoveJobs:          {"Move the jobs", "group#actions"},
 	remedy.PurgeGroup:        {"Purge the jobs", "group#actions"},
 	remedy.ReleaseJobs:       {"Release the jobs", "group#members"},
-	remedy.ShowDeadLetters:   {"Show the dead letters", "group#dead-letters"},
-	remedy.ReplayDeadLetters: {"Replay dead letters", "group#dead-letters"},
-	remedy.DeleteDeadLetters: {"Delete dead letters", "group#dead-letters"},
+	remedy.ShowDeadLetters:   {"Show the dead letters", "group#jobs"},
+	remedy.ReplayDeadLetters: {"Replay dead letters", "group#jobs"},
+	remedy.DeleteDeadLetters: {"Delete dead letters", "group#jobs"},
 	remedy.AddSink:           {"Add a sink", "sink"},
 	remedy.SetSink:           {"Change the sink", "sink#sink"},
 	remedy.TestSink:          {"Test the sink", "sink#test"},
@@ -82,6 +82,9 @@ func linkSteps(steps []*pb.Step) (links []tab) {
 		kind := remedy.Kind(s.GetKind())
 		target, isKnown := stepPages[kind]
 		var parameters []string
+		if target.page == "group#jobs" {
+			parameters = []string{"state", string(deadState)}
+		}
 		for _, a := range s.GetArguments() {
 			if _, isSetting := config.Lookup(a.GetName()); kind == remedy.ChangeSettings && isSetting {
 				links = append(links, tab{Label: target.label + " " + a.GetName(), URL: pageURL(target.page, "key", a.GetName())})

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/console/consoleurl"
 	"github.com/mqadmin/mqadmin/internal/admin/fanout"
 )
 
@@ -119,6 +120,11 @@ func (a *auditedCall) distanceTo(t time.Time) time.Duration {
 	return max(end.Add(-a.GetTook().AsDuration()).Sub(t), t.Sub(end), 0)
 }
 
+// IsDryRun reports whether the call only asked what it would change, as the console does before a question.
+func (a *auditedCall) IsDryRun() bool {
+	return slices.ContainsFunc(a.Fields(), func(f argument) bool { return f.Value == "true" && (f.Name == "dryRun" || f.Name == "validateOnly") })
+}
+
 // argument is one field of a request.
 type argument struct{ Name, Value string }
 
@@ -145,6 +151,9 @@ func formatJSON(value json.RawMessage) string {
 	)
 	switch {
 	case json.Unmarshal(value, &text) == nil:
+		if t, err := time.Parse(time.RFC3339Nano, text); err == nil {
+			return moment(t)
+		}
 		return text
 	case json.Unmarshal(value, &list) == nil:
 		for _, item := range list {
@@ -162,5 +171,10 @@ func formatJSON(value json.RawMessage) string {
 	return "(" + strings.Join(parts, ", ") + ")"
 }
 
-// shortMethod is a method without its service's suffix: Session.DisconnectSession.
-func shortMethod(m string) string { return strings.Replace(m, "Service/", ".", 1) }
+// shortMethod is a method without its service's suffix, such as Session.DisconnectSession, or a request with its purpose.
+func shortMethod(m string) string {
+	if slices.Contains([]string{"POST " + Path + "login", "GET " + linkPath, "GET " + consoleurl.CallbackPath}, m) {
+		return "Login (" + m + ")"
+	}
+	return strings.Replace(m, "Service/", ".", 1)
+}

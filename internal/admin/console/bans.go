@@ -9,7 +9,6 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -39,8 +38,9 @@ func (s *Console) bans(r *request) error {
 	}
 	q := r.URL.Query()
 	p := banPage{Search: r.queryText("q")}
+	search := compileSearch(p.Search)
 	found := slices.DeleteFunc(resp.GetBans(), func(b *pb.Ban) bool {
-		return !strings.Contains(cmp.Or(b.GetClientId(), b.GetUser(), b.GetAddress()), p.Search)
+		return !search.MatchString(cmp.Or(b.GetClientId(), b.GetUser(), b.GetAddress()))
 	})
 	from, _ := strconv.Atoi(q.Get("from")) // 0 unless it is a number
 	from = min(max(from, 0), len(found))

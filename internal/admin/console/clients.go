@@ -4,9 +4,7 @@ import (
 	"context"
 	"net/http"
 	"net/url"
-	"regexp"
 	"slices"
-	"strings"
 	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
@@ -212,23 +210,4 @@ func (r *request) countSessions(ctx context.Context, receives string, filters []
 	req := &pb.ShowSessionsRequest{Fields: []string{"client_id"}, Limit: 1, Receives: receives, Filters: filters}
 	found, err := newInternalRequest(ctx, r.conn).showSessions(req)
 	return int64(found.Summary.GetTotal()), err == nil && len(found.Summary.GetFailures()) <= missingNodes && found.Summary.GetSkipped() == 0
-}
-
-// searchExpression is the regular expression of a text as people write it: found anywhere,
-// with * for any characters, from the beginning if it ends with one, and exactly if it is in quotation marks.
-func searchExpression(text string) string {
-	if len(text) > 2 && text[0] == '"' && text[len(text)-1] == '"' {
-		return "^" + regexp.QuoteMeta(text[1:len(text)-1]) + "$"
-	}
-	parts := strings.Split(text, "*")
-	for i, p := range parts {
-		parts[i] = regexp.QuoteMeta(p)
-	}
-	if len(parts) == 1 {
-		return parts[0]
-	}
-	if parts[len(parts)-1] == "" { // abc* is looked up
-		return "^" + strings.Join(parts[:len(parts)-1], ".*")
-	}
-	return "^" + strings.Join(parts, ".*") + "$"
 }

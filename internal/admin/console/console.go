@@ -63,7 +63,9 @@ type Config struct {
 	Recorder *Recorder
 	// OnRefused is called for refused logins and forms; optional.
 	OnRefused func(admin.Refusal)
-	Logger    *slog.Logger
+	// OnLogin is called for each login, with the address and the route of its request; optional.
+	OnLogin func(id admin.Identity, remote, route string)
+	Logger  *slog.Logger
 }
 
 // Console serves the pages.
@@ -111,7 +113,7 @@ func (s *Console) mapPages() map[string]func(*request) error {
 		"GET {$}": s.overview, "GET nodes": s.nodes, "GET bridges": s.bridges, "GET losses": s.losses, "GET events": s.events, "GET audit": s.audit,
 		"GET clients": s.clients, "GET client": s.client, "GET bans": s.bans,
 		"GET topics": s.topics, "GET unmatched": s.unmatched, "GET retained": s.retained,
-		"GET groups": s.groups, "GET group": s.group, "GET job": s.job, "GET dead-letter": s.deadLetter,
+		"GET groups": s.groups, "GET group": s.group, "GET job": s.job, "GET kept": s.keptMessage,
 		"GET find-job": s.findJob, "GET declaration": s.declaration, "GET sink": s.sink,
 		"GET users": s.users, "GET user": s.user, "GET permissions": s.permissions, "GET keys": s.keys,
 		"GET settings": s.settings, "GET setting": s.setting,
@@ -169,6 +171,12 @@ var (
 func (s *Console) reportRefusal(r *http.Request, id admin.Identity, reason error) {
 	if s.OnRefused != nil {
 		s.OnRefused(admin.Refusal{Caller: id, Remote: r.RemoteAddr, Route: r.Pattern, Reason: reason})
+	}
+}
+
+func (s *Console) reportLogin(r *http.Request, id admin.Identity) {
+	if s.OnLogin != nil {
+		s.OnLogin(id, r.RemoteAddr, r.Pattern)
 	}
 }
 

@@ -98,6 +98,7 @@ func newConsole(a services, keys ring, secret byte) *Console {
 	pb.RegisterTraceServiceServer(c, a)
 	pb.RegisterSinkServiceServer(c, a)
 	pb.RegisterUnmatchedServiceServer(c, a)
+	pb.RegisterJobServiceServer(c, a)
 	return New(Config{
 		Keys: keys, Secret: func() [32]byte { return [32]byte{secret} }, MaxAge: time.Hour, Logger: slog.New(slog.DiscardHandler),
 		Connect: func(admin.Identity, string) grpc.ClientConnInterface { return c }, Recorder: newRecorder(&memoryFile{}),
@@ -269,7 +270,8 @@ func everyPage() []string {
 		"losses", "losses?by=client", "losses?by=topic", "events", "users", "user?name=x", "permissions?topic=x", "keys", "bans", "settings", "setting?key=x",
 		"groups", "group?name=x", "group?name=history", "declaration?history", "declaration", "declaration?name=x", "audit", "login", "nothing",
 		"trace-client", "trace-topic", "unmatched", "sink", "sink?type=http", "sink?type=kafka", "sink?name=postgres", "sink?name=http",
-		"job?name=x&id=1", "dead-letter?name=x&id=1", "retained?topic=x",
+		"group?name=x&state=waiting", "group?name=x&state=retrying&job_key=k", "group?name=x&state=dead_letter", "find-job?id=k",
+		"job?name=x&id=1", "job?name=x&id=1&letter=1", "kept?name=history&id=1", "retained?topic=x",
 	}
 }
 
@@ -365,13 +367,13 @@ func TestSearch(t *testing.T) {
 	v := enter(t, newConsole(a, keyRing(), 1), "boss")
 	for query, want := range map[string]string{
 		"":                          ``,
-		"q=a.b":                     `client_id MATCH a\.b`,
-		"q=dev-*&state=online":      `client_id MATCH ^dev-; is_online EQUAL true`,
-		"q=a*b&by=user":             `user MATCH ^a.*b$`,
+		"q=a.b":                     `client_id MATCH (?i)a\.b`,
+		"q=dev-*&state=online":      `client_id MATCH (?i)^dev-; is_online EQUAL true`,
+		"q=a*b&by=user":             `user MATCH (?i)^a.*b$`,
 		"q=%22ann%22+&by=user":      `user MATCH ^ann$`,
 		"q=10.0.&by=address":        `peer_host MATCH 10\.0\.`,
 		"q=lab/t&by=topic":          `lab/t`,
-		"q=x&by=nonsense&order=bad": `client_id MATCH x`,
+		"q=x&by=nonsense&order=bad": `client_id MATCH (?i)x`,
 		"order=waiting":             `queue_size descending`,
 		"order=waiting&dir=asc":     `queue_size`,
 		"dir=desc":                  `client_id descending`,
@@ -407,8 +409,8 @@ func (v *visitor) submit(path, action string) {
 	v.submitFrom(page, action)
 }
 
-// submitFrom is submit for the first such form in a text.
-func (v *visitor) submitFrom(page, action string) {
+// submitFrom is submit for the first such form in a text, and returns the response.
+func (v *visitor) submitFrom(page, action string) string {
 	v.t.Helper()
 	form := regexp.MustCompile(`(?s)<form[^>]*action="` + Path + action + `"(.*?)</form>`).FindStringSubmatch(page)
 	if form == nil {
@@ -418,7 +420,8 @@ func (v *visitor) submitFrom(page, action string) {
 	for _, f := range regexp.MustCompile(`type="hidden" name="(\w+)" value="([^"]*)"`).FindAllStringSubmatch(form[1], -1) {
 		fields.Set(f[1], regexp.MustCompile(`\r\n|\r|\n`).ReplaceAllString(html.UnescapeString(f[2]), "\r\n"))
 	}
-	v.send(http.MethodPost, Path+action, fields)
+	b, _ := io.ReadAll(v.send(http.MethodPost, Path+action, fields).Body) // it is in memory
+	return string(b)
 }
 
 func TestFormsKeepLineBreaksInNames(t *testing.T) {
@@ -449,7 +452,7 @@ func TestBansHavePages(t *testing.T) {
 		a.bans = append(a.bans, &pb.Ban{User: "user-" + strconv.Itoa(i)})
 	}
 	v := enter(t, newConsole(a, keyRing(), 1), "guest")
-	for path, want := range map[string]int{"bans": pageRows, "bans?from=50": 1, "bans?from=-1": pageRows, "bans?from=999": 0, "bans?q=user-5": 2} {
+	for path, want := range map[string]int{"bans": pageRows, "bans?from=50": 1, "bans?from=-1": pageRows, "bans?from=999": 0, "bans?q=USER-5": 2} {
 		_, page := v.page(path)
 		if got := strings.Count(page, "<bdi>user-"); got != want || strings.Contains(page, `rel="next"`) != (want == pageRows) {
 			t.Errorf("%s has %d bans, want %d", path, got, want)

@@ -19,7 +19,7 @@ func openDialog(id, class, label, title string) template.HTML {
 
 // listAnswers returns the buttons at the end of a dialog's form.
 func listAnswers(class, label string) template.HTML {
-	return formatHTML(`<div class="answers"><button class="%s">%s</button><button formmethod="dialog" formnovalidate>Cancel</button></div>`, class, label)
+	return formatHTML(`<div class="answers"><button class="%s">%s</button><button formmethod="dialog" formnovalidate>Go back</button></div>`, class, label)
 }
 
 func formatHTML(format string, texts ...string) template.HTML {

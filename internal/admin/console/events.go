@@ -1,11 +1,16 @@
 package console
 
 import (
+	"cmp"
 	"context"
+	"net"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/fanout"
@@ -20,10 +25,10 @@ type eventPage struct {
 	Search  string
 	Events  []*pb.Event
 	Missing []string
+	// Oldest is the time of the oldest event that was read. IsFull: the nodes may have earlier ones.
+	Oldest time.Time
+	IsFull bool
 }
-
-// IsFull reports whether there may be earlier events.
-func (p eventPage) IsFull() bool { return len(p.Events) == shownEvents }
 
 // searchTimeout is how long the nodes may take to send all their events.
 const searchTimeout = 15 * time.Second
@@ -80,13 +85,17 @@ func (s *Console) events(r *request) error {
 	if p.Events, p.Missing, err = r.latestEvents(req, shownEvents, p.Search); err != nil {
 		return err
 	}
+	if n := len(p.Events); n > 0 {
+		p.Oldest, p.IsFull = p.Events[n-1].GetTime().AsTime(), n == shownEvents
+	}
+	p.Events = foldRefusals(p.Events)
 	s.render(r, http.StatusOK, "events", "Events", p)
 	return nil
 }
 
 // latestEvents returns up to limit events that match a search, the newest first, and the members without an answer.
 func (r *request) latestEvents(req *pb.WatchEventsRequest, limit int, search string) (events []*pb.Event, missing []string, err error) {
-	terms, timeout := strings.Fields(strings.ToLower(search)), searchTimeout
+	terms, timeout := compileTerms(search), searchTimeout
 	if len(terms) == 0 {
 		req.Limit, timeout = new(uint32(limit)), fanout.NodeTimeout
 	}
@@ -106,13 +115,36 @@ func (r *request) latestEvents(req *pb.WatchEventsRequest, limit int, search str
 	return events, missing, err
 }
 
-// hasTerms reports whether the row of an event has each of the terms, which are in lower case.
-func hasTerms(e *pb.Event, terms []string) bool {
-	row := strings.ToLower(strings.Join([]string{
+// hasTerms reports whether each of the terms matches a field of an event.
+func hasTerms(e *pb.Event, terms []*regexp.Regexp) bool {
+	fields := []string{
 		eventText(e.GetType()), strings.TrimPrefix(e.GetType().String(), "EVENT_TYPE_"),
 		e.GetClientId(), e.GetUser(), e.GetTopic(), e.GetReason(), e.GetAddress(), e.GetMember(), e.GetNode(),
-	}, " "))
-	return !slices.ContainsFunc(terms, func(term string) bool { return !strings.Contains(row, term) })
+	}
+	return !slices.ContainsFunc(terms, func(term *regexp.Regexp) bool { return !slices.ContainsFunc(fields, term.MatchString) })
+}
+
+// foldRefusals counts equal refusals and denials in the newest of them. The events are ordered from the newest to the oldest.
+func foldRefusals(events []*pb.Event) (folded []*pb.Event) {
+	kinds := []pb.EventType{pb.EventType_EVENT_TYPE_CLIENT_REFUSED, pb.EventType_EVENT_TYPE_PUBLISH_DENIED, pb.EventType_EVENT_TYPE_SUBSCRIBE_DENIED}
+	newest := map[[8]string]*pb.Event{}
+	for _, e := range events {
+		host, _, _ := net.SplitHostPort(e.GetAddress()) // empty for a client without an address
+		key := [8]string{e.GetType().String(), e.GetNode(), e.GetMountpoint(), e.GetClientId(), e.GetUser(), e.GetTopic(), e.GetReason(), host}
+		row := newest[key]
+		if row == nil || !slices.Contains(kinds, e.GetType()) {
+			folded, newest[key] = append(folded, e), e
+			continue
+		}
+		row.Repeats += e.GetRepeats() + 1
+		row.LastRepeatTime, row.Time = findLastTime(row), e.GetTime()
+	}
+	slices.SortStableFunc(folded, func(a, b *pb.Event) int { return findLastTime(b).AsTime().Compare(findLastTime(a).AsTime()) })
+	return folded
+}
+
+func findLastTime(e *pb.Event) *timestamppb.Timestamp {
+	return cmp.Or(e.GetLastRepeatTime(), e.GetTime())
 }
 
 // eventWords turns the name of an event type into the words of the console.

@@ -35,13 +35,15 @@ type services interface {
 	pb.TraceServiceServer
 	pb.SinkServiceServer
 	pb.UnmatchedServiceServer
+	pb.JobServiceServer
 }
 
 // api answers the calls of the pages.
 type api struct {
-	bans     []*pb.Ban // replaces the one of the client
-	released []*pb.ReleaseJobsRequest
-	replayed []*pb.ReplayDeadLettersRequest
+	bans      []*pb.Ban // replaces the one of the client
+	released  []*pb.ReleaseJobsRequest
+	replayed  []*pb.ReplayDeadLettersRequest
+	cancelled []*pb.CancelJobsRequest
 	pb.UnimplementedClusterServiceServer
 	pb.UnimplementedSessionServiceServer
 	pb.UnimplementedMetricsServiceServer
@@ -64,6 +66,7 @@ type api struct {
 	pb.UnimplementedTraceServiceServer
 	pb.UnimplementedSinkServiceServer
 	pb.UnimplementedUnmatchedServiceServer
+	pb.UnimplementedJobServiceServer
 
 	id       string // of a client
 	err      error

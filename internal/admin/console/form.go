@@ -5,6 +5,7 @@ import (
 	"html/template"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
@@ -16,7 +17,11 @@ const (
 	seenPrefix = "seen_"
 	// ceilingField has the numbers that the question of a form has announced, for admin.WithCeilings.
 	ceilingField = seenPrefix + "counts"
-	// arrivalsField has the number of jobs that a group had ever received when its question was made.
+	// sinceField and untilField have the period that a question has shown, and totalField the number of jobs in it.
+	sinceField = seenPrefix + "since"
+	untilField = seenPrefix + "until"
+	totalField = seenPrefix + "total"
+	// arrivalsField has the number of messages that a group or a session had received when its question was made.
 	arrivalsField = seenPrefix + "arrivals"
 	// formerPrefix begins the name of the hidden field with the value that a setting had when the form was opened.
 	formerPrefix = "former_"
@@ -34,6 +39,19 @@ func hiddenField(field, value string) template.HTML {
 // announceCount returns a hidden field that keeps an action from exceeding one count of effect.Report.
 func announceCount(key string, count int64) template.HTML {
 	return hiddenField(ceilingField, key+"="+strconv.FormatInt(count, 10))
+}
+
+// announceMoment returns the hidden fields that limit an action to the jobs that a page has counted.
+func announceMoment(counted time.Time, jobs int64) template.HTML {
+	return hiddenField(untilField, counted.UTC().Format(time.RFC3339Nano)) + hiddenField(totalField, strconv.FormatInt(jobs, 10))
+}
+
+// formName is formText for a field that a link has filled in. It keeps the spaces of that name, which may be the very fault to find.
+func (r *request) formName(field string) string {
+	if linked := r.formText(formerPrefix + field); linked == r.PostForm.Get(field) {
+		return linked
+	}
+	return r.formText(field)
 }
 
 // formText returns the exact value of a hiddenField, or what a user has typed without the spaces around it.

@@ -21,13 +21,13 @@ func askBeforeCopy(r *request, a action) (*question, error) {
 	if r.isConfirmed {
 		return nil, nil
 	}
-	filter := readLetterFilter(r.formText)
+	filter := readJobFilter(r.formText)
 	selector, err := filter.parseSelector()
 	if err != nil {
 		return nil, err
 	}
 	fixed, counting := filter.fixTimes(selector, time.Now()), r.withContext(r.Context())
-	bounds := url.Values{seenPrefix + "since": {fixed.Since}, seenPrefix + "until": {fixed.Until}}
+	bounds := url.Values{sinceField: {fixed.Since}, untilField: {fixed.Until}}
 	counting.PostForm = maps.Clone(r.PostForm)
 	maps.Copy(counting.PostForm, bounds)
 	preview, err := a.preview(counting)

@@ -35,13 +35,12 @@ func (s *Console) groups(r *request) error {
 // groupPage describes one group.
 type groupPage struct {
 	*pb.InspectGroupResponse
-	DeadLetters []*pb.GroupJob
-	// Filter selects the dead letters as the user wrote it. Shown is the same with fixed times.
-	Filter, Shown letterFilter
-	// First and Next are other pages of the dead letters.
-	First, Next string
-	// Mistake says why the filter was refused.
-	Mistake string
+	// Counted is a time before the figures were read, so they include all jobs from before it.
+	Counted time.Time
+	// List has no state in the summary, and only the summary has Times and charts.
+	List    jobList
+	Times   []histogram
+	delayed string
 	// Range, Charts, Start and Step are as in overviewPage.
 	Range       timeRange
 	Charts      []chart
@@ -70,26 +69,41 @@ func listGroupParameters(g groupspec.Named) []string {
 
 func groupURL(g groupspec.Named) string { return pageURL("group", listGroupParameters(g)...) }
 
-func (s *Console) group(r *request) error {
-	q, service := r.URL.Query(), pb.NewGroupServiceClient(r.conn)
-	req := &pb.InspectGroupRequest{Name: q.Get("name"), Topic: q.Get("topic"), Mountpoint: q.Get("mountpoint"), History: true}
-	now := time.Now() // before the dead letters are counted, so that the count includes all earlier ones
-	resp, err := service.InspectGroup(r.Context(), req)
-	if err != nil {
+// stateURL returns the address of one tab of a group.
+func stateURL(g groupspec.Named, state string) string {
+	return pageURL("group", append(listGroupParameters(g), "state", state)...)
+}
+
+// Held returns the jobs that wait for a silent node.
+func (p groupPage) Held() heldWork { return findHeldWork(p.GetGroup().GetPartitions()) }
+
+// IsAboveTabs reports whether a finding repeats a wait, which every tab shows.
+func (p groupPage) IsAboveTabs(f *pb.GroupFinding) bool {
+	return slices.ContainsFunc(p.Held(), func(w *pb.Wait) bool { return w.GetText() == f.GetText() })
+}
+
+// MayChange reports whether the user of a page may change the group and its jobs.
+func (l layout) MayChange(g *pb.Group) bool { return l.CanAdmin || l.CanAct && g.GetSinkType() == "" }
+
+func (s *Console) group(r *request) (err error) {
+	q := r.URL.Query()
+	p := groupPage{Counted: time.Now(), List: jobList{State: jobState(q.Get("state")), Filter: readJobFilter(r.queryText)}}
+	req := &pb.InspectGroupRequest{Name: q.Get("name"), Topic: q.Get("topic"), Mountpoint: q.Get("mountpoint"), History: p.List.State == ""}
+	if p.InspectGroupResponse, err = pb.NewGroupServiceClient(r.conn).InspectGroup(r.Context(), req); err != nil {
 		return err
 	}
-	p := groupPage{InspectGroupResponse: resp, Filter: readLetterFilter(r.queryText)}
-	p.drawCharts(now)
-	if resp.GetGroup().GetDeadLetters() > 0 {
-		if p.Mistake, err = separateMistake(p.loadDeadLetters(r, req, now)); err != nil {
-			return err
-		}
-	}
-	page := "group"
 	if p.IsHistory() {
-		page = "group_history"
+		s.render(r, http.StatusOK, "group_history", display.Name(req.GetName()), p)
+		return nil
 	}
-	s.render(r, http.StatusOK, page, display.Name(req.GetName()), p)
+	p.delayed = r.countDelayed(p.GetGroup())
+	if p.List.State == "" {
+		p.drawCharts(p.Counted)
+		p.Times = r.readTimes(p.GetGroup())
+	} else if p.List.Mistake, err = separateMistake(p.loadJobs(r)); err != nil {
+		return err
+	}
+	s.render(r, http.StatusOK, "group", display.Name(req.GetName()), p)
 	return nil
 }
 
@@ -133,13 +147,21 @@ func pauseGroup(r *request) (any, error) {
 }
 
 func purgeGroup(r *request) (any, error) {
-	req := &pb.PurgeGroupRequest{}
+	s, err := r.readSelector()
+	if err != nil {
+		return nil, err
+	}
+	req := &pb.PurgeGroupRequest{Until: s.Until}
 	req.Name, req.Topic, req.Mountpoint = r.readGroup()
 	return pb.NewGroupServiceClient(r.conn).PurgeGroup(r.Context(), req)
 }
 
 func moveJobs(r *request) (any, error) {
-	req := &pb.MoveJobsRequest{To: r.formText("to"), ToTopic: r.formText("to_topic")}
+	s, err := r.readSelector()
+	if err != nil {
+		return nil, err
+	}
+	req := &pb.MoveJobsRequest{To: r.formText("to"), ToTopic: r.formText("to_topic"), Until: s.Until}
 	req.Name, req.Topic, req.Mountpoint = r.readGroup()
 	return pb.NewGroupServiceClient(r.conn).MoveJobs(r.Context(), req)
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/url"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -50,7 +49,9 @@ func (a *api) ReleaseJobs(_ context.Context, req *pb.ReleaseJobsRequest) (*pb.Re
 }
 
 func (a *api) ReplayDeadLetters(_ context.Context, req *pb.ReplayDeadLettersRequest) (*pb.ReplayDeadLettersResponse, error) {
-	a.replayed = append(a.replayed, req)
+	if !req.GetDryRun() {
+		a.replayed = append(a.replayed, req)
+	}
 	return &pb.ReplayDeadLettersResponse{}, nil
 }
 
@@ -62,13 +63,15 @@ func TestReleaseNamesTheMember(t *testing.T) {
 	}
 }
 
-func TestReplayKeepsTheSelectionOfThePage(t *testing.T) {
+func TestReplayKeepsTheSelectionOfThePage(t *testing.T) { inVirtualTime(t, checkReplayOfSelection) }
+
+func checkReplayOfSelection(t *testing.T) {
 	a := &api{id: "g"}
 	v := enter(t, newConsole(a, keyRing(), 1), "boss")
-	_, page := v.page("group?name=g&reason=rejected&outcome=failed&since=1h&message_topic=" + url.QueryEscape("a/#"))
+	_, page := v.page("group?name=g&state=dead_letter&reason=rejected&outcome=failed&since=1h&message_topic=" + url.QueryEscape("a/#"))
 	shown := time.Now()
-	_, form, _ := strings.Cut(page, "Replay or delete the selection")
-	v.submitFrom(form, "group/replay")
+	time.Sleep(time.Minute)
+	v.confirm("group/replay", v.submitFrom(page, "group/replay"))
 	if len(a.replayed) != 1 {
 		t.Fatalf("got %v", a.replayed)
 	}

@@ -103,6 +103,8 @@ func (s *Console) formToken(r *http.Request, id admin.Identity) string {
 // loginPage has the data of the login template.
 type loginPage struct {
 	Next, Error string
+	// Ended says why an earlier login does not work any more.
+	Ended string
 	// Certificate names one that was sent and has no role.
 	Certificate string
 	// SignOn is the address at which a sign-in with an account begins. It is empty without an identity provider.
@@ -115,7 +117,24 @@ func (s *Console) sendToLogin(w http.ResponseWriter, r *http.Request) {
 	if r.Method == http.MethodGet && r.URL.Path != Path {
 		target += "?next=" + url.QueryEscape(r.URL.RequestURI())
 	}
+	if r.Method == http.MethodGet && r.Header.Get("Sec-Fetch-Site") == "cross-site" { // the browser may have withheld its cookie
+		continueFromOtherSite(w, "Checking your login.", target)
+		return
+	}
 	http.Redirect(w, r, target, http.StatusSeeOther)
+}
+
+// explainEndedLogin says why the cookie of a key or a link does not work. It returns "" if the request has none.
+func explainEndedLogin(r *http.Request) string {
+	c, err := r.Cookie(cookieName)
+	switch {
+	case err != nil || c.Value == "" || strings.HasPrefix(c.Value, accountPrefix):
+		return ""
+	case strings.Contains(c.Value, "."):
+		return "Your login has ended. Its key has expired or was revoked, you have logged out elsewhere, or the cookie of the cluster has changed."
+	}
+	return "Your login has ended. A login with a link works only on the node of that link, until that node restarts " +
+		"or the key or account behind it loses its role."
 }
 
 // ownPage returns an address if it is a page of the console, and otherwise the overview. It never returns another site.
@@ -132,7 +151,7 @@ func (s *Console) showLogin(w http.ResponseWriter, r *http.Request) {
 		http.Redirect(w, r, next, http.StatusSeeOther)
 		return
 	}
-	s.writeLogin(w, r, http.StatusOK, loginPage{Next: next, SignOnError: s.explainAccountLogin(r)})
+	s.writeLogin(w, r, http.StatusOK, loginPage{Next: next, Ended: explainEndedLogin(r), SignOnError: s.explainAccountLogin(r)})
 }
 
 func (s *Console) writeLogin(w http.ResponseWriter, r *http.Request, status int, p loginPage) {
@@ -169,6 +188,7 @@ func (s *Console) login(w http.ResponseWriter, r *http.Request) {
 		s.writeLogin(w, r, http.StatusForbidden, loginPage{Next: next, Error: "This key has the role worker, which does not open the console."})
 		return
 	}
+	s.reportLogin(r, admin.KeyIdentity(key))
 	s.setCookie(w, r, s.cookieOf(key, time.Now().Add(s.MaxAge)), int(s.MaxAge/time.Second))
 	http.Redirect(w, r, next, http.StatusSeeOther)
 }
@@ -184,11 +204,11 @@ func newCookie(r *http.Request, name, value string, seconds int) *http.Cookie {
 	}
 }
 
-// continueFromOtherSite sends on a browser that another site has sent here. After a redirect, it would withhold its new cookie.
-func continueFromOtherSite(w http.ResponseWriter, page string) {
+// continueFromOtherSite sends on a browser that another site has sent here. After a redirect, it would withhold its cookie.
+func continueFromOtherSite(w http.ResponseWriter, status, page string) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	w.Header().Set("Refresh", "0; url="+page)
-	fmt.Fprintln(w, "You are logged in. Continue at "+page)
+	fmt.Fprintln(w, status+" Continue at "+page)
 }
 
 // logout ends the login, also for copies of its cookie. The browser loses its cookie even if the cluster cannot record

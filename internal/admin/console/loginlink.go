@@ -123,9 +123,10 @@ func (s *Console) followLink(w http.ResponseWriter, r *http.Request) {
 		s.writeLogin(w, r, http.StatusUnauthorized, loginPage{Next: Path, Error: "This link has expired, was already used, or is for another node."})
 		return
 	}
+	s.reportLogin(r, id)
 	s.setCookie(w, r, cookie, int(s.MaxAge/time.Second))
 	if r.Header.Get("Sec-Fetch-Site") == "cross-site" { // as from a web terminal
-		continueFromOtherSite(w, Path)
+		continueFromOtherSite(w, "You are logged in.", Path)
 		return
 	}
 	http.Redirect(w, r, Path, http.StatusSeeOther)

@@ -75,6 +75,12 @@ func (s *Console) renderSearch(r *request, status int, query string) {
 
 func (s *Console) manual(r *request) error {
 	page := r.PathValue("page")
+	if content, isFile := manual.ReadFile(page); isFile {
+		r.w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+		r.w.Header().Set("Content-Disposition", "attachment") // the address has the name
+		_, _ = r.w.Write(content)                             // fails when the browser has disconnected
+		return nil
+	}
 	d, err := manual.Open(manual.Reference{Page: page})
 	if err != nil {
 		s.renderSearch(r, http.StatusNotFound, strings.ReplaceAll(page, "-", " "))

@@ -82,3 +82,11 @@ func TestSystemManualInABrowser(t *testing.T) {
 		b.PNG(path, browser.Screen{Name: "phone", Width: 390, Scheme: "dark"}) // fails if the page is wider
 	}
 }
+
+func TestManualOffersItsFiles(t *testing.T) {
+	v := enter(t, newConsole(&api{}, keyRing(), 1), "guest")
+	for path, want := range map[string]string{"manual/operate": `href="/console/manual/alerts.yaml"`, "manual/alerts.yaml": "- alert: "} {
+		_, page := v.page(path)
+		expectOnPage(t, page, want)
+	}
+}

@@ -44,7 +44,7 @@ func (s *Console) subscribe(r *request) error {
 	return liveTable[pb.WatchMessagesResponse, receivedMessage]{
 		page: "messages",
 		open: func(ctx context.Context) (grpc.ServerStreamingClient[pb.WatchMessagesResponse], error) {
-			req := &pb.WatchMessagesRequest{Topic: r.formText("filter"), Mountpoint: r.formText("mountpoint")}
+			req := &pb.WatchMessagesRequest{Topic: r.formName("filter"), Mountpoint: r.formText("mountpoint")}
 			return pb.NewMessageServiceClient(r.conn).WatchMessages(ctx, req)
 		},
 		convert: func(resp *pb.WatchMessagesResponse) (b batch[receivedMessage]) {

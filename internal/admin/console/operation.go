@@ -35,6 +35,8 @@ type longAction struct {
 	title string
 	// afterStop says what stays changed if the action is stopped. It may be empty.
 	afterStop string
+	// measure returns the counter of a group that shows the progress of a call without a stream. It may be nil.
+	measure func(*pb.Group) uint64
 }
 
 // Operations has the long actions that were begun in the consoles of one node. The zero value is ready for use.
@@ -127,6 +129,12 @@ func (all *Operations) launch(op *operation, run func()) (isLaunched bool) {
 
 func (all *Operations) runToEnd(r *request, a action, op *operation) result {
 	defer op.stop()
+	if a.long.measure != nil && r.PostForm.Has(totalField) {
+		if first, err := r.readFigures(); err == nil {
+			watching := r.withContext(r.Context()) // the action changes its own request
+			all.running.Go(func() { watching.followFigures(a.long.measure, first) })
+		}
+	}
 	res := a.run(r)
 	if res.err != nil && r.Context().Err() != nil {
 		res = all.describeStop(r, a)

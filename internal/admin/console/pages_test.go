@@ -197,3 +197,45 @@ func TestAgeOfQueuedMessages(t *testing.T) {
 		t.Errorf("the page lacks %s:\n%s", want, page)
 	}
 }
+
+func TestAuditTellsADryRunAndRoundsTimes(t *testing.T) {
+	call := &auditedCall{AuditEntry: &pb.AuditEntry{Arguments: `{"dryRun":true,"until":"2027-01-09T11:58:46.123456789Z"}`}}
+	if got := call.Fields(); !call.IsDryRun() || got[1].Value != "2027-01-09 11:58:46 UTC" {
+		t.Errorf("got %q", got)
+	}
+}
+
+func TestOfflineClientHasMessagesInFlight(t *testing.T) {
+	p := clientPage{Session: &pb.SessionRow{QueueSize: new(int64(5)), OfflineMessages: new(int64(5)), InflightMessages: new(int64(3))}}
+	if p.Waiting() != 2 || p.InFlight() != 3 {
+		t.Errorf("%d wait, and %d are in flight", p.Waiting(), p.InFlight())
+	}
+}
+
+func TestSpaceAtTheEndOfATopicIsShownAndTraced(t *testing.T) {
+	a := &api{id: "plant/7 "}
+	v := enter(t, newConsole(a, keyRing(), 1), "boss")
+	_, page := v.page("unmatched")
+	expectOnPage(t, page, "plant/7⟨U&#43;0020⟩", "trace-topic?topic=plant%2f7%20")
+	_, page = v.page("trace-topic?topic=plant/7%20")
+	linked := regexp.MustCompile(`name="former_topic64" value="([^"]+)"`).FindStringSubmatch(page)[1:]
+	for typed, want := range map[string]string{"plant/7 ": "plant/7 ", " other ": "other"} {
+		v.post("trace/topic", url.Values{"topic": {typed}, "former_topic64": linked, "rate": {"1"}})
+		if traced, _ := a.changed.(*pb.TraceTopicRequest); traced.GetTopic() != want {
+			t.Errorf("%q traces %v", typed, traced)
+		}
+	}
+}
+
+func TestClientWithoutASessionCanBeBanned(t *testing.T) {
+	_, page := enter(t, newConsole(&api{}, keyRing(), 1), "boss").page("client?id=gone")
+	expectOnPage(t, page, "There is no session", "Ban the client")
+}
+
+func TestValueForAllNodesIsDoubtedWhileOneIsMissing(t *testing.T) {
+	p := settingPage{setting: setting{Values: []*settingValue{{Setting: &pb.Setting{Origin: pb.SettingOrigin_SETTING_ORIGIN_SET_ALL}}}}}
+	isDoubtedWithAll := p.IsUnconfirmed()
+	if p.Failures = []*pb.NodeFailure{{Node: "n2"}}; isDoubtedWithAll || !p.IsUnconfirmed() {
+		t.Errorf("doubted with all nodes: %v, and without one: %v", isDoubtedWithAll, p.IsUnconfirmed())
+	}
+}

@@ -1,6 +1,11 @@
 package console
 
 import (
+	"bytes"
+	"encoding/json"
+	"encoding/json/jsontext"
+	"errors"
+	"io"
 	"net/http"
 	"slices"
 
@@ -17,58 +22,52 @@ import (
 // wholePayload is how many bytes of a payload such a page shows. The download has all of them.
 const wholePayload = 1 << 20
 
-// payloadPage shows a job or a dead letter of Group, or else a retained message.
-type payloadPage struct {
-	Group       groupspec.Named
-	Job         *pb.GroupJob
-	Retained    *pb.RetainedRow
+// wholeMessage is the payload on such a page.
+type wholeMessage struct {
 	Payload     payload
 	DownloadURL string
 }
 
-// jobURL returns the address of a waiting job or a dead letter.
-func jobURL(g groupspec.Named, j *pb.GroupJob) string {
-	page := "job"
-	if j.GetDeadAt() != nil {
-		page = "dead-letter"
-	}
-	return pageURL(page, append(listGroupParameters(g), "id", j.GetId())...)
+// payloadPage shows a message of the history Group, or else a retained message.
+type payloadPage struct {
+	Group    groupspec.Named
+	Job      *pb.GroupJob
+	Retained *pb.RetainedRow
+	wholeMessage
 }
 
-func retainedURL(row *pb.RetainedRow) string {
-	return pageURL("retained", "topic", row.GetTopic(), "mountpoint", row.GetMountpoint())
+// messageURL returns the address of one of the oldest messages of a history.
+func messageURL(g groupspec.Named, j *pb.GroupJob) string {
+	return pageURL("kept", append(listGroupParameters(g), "id", j.GetId())...)
 }
 
-func (s *Console) job(r *request) error {
+func (s *Console) keptMessage(r *request) error {
 	q := r.URL.Query()
 	req := &pb.InspectGroupRequest{Name: q.Get("name"), Topic: q.Get("topic"), Mountpoint: q.Get("mountpoint"), JobId: q.Get("id")}
 	resp, err := pb.NewGroupServiceClient(r.conn).InspectGroup(r.Context(), req)
 	if err != nil {
 		return err
 	}
-	return s.showJob(r, "Job", req, append(resp.GetOldestJobs(), resp.GetRetryingJobs()...), resp.GetFailures())
-}
-
-func (s *Console) deadLetter(r *request) error {
-	q := r.URL.Query()
-	req := &pb.ShowDeadLettersRequest{Name: q.Get("name"), Topic: q.Get("topic"), Mountpoint: q.Get("mountpoint"), Id: q.Get("id")}
-	resp, err := pb.NewGroupServiceClient(r.conn).ShowDeadLetters(r.Context(), req)
-	if err != nil {
-		return err
+	jobs := resp.GetOldestJobs()
+	i := slices.IndexFunc(jobs, func(j *pb.GroupJob) bool { return j.GetId() == req.GetJobId() })
+	if i < 0 {
+		return explainAbsence(resp.GetFailures(), "the page of the history no longer lists this message")
 	}
-	return s.showJob(r, "Dead letter", req, resp.GetDeadLetters(), resp.GetFailures())
+	p := &payloadPage{Group: req, Job: jobs[i]}
+	s.showPayload(r, "payload", "Message", p, jobs[i].GetPayload())
+	return nil
 }
 
-// showJob shows the one of some jobs that the address names.
-func (s *Console) showJob(r *request, title string, g groupspec.Named, jobs []*pb.GroupJob, failures []*pb.NodeFailure) error {
-	i := slices.IndexFunc(jobs, func(j *pb.GroupJob) bool { return j.GetId() == r.URL.Query().Get("id") })
-	switch {
-	case i >= 0:
-		return s.showPayload(r, title, payloadPage{Group: g, Job: jobs[i]}, jobs[i].GetPayload())
-	case len(failures) > 0:
+// explainAbsence returns the error for a message that was not found. text applies if all nodes have answered.
+func explainAbsence(failures []*pb.NodeFailure, text string) error {
+	if len(failures) > 0 {
 		return status.Error(codes.Unavailable, "the message may be on "+failures[0].GetNode()+", which did not respond")
 	}
-	return status.Error(codes.NotFound, "the page of the group no longer lists this message; a worker or an operator may have taken it")
+	return status.Error(codes.NotFound, text)
+}
+
+func retainedURL(row *pb.RetainedRow) string {
+	return pageURL("retained", "topic", row.GetTopic(), "mountpoint", row.GetMountpoint())
 }
 
 func (s *Console) retained(r *request) error {
@@ -84,21 +83,46 @@ func (s *Console) retained(r *request) error {
 	if len(rows) == 0 {
 		return status.Error(codes.NotFound, "this topic has no retained message")
 	}
-	return s.showPayload(r, "Retained message", payloadPage{Retained: rows[0]}, rows[0].GetPayload())
+	s.showPayload(r, "payload", "Retained message", &payloadPage{Retained: rows[0]}, rows[0].GetPayload())
+	return nil
 }
 
-// showPayload responds with the page, or with an attachment. Its type is never that of the message, which a browser might run.
-func (s *Console) showPayload(r *request, title string, p payloadPage, whole []byte) error {
+// showPayload responds with a page, or with an attachment. Its type is never that of the message, which a browser might run.
+func (s *Console) showPayload(r *request, page, title string, body interface{ setPayload(*request, []byte) }, whole []byte) {
 	if r.URL.Query().Has("download") {
 		r.w.Header().Set("Content-Type", "application/octet-stream")
 		r.w.Header().Set("Content-Disposition", `attachment; filename="payload.bin"`)
 		r.removeDeadlines()
 		_, _ = r.w.Write(whole) // fails when the browser has disconnected
-		return nil
+		return
 	}
-	p.Payload, p.DownloadURL = previewUpTo(wholePayload, whole, 0), addParameter(r.URL.RequestURI(), "download", "1")
-	s.render(r, http.StatusOK, "payload", title, p)
-	return nil
+	body.setPayload(r, whole)
+	s.render(r, http.StatusOK, page, title, body)
+}
+
+func (m *wholeMessage) setPayload(r *request, whole []byte) {
+	m.Payload, m.DownloadURL = previewUpTo(wholePayload, indentJSON(whole), 0), addParameter(r.URL.RequestURI(), "download", "1")
+}
+
+// indentJSON returns any other payload as it is, and also JSON that its indentation would make too large for a page.
+func indentJSON(b []byte) []byte {
+	const maxSize, maxDepth = wholePayload / 8, 16
+	if len(b) > maxSize || !json.Valid(b) {
+		return b
+	}
+	for tokens := jsontext.NewDecoder(bytes.NewReader(b), jsontext.AllowDuplicateNames(true)); ; {
+		_, err := tokens.ReadToken()
+		if errors.Is(err, io.EOF) {
+			break
+		} else if err != nil || tokens.StackDepth() > maxDepth {
+			return b
+		}
+	}
+	var indented bytes.Buffer
+	if json.Indent(&indented, b, "", "  ") != nil || indented.Len() > wholePayload {
+		return b
+	}
+	return indented.Bytes()
 }
 
 func deleteRetained(r *request) (any, error) {

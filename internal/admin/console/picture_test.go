@@ -50,7 +50,7 @@ func TestSystemEveryPageWorksOnAPhoneAndWithTheKeyboard(t *testing.T) {
 	t.Cleanup(srv.Close)
 	b := browser.Start(t, srv.URL+Path)
 	const listUnreachable = `{
-		for (const question of document.querySelectorAll('details')) question.open = true;
+		for (const part of document.querySelectorAll('details, dialog')) part.open = true;
 		const controls = [...document.querySelectorAll('a, button, input, select, textarea, summary')].filter((c) => c.checkVisibility() && !c.disabled);
 		const hasName = (c) => c.innerText || c.ariaLabel || c.labels?.length;
 		controls.filter((c) => (c.focus(), c.tabIndex !== 0 || document.activeElement !== c || !hasName(c))).map((c) => c.outerHTML);

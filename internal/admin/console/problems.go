@@ -1,6 +1,8 @@
 package console
 
 import (
+	"slices"
+
 	"github.com/mqadmin/mqadmin/internal/admin/display"
 	"github.com/mqadmin/mqadmin/internal/admin/doctor"
 	"github.com/mqadmin/mqadmin/internal/admin/finding"
@@ -8,8 +10,27 @@ import (
 
 // This file turns the findings of doctor into the cards of the overview.
 
-// problemList has problems, the most severe first.
-type problemList []doctor.Problem
+// card is a problem with those that have the same kind and the same remedy, such as on other nodes.
+type card struct {
+	doctor.Problem
+	Similar []doctor.Problem
+}
+
+// problemList has cards, the most severe first.
+type problemList []card
+
+func listCards(problems []doctor.Problem) (cards problemList) {
+	for _, p := range problems {
+		links := linkSteps(p.Steps)
+		i := slices.IndexFunc(cards, func(c card) bool { return c.Kind() == p.Kind() && slices.Equal(linkSteps(c.Steps), links) })
+		if i < 0 || len(links) == 0 {
+			cards = append(cards, card{Problem: p})
+		} else {
+			cards[i].Similar = append(cards[i].Similar, p)
+		}
+	}
+	return cards
+}
 
 // shownProblems is the number of problems that the overview shows without a click.
 const shownProblems = 3
@@ -31,7 +52,7 @@ type incident struct {
 func findIncident(problems []doctor.Problem, held heldWork) (*incident, problemList) {
 	found, unrelated := doctor.SplitIncident(problems)
 	if len(found.Causes) == 0 {
-		return nil, unrelated
+		return nil, listCards(unrelated)
 	}
 	text, pronoun := found.Causes[0].Text, "it"
 	if others := int64(len(found.Causes) - 1); others > 0 {
@@ -45,7 +66,7 @@ func findIncident(problems []doctor.Problem, held heldWork) (*incident, problemL
 	case len(held) > 0:
 		text += ", and work waits for " + pronoun
 	}
-	return &incident{found, text + "."}, unrelated
+	return &incident{found, text + "."}, listCards(unrelated)
 }
 
 // describeProblem returns the text of a problem, with the meanings of any reasons of losses.

@@ -66,14 +66,18 @@ func (c *Recorder) Run(ctx context.Context, conn grpc.ClientConnInterface) {
 	poll, save := time.NewTicker(chartStep), time.NewTicker(saveInterval)
 	defer poll.Stop()
 	defer save.Stop()
+	isSaved := false
 	for ctx.Err() == nil {
 		select {
 		case <-poll.C:
-			c.poll(ctx, conn)
-			continue
+			// The first save notes when the recording began. After an early crash, read would otherwise hide what the other nodes still have.
+			if c.poll(ctx, conn); isSaved {
+				continue
+			}
 		case <-save.C:
 		case <-ctx.Done():
 		}
+		isSaved = true
 		if err := c.save(); err != nil {
 			c.log.Warn("cannot save the charts of the console; a restart would lose their recent data", "error", err)
 		}

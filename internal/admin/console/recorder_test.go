@@ -157,3 +157,18 @@ func TestRecorderRunsWithoutVisitorsAndSurvivesARestart(t *testing.T) {
 		}
 	})
 }
+
+func TestChartsKeepThePartnersPastAfterAnEarlyCrash(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		file := &memoryFile{}
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		go newRecorder(file).Run(ctx, newConsole(&api{}, keyRing(), 1).Connect(admin.Identity{}, ""))
+		time.Sleep(chartStep + time.Second)
+		synctest.Wait()
+		restarted := newRecorder(&memoryFile{content: file.content})
+		now := time.Now().Add(2 * chartStep)
+		restarted.record(now, histories{"n1": gauge(1), "n2": gauge(5, 5, 5)})
+		expectTotals(t, restarted.read(twoNodes(), chooseRange("5m", 0), now), 5, 6)
+	})
+}

@@ -54,7 +54,7 @@ func serveAsset(w http.ResponseWriter, r *http.Request) {
 // pages are the templates by name, each in the layout. Each is parsed at its first use, because parsing all would delay every start.
 var pages = parsePages(
 	"login", "error", "payload", "overview", "clients", "client", "topics", "messages", "nodes", "bridges", "losses", "events",
-	"trace-client", "trace-topic", "unmatched", "sink", "find-job",
+	"trace-client", "trace-topic", "unmatched", "sink", "find-job", "job",
 	"users", "user", "permissions", "keys", "bans", "settings", "setting", "audit", "groups", "group", "group_history", "declaration", "manual",
 )
 

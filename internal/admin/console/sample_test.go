@@ -32,15 +32,16 @@ func minutesAgo(n float64) *timestamppb.Timestamp {
 func refusals() []float64 { return []float64{19, 6.2, 5.1, 0.5} }
 
 func (s *sample) ShowCluster(context.Context, *pb.ShowClusterRequest) (*pb.ShowClusterResponse, error) {
-	member := func(name string, role pb.MemberRole, sessions, queued int64) *pb.Member {
+	const current = pb.CopyState_COPY_STATE_CURRENT
+	member := func(name, holder string, role pb.MemberRole, sessions, queued int64) *pb.Member {
 		return &pb.Member{
 			Node: name, Running: true, Ready: new(true), Role: role, Version: "1.0.0",
-			Sessions: &sessions, Queued: &queued, Since: minutesAgo(26 * 24 * 60),
+			Sessions: &sessions, Queued: &queued, Since: minutesAgo(26 * 24 * 60), CopyHolder: holder, CopyState: current,
 		}
 	}
 	return &pb.ShowClusterResponse{Node: host123, Leader: host123, HasQuorum: true, Members: []*pb.Member{
-		member(host123, pb.MemberRole_MEMBER_ROLE_LEADER, 372, 35), member(host124, pb.MemberRole_MEMBER_ROLE_VOTER, 361, 8),
-		{Node: host125, Role: pb.MemberRole_MEMBER_ROLE_VOTER, Since: minutesAgo(8.5)},
+		member(host123, host124, pb.MemberRole_MEMBER_ROLE_LEADER, 372, 35), member(host124, host123, pb.MemberRole_MEMBER_ROLE_VOTER, 361, 8),
+		{Node: host125, Role: pb.MemberRole_MEMBER_ROLE_VOTER, Since: minutesAgo(8.5), CopyHolder: host123, CopyState: current},
 	}}, nil
 }
 
@@ -139,7 +140,7 @@ func (s *sample) ShowLosses(_ context.Context, r *pb.ShowLossesRequest) (*pb.Sho
 	if r.GetClientId() != "" {
 		return &pb.ShowLossesResponse{Total: 1, Losses: []*pb.Loss{{Reason: "offline", Messages: 1, Last: minutesAgo(4)}}}, nil
 	}
-	if r.GetBy() != pb.LossKey_LOSS_KEY_CLIENT { // the overview asks for reasons
+	if r.GetBy() != pb.LossKey_LOSS_KEY_CLIENT || r.GetLocalOnly() { // the overview asks for these
 		return &pb.ShowLossesResponse{}, nil
 	}
 	loss := func(id string, minutes float64, reasons ...*pb.LossReason) *pb.Loss {

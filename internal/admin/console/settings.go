@@ -116,6 +116,12 @@ type settingPage struct {
 	Description string
 }
 
+// IsUnconfirmed reports whether a value that was set for all nodes may not be in effect on all of them.
+func (p settingPage) IsUnconfirmed() bool {
+	isForAll := slices.ContainsFunc(p.Values, func(v *settingValue) bool { return v.GetOrigin() == pb.SettingOrigin_SETTING_ORIGIN_SET_ALL })
+	return isForAll && (p.Differs || len(p.Failures) > 0)
+}
+
 // setting shows one setting on each node, with its documentation.
 func (s *Console) setting(r *request) error {
 	key, client := r.URL.Query().Get("key"), pb.NewSettingServiceClient(r.conn)

@@ -65,7 +65,7 @@ func (s *Console) beginSignOn(w http.ResponseWriter, r *http.Request) {
 		origin = "https://" + r.Host
 	}
 	next := ownPage(r.URL.Query().Get("next"))
-	page, attempt, err := s.SignOn.BeginLogin(r.Context(), cmp.Or(s.URL, origin)+consoleurl.CallbackPath)
+	page, attempt, err := s.SignOn.BeginLogin(r.Context(), cmp.Or(s.URL, origin)+consoleurl.CallbackPath, r.URL.Query().Has("choose"))
 	if err != nil {
 		s.writeLogin(w, r, http.StatusServiceUnavailable, loginPage{Next: next, SignOnError: capitalize(err.Error())})
 		return
@@ -99,8 +99,9 @@ func (s *Console) finishSignOn(w http.ResponseWriter, r *http.Request) {
 		page.SignOnError = fmt.Sprintf("Your account, %s, has no role here: %s.", login.Account.Name, login.Account.Refusal)
 		s.writeLogin(w, r, http.StatusForbidden, page)
 	default:
+		s.reportLogin(r, admin.AccountIdentity(login.Account))
 		http.SetCookie(w, s.newSignOnCookie(r, cookieName, accountPrefix+login.ID, s.MaxAge))
-		continueFromOtherSite(w, page.Next)
+		continueFromOtherSite(w, "You are logged in.", page.Next)
 	}
 }
 

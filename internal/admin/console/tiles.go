@@ -3,7 +3,6 @@ package console
 import (
 	"math"
 	"slices"
-	"strings"
 
 	"github.com/mqadmin/mqadmin/internal/admin/display"
 )
@@ -16,11 +15,10 @@ type tile struct {
 }
 
 func (p overviewPage) listTiles(w *window, deadLetters int64) []tile {
-	var absent []string
-	lastWaiting := 0.0
+	absent, lastWaiting := int64(0), 0.0
 	for _, n := range p.Nodes {
 		if n.Trouble != "" && !n.GetWitness() {
-			absent = append(absent, n.GetNode())
+			absent++
 			lastWaiting += findLastValue(w.values[n.GetNode()][waitingMetric])
 		}
 	}
@@ -36,12 +34,10 @@ func (p overviewPage) listTiles(w *window, deadLetters int64) []tile {
 		waiting,
 		{ID: "dead", Label: "Dead letters", Value: display.Count(deadLetters), URL: pageURL("groups"), Remark: "in all groups"},
 	}
-	for i := 0; i < len(tiles) && absent != nil; i++ {
-		tiles[i].Gap = "without " + strings.Join(absent, ", ")
+	for i := 0; i < len(tiles) && absent > 0; i++ { // the picture below them has the names
+		tiles[i].Gap = display.CountOf(absent, "node") + " missing"
 		if tiles[i].ID == waiting.ID && lastWaiting > 0 {
-			tiles[i].Gap = strings.Join(absent, ", ") + " last reported " + rate(lastWaiting)
-		} else if tiles[i].ID == waiting.ID && p.Held.Elsewhere() > 0 {
-			tiles[i].Gap = strings.Join(absent, ", ") + " may have more"
+			tiles[i].Gap += ", last seen with " + rate(lastWaiting)
 		}
 	}
 	return tiles

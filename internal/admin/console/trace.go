@@ -95,7 +95,7 @@ func (s *Console) traceClient(r *request) error {
 		page: "trace-client",
 		open: func(ctx context.Context) (grpc.ServerStreamingClient[pb.TraceClientResponse], error) {
 			return pb.NewTraceServiceClient(r.conn).TraceClient(ctx, &pb.TraceClientRequest{
-				ClientId: r.formText("id"), Mountpoint: r.formText("mountpoint"),
+				ClientId: r.formName("id"), Mountpoint: r.formText("mountpoint"),
 				RateMax: rate, RateInterval: durationpb.New(time.Second), TruncPayload: new(uint32(livePayload)),
 			})
 		},
@@ -116,7 +116,7 @@ func (s *Console) traceTopic(r *request) error {
 		page: "trace-topic",
 		open: func(ctx context.Context) (grpc.ServerStreamingClient[pb.TraceTopicResponse], error) {
 			return pb.NewTraceServiceClient(r.conn).TraceTopic(ctx, &pb.TraceTopicRequest{
-				Topic: r.formText("topic"), Mountpoint: mountpoint,
+				Topic: r.formName("topic"), Mountpoint: mountpoint,
 				RateMax: rate, RateInterval: durationpb.New(time.Second), TruncPayload: new(uint32(livePayload)),
 			})
 		},

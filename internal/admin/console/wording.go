@@ -11,7 +11,9 @@ import (
 // commandPhrases has parts of such messages, each followed by its replacement.
 var commandPhrases = []string{
 	`until "api-key delete"`, "until you revoke it",
-	`until "dead-letter delete"`, "until you delete them",
+	`stay until "dead-letter delete"`, "stay until you delete them",
+	`until "dead-letter delete"`, "until you delete it",
+	`to replay it, add state=dead_letter`, "you can replay it on its page",
 	`until "group delete"`, "until you delete it",
 	`until "group move" or "group purge"`, "until you move or purge them",
 	`first use "group purge" or "group move"`, "first purge or move the jobs",
@@ -29,6 +31,7 @@ var commandPhrases = []string{
 	`repeat the copy with from-node=`, "repeat the copy with only the part of ",
 	`or raise --rate-max`, "or choose a higher limit",
 	`either name a user or set all_clients to true`, `either name a user or have "all clients" ticked`,
+	`with outcome=`, "with the outcome ",
 	`repeat the command`, "repeat the action",
 	`the time limit of the command`, "the time limit",
 }

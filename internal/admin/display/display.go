@@ -60,8 +60,18 @@ func Span(d time.Duration) string {
 }
 
 // Name returns a text from a client for display. Characters that are invisible, or change the order
-// of others, are replaced by their numbers.
-func Name(s string) string { return EscapeHidden(audit.Shorten(s, shownName), "") }
+// of others, are replaced by their numbers. That includes a space at either end.
+func Name(s string) string {
+	const space = "⟨U+0020⟩"
+	s = EscapeHidden(audit.Shorten(s, shownName), "")
+	if rest, hasSpace := strings.CutPrefix(s, " "); hasSpace {
+		s = space + rest
+	}
+	if rest, hasSpace := strings.CutSuffix(s, " "); hasSpace {
+		s = rest + space
+	}
+	return s
+}
 
 // shownName is how many bytes of a name a page shows. Names may have 64 KiB, and a page has hundreds.
 const shownName = 1024

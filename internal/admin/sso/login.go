@@ -44,10 +44,28 @@ func (c Config) askForAccess() (scopes []string, options []oauth2.AuthCodeOption
 	case host == "accounts.google.com": // it refuses the scope
 		scopes = slices.DeleteFunc(slices.Clone(c.Scopes), func(s string) bool { return s == oidc.ScopeOfflineAccess })
 		return scopes, []oauth2.AuthCodeOption{oauth2.AccessTypeOffline, oauth2.ApprovalForce}
-	case strings.HasPrefix(host, "login.microsoftonline."), host == "sts.windows.net": // a prompt could need an administrator each time
+	case isMicrosoft(host): // a prompt could need an administrator each time
 		return c.Scopes, nil
 	}
 	return c.Scopes, []oauth2.AuthCodeOption{oauth2.ApprovalForce} // section 11 of OpenID Connect Core
+}
+
+// askForChoice returns the prompt that lets a person choose an account. It replaces that of askForAccess. Most providers ignore
+// select_account, and Google does not know login.
+func (c Config) askForChoice() oauth2.AuthCodeOption {
+	issuer, _ := url.Parse(c.Issuer) // the settings have checked it
+	prompt := "login"
+	if host := issuer.Hostname(); host == "accounts.google.com" || isMicrosoft(host) {
+		prompt = "select_account"
+	}
+	if _, options := c.askForAccess(); len(options) > 0 {
+		prompt += " consent"
+	}
+	return oauth2.SetAuthURLParam("prompt", prompt)
+}
+
+func isMicrosoft(host string) bool {
+	return strings.HasPrefix(host, "login.microsoftonline.") || host == "sts.windows.net"
 }
 
 func (p *Provider) newOAuthConfig(endpoint oauth2.Endpoint, redirectURL string) *oauth2.Config {
@@ -58,8 +76,9 @@ func (p *Provider) newOAuthConfig(endpoint oauth2.Endpoint, redirectURL string) 
 	return &oauth2.Config{ClientID: p.cfg.ClientID, ClientSecret: string(p.cfg.ClientSecret), Endpoint: endpoint, RedirectURL: redirectURL, Scopes: scopes}
 }
 
-// BeginLogin returns the page of the provider at which a browser signs in. The provider then sends it to redirectURL.
-func (p *Provider) BeginLogin(ctx context.Context, redirectURL string) (page string, _ Attempt, _ error) {
+// BeginLogin returns the page of the provider at which a browser signs in. The provider then sends it to redirectURL. With
+// offersChoice, the provider does not simply take the account that is signed in there.
+func (p *Provider) BeginLogin(ctx context.Context, redirectURL string, offersChoice bool) (page string, _ Attempt, _ error) {
 	d, err := p.discover(ctx)
 	if err == nil {
 		err = p.ensureSalt(ctx)
@@ -69,6 +88,9 @@ func (p *Provider) BeginLogin(ctx context.Context, redirectURL string) (page str
 	}
 	a := Attempt{State: rand.Text(), Nonce: rand.Text(), Verifier: oauth2.GenerateVerifier(), RedirectURL: redirectURL}
 	_, options := p.cfg.askForAccess()
+	if offersChoice {
+		options = append(options, p.cfg.askForChoice())
+	}
 	options = append(options, oidc.Nonce(a.Nonce), oauth2.S256ChallengeOption(a.Verifier))
 	return p.newOAuthConfig(d.provider.Endpoint(), redirectURL).AuthCodeURL(a.State, options...), a, nil
 }

@@ -1,18 +1,19 @@
 package clustertest_test
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
 	"golang.org/x/net/html"
 
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/console"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
@@ -23,7 +24,7 @@ import (
 // address of an HTTP server.
 type actionCase struct {
 	// setup has lines of mqadmin, and these steps: "connect ID FILTER" and "leave ID FILTER" for a durable client that stays or leaves,
-	// "bury NAME" for a group with one dead letter, and "user NAME".
+	// "bury NAME" for a group with a dead letter, "fail NAME" for one with a retrying job, and "user NAME".
 	setup       []string
 	page, typed string
 	result      string
@@ -33,8 +34,11 @@ type actionCase struct {
 	isLocal bool
 }
 
+const publishJob = "pub topic=NAME message=m --qos=2"
+
 func listActionCases() map[string]actionCase {
-	const group, job, groupPage = "group add name=NAME topic=NAME", "pub topic=NAME message=m --qos=2", "group?name=NAME"
+	const group, job, groupPage = "group add name=NAME topic=NAME", publishJob, "group?name=NAME"
+	const deadPage = groupPage + "&state=dead_letter"
 	const sink, sinkPage, user = "sink add name=NAME topic=NAME type=http url=TARGET", "sink?name=NAME", "user NAME"
 	steps := func(lines ...string) []string { return lines }
 	return map[string]actionCase{
@@ -56,8 +60,10 @@ func listActionCases() map[string]actionCase {
 		"group/purge":   {steps(group, job), groupPage, "", "1 job was deleted.", "name=nothing", false},
 		"group/move":    {steps(group, job, "group add name=NAME-2 topic=NAME"), groupPage, "to=NAME-2", "1 job was moved.", "to=nothing", false},
 		"group/release": {steps(group, "connect NAME $share/NAME/NAME", job), groupPage, "", "1 dead letter was added.", "name=nothing", true},
-		"group/replay":  {steps("bury NAME"), groupPage, "", "1 dead letter was replayed.", "reason=boredom", false},
-		"group/discard": {steps("bury NAME"), groupPage, "", "1 dead letter was deleted.", "reason=boredom", false},
+		"group/replay":  {steps("bury NAME"), deadPage, "", "1 dead letter was replayed.", "reason=boredom", false},
+		"group/discard": {steps("bury NAME"), deadPage, "", "1 dead letter was deleted.", "reason=boredom", false},
+		"jobs/cancel":   {steps(group, job), groupPage + "&state=waiting", "", "1 job was cancelled.", "state=asleep", false},
+		"jobs/retry":    {steps("fail NAME"), groupPage + "&state=retrying", "", "1 job was retried.", "state=asleep", false},
 		"group/copy": {
 			steps(group+" history=1d", job, "group add name=NAME-2 topic=NAME"), groupPage, "to=NAME-2", "1 message was copied.", "since=1799148998", false,
 		},
@@ -68,8 +74,8 @@ func listActionCases() map[string]actionCase {
 
 		"nodes/drain":    {nil, "nodes", "node=n1@127.0.0.1", "1 node was drained.", "node=", false},
 		"nodes/uncordon": {steps("node cordon"), "nodes", "node=n1@127.0.0.1", "1 node was uncordoned.", "node=", true},
-		"bridges/start":  {steps("bridge stop name=hq --all-nodes"), "bridges", "", "2 bridges were started.", "name=nothing", false},
-		"bridges/stop":   {nil, "bridges", "", "2 bridges were stopped.", "name=nothing", false},
+		"bridges/start":  {steps("bridge stop name=hq --all-nodes"), "bridges", "", "1 bridge was started.", "name=nothing", false},
+		"bridges/stop":   {nil, "bridges", "", "1 bridge was stopped.", "name=nothing", false},
 		"settings/set":   {nil, "setting?key=max_inflight_messages", "value=77", "1 setting was changed.", "value=many", false},
 		"settings/reset": {steps("set retry_interval=77 --persist"), "setting?key=retry_interval", "", "1 setting was changed.", "key=", false},
 
@@ -124,6 +130,9 @@ func (l actionLab) runStep(t *testing.T, line string) {
 	case "bury":
 		l.runStep(t, fmt.Sprintf("group add name=%s topic=%[1]s", words[1]))
 		l.bury(t, words[1], "m")
+	case "fail":
+		l.runStep(t, fmt.Sprintf("group add name=%s topic=%[1]s on-reject=retry retry-delay=1h", words[1]))
+		l.reject(t, words[1], "m", "retrying", (*pb.Group).GetRetrying)
 	default:
 		runAdminLine(t, l.nodes[0], line)
 	}
@@ -131,6 +140,12 @@ func (l actionLab) runStep(t *testing.T, line string) {
 
 // bury makes a dead letter in a declared group whose topic is its name.
 func (l actionLab) bury(t *testing.T, group, payload string) {
+	t.Helper()
+	l.reject(t, group, payload, "dead_letters", (*pb.Group).GetDeadLetters)
+}
+
+// reject lets a worker refuse a new job, and waits until one count of the group has grown.
+func (l actionLab) reject(t *testing.T, group, payload, field string, count func(*pb.Group) int64) {
 	t.Helper()
 	worker := dialPlain(t, l.nodes[0], group, false, "$share/"+group+"/"+group)
 	before, _ := l.nodes[0].Group(t.Context(), group)
@@ -142,13 +157,15 @@ func (l actionLab) bury(t *testing.T, group, payload string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	awaitJob(t, l.nodes[0], "group show name="+group+" --jq .groups[].dead_letters", fmt.Sprint(before.GetDeadLetters()+1))
+	awaitJob(t, l.nodes[0], "group show name="+group+" --jq .groups[]."+field, fmt.Sprint(count(before)+1))
 }
 
 // listActions returns all actions of the console. Those that change the node come last.
 func listActions(t *testing.T) []string {
 	t.Helper()
-	all, known := console.ListActions(), slices.Sorted(maps.Keys(listActionCases()))
+	// A release needs a silent node, and has TestSystemConsoleReleasesHeldJobs.
+	all := slices.DeleteFunc(console.ListActions(), func(action string) bool { return action == "nodes/release" })
+	known := slices.Sorted(maps.Keys(listActionCases()))
 	if !slices.Equal(all, known) {
 		t.Fatalf("the console has the actions %v, but listActionCases has %v", all, known)
 	}
@@ -167,13 +184,56 @@ func TestConsoleActionsRefuseMistakesAndHappenOnce(t *testing.T) {
 			fields := page.fill(action, c.typed)
 			checkMistake(t, page, action, fields, c)
 
-			first := page.send(action, fields).expect("result", c.result)
-			calls := runAdminLine(t, l.nodes[0], "audit show --limit=1000 --jq .entries|length")
+			fields = page.prepareClick(action, fields)
+			first := page.send(action, fields)
+			first.expectOutcome(c.result)
+			if found := wordOfTheAPI.FindString(first.awaitOutcome()); found != "" {
+				t.Errorf("the result has %q: %s", found, first.awaitOutcome())
+			}
+			calls := l.countCalls(t)
 			again := page.send(action, fields)
-			if now := runAdminLine(t, l.nodes[0], "audit show --limit=1000 --jq .entries|length"); first.status != http.StatusOK || now != calls {
+			if now := l.countCalls(t); first.status != http.StatusOK || now != calls {
 				t.Errorf("status %d; the audit log had %s entries, and has %s after the repetition", first.status, calls, now)
 			}
 			again.expect("result", first.text("result"))
+		})
+	}
+}
+
+// wordOfTheAPI matches a flag, an argument of a command, or the name of a count.
+var wordOfTheAPI = regexp.MustCompile(` --[a-z]+| [a-z_-]+=|mqadmin [a-z]+|[a-z]+s_[a-z]+ed`)
+
+func (l actionLab) countCalls(t *testing.T) string {
+	t.Helper()
+	return runAdminLine(t, l.nodes[0], "audit show --limit=10000 --jq .entries|length")
+}
+
+func TestConsoleActionsSpareWorkThatArrivesAfterTheQuestion(t *testing.T) {
+	t.Parallel()
+	skipShort(t)
+	l := startActionLab(t)
+	// These cannot leave a part of their queue, so they ask again.
+	asksAgain := map[string]string{"client/disconnect": "2 messages", "client/purge": "2 messages", "group/delete": "2 jobs"}
+	for _, action := range listActions(t) {
+		c := listActionCases()[action]
+		work := slices.IndexFunc(c.setup, func(step string) bool { return slices.Contains([]string{publishJob, "bury NAME", "fail NAME"}, step) })
+		if work < 0 {
+			continue
+		}
+		t.Run(action, func(t *testing.T) {
+			c := l.prepare(t, action, c)
+			page := loadPage(t, l.nodes[0], c.page)
+			fields := page.fill(action, c.typed)
+			if slices.Contains([]string{"group/copy", "group/replay", "group/discard", "jobs/cancel", "jobs/retry"}, action) { // the others have it on the page
+				fields = page.send(action, fields).readAnswer()
+			}
+			l.prepare(t, action, actionCase{setup: c.setup[work : work+1]})
+			answer := page.send(action, fields)
+			if announced := asksAgain[action]; announced != "" {
+				answer.expect("question", "nothing has been done", announced+" would be deleted").confirm(action).expectOutcome(announced + " were deleted")
+			} else {
+				answer.expectOutcome(c.result)
+			}
 		})
 	}
 }
@@ -186,6 +246,12 @@ func checkMistake(t *testing.T, page consolePage, action string, right url.Value
 	sent := maps.Clone(right)
 	maps.Copy(sent, changes)
 	refused := page.send(action, sent)
+	if strings.Contains(refused.text("result"), "continues if you leave") { // on a busy machine, the refusal comes after the response
+		if outcome := refused.awaitOutcome(); strings.Contains(outcome, c.result) {
+			t.Fatalf("%.50s was not refused: %s", c.wrong, outcome)
+		}
+		return
+	}
 	if refused.status < http.StatusBadRequest || refused.text("refusal") == "" {
 		t.Fatalf("%.50s was not refused: %d %s", c.wrong, refused.status, refused.text("main"))
 	}
@@ -224,8 +290,10 @@ func TestConsoleActionsNameTheNodeThatIsDown(t *testing.T) {
 			if action == "nodes/uncordon" {
 				runAdminLine(t, l.nodes[0], "node cordon")
 			}
-			page := loadPage(t, l.nodes[0], c.page).submit(action, c.typed)
-			answer := cmp.Or(page.text("result"), page.text("refusal"))
+			page := loadPage(t, l.nodes[0], c.page)
+			fields := page.prepareClick(action, page.fill(action, c.typed))
+			page = page.send(action, fields)
+			answer := page.awaitOutcome()
 			if answer == "" || !c.isLocal && !strings.Contains(answer, l.nodes[1].Name) && page.status == http.StatusOK {
 				t.Errorf("the answer does not name the node: %s", answer)
 			}

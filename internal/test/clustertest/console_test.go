@@ -209,7 +209,7 @@ func changeSetting(t *testing.T, b *browser.Browser) {
 	expectPart(t, b, "audit", `//tr[contains(.,'max_inflight_messages=77')] and not(//b[contains(.,'ShowAudit')])`)
 }
 
-// checkOverviewControls needs the overview with at least one problem.
+// checkOverviewControls needs the overview with a node that is down.
 func checkOverviewControls(t *testing.T, b *browser.Browser) {
 	t.Helper()
 	when := browser.Value[string](b, `(() => {
@@ -220,11 +220,11 @@ func checkOverviewControls(t *testing.T, b *browser.Browser) {
 	if _, err := time.Parse("15:04:05 UTC", when); err != nil {
 		t.Errorf("the time under the pointer: %v", err)
 	}
-	const toggleProblems = `document.querySelector('#all-problems-toggle').click(); true` // in one step, as a refresh may replace the element
+	const toggleProblems = `document.querySelector('#incident-details summary').click(); true` // in one step, as a refresh may replace the element
 	browser.Value[bool](b, toggleProblems)
 	b.Open("?range=6h", `//a[@aria-current and .='6 hours']`)
-	if browser.Value[bool](b, `document.querySelector('#all-problems').open`) {
-		t.Error("the list of problems did not stay collapsed")
+	if !browser.Value[bool](b, `document.querySelector('#incident-details').open`) {
+		t.Error("the details did not stay open")
 	}
 	browser.Value[bool](b, toggleProblems)
 }

@@ -1,6 +1,8 @@
 package clustertest_test
 
 import (
+	"cmp"
+	"errors"
 	"maps"
 	"net/http"
 	"net/url"
@@ -59,6 +61,61 @@ func (p consolePage) submit(action, typed string) consolePage {
 	return p.send(action, p.fill(action, typed))
 }
 
+// prepareClick returns the fields that make an action happen. If the action has a question, they are those of its answer.
+// Otherwise the action has happened, and sending them again is a repetition.
+func (p consolePage) prepareClick(action string, fields url.Values) url.Values {
+	p.t.Helper()
+	if asked := p.send(action, fields); asked.text("question") != "" {
+		return asked.readAnswer()
+	}
+	return fields
+}
+
+// readAnswer returns the fields that confirm the question of a page.
+func (p consolePage) readAnswer() url.Values {
+	p.t.Helper()
+	for _, dialog := range findNodes(p.root, "id", "question") {
+		return readFields(dialog)
+	}
+	p.t.Fatalf("the page has no question: %s", p.text("main"))
+	return nil
+}
+
+// confirm answers the question of a page.
+func (p consolePage) confirm(action string) consolePage {
+	p.t.Helper()
+	return p.send(action, p.readAnswer())
+}
+
+// awaitOutcome returns the result or the refusal of an action. On a busy machine, any long action may outlast its response.
+func (p consolePage) awaitOutcome() (text string) {
+	p.t.Helper()
+	if !strings.Contains(p.text("result"), "continues if you leave") {
+		return cmp.Or(p.text("result"), p.text("refusal"))
+	}
+	await(p.t, func() error {
+		operations := findNodes(p.read(http.Get(p.base)).root, "class", "operation")
+		newest := operations[len(operations)-1]
+		if text = strings.Join(strings.Fields(readText(newest)), " "); findAttribute(newest, "data-live") != "" {
+			return errors.New("the action is running: " + text)
+		}
+		_, text, _ = strings.Cut(text, "Dismiss")
+		return nil
+	})
+	return text
+}
+
+// expectOutcome fails unless the outcome of an action contains some texts.
+func (p consolePage) expectOutcome(texts ...string) {
+	p.t.Helper()
+	outcome := p.awaitOutcome()
+	for _, text := range texts {
+		if !strings.Contains(outcome, text) {
+			p.t.Errorf("the outcome %q lacks %q: %.1000s", outcome, text, p.text("main"))
+		}
+	}
+}
+
 // fill returns the fields of the last form with some action. typed is a query; a hidden field in it selects the form.
 func (p consolePage) fill(action, typed string) url.Values {
 	p.t.Helper()
@@ -67,7 +124,8 @@ func (p consolePage) fill(action, typed string) url.Values {
 		p.t.Fatal(err)
 	}
 	for _, form := range slices.Backward(findNodes(p.root, "method", "post")) {
-		if findAttribute(form, "action") != "/console/"+action && findNodes(form, "formaction", "/console/"+action) == nil {
+		isUnchosen := findAttribute(form, "id") == "selected" && !changes.Has("id") && !changes.Has("client")
+		if isUnchosen || findAttribute(form, "action") != "/console/"+action && findNodes(form, "formaction", "/console/"+action) == nil {
 			continue
 		}
 		isOther := slices.ContainsFunc(findNodes(form, "type", "hidden"), func(n *html.Node) bool {

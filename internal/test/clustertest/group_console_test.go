@@ -55,26 +55,29 @@ func TestSystemGroupConsole(t *testing.T) {
 	}
 	b.Picture("groups", "groups")
 	b.Picture("group", page)
-	for _, part := range []string{"h1", "#dead-letters .payload"} {
+	deadPage := page + "&state=dead_letter"
+	b.Picture("group-dead-letters", deadPage)
+	for _, part := range []string{"h1", "#jobs td:last-child .payload"} {
 		if got := browser.Value[string](b, `document.querySelector('`+part+`').textContent`); got != markup {
 			t.Errorf("%s shows %q", part, got)
 		}
 	}
-	submitForm(t, b, page, browser.Click("#dead-letters tbody .act summary"), browser.Click("#dead-letters tbody .danger"))
+	submitForm(t, b, deadPage, browser.Click("#jobs tbody input"), browser.Click("#selected .danger"), browser.Click("#question .danger"))
 	expect("[4,0,0,4,0,3]")
-	submitForm(t, b, page, browser.Click("#dead-letters .actions summary"), browser.Click(`//button[.='Replay all']`))
+	submitForm(t, b, deadPage, browser.Click(`//button[.='Replay all …']`), browser.Click("#question .main"))
 	expect("[7,3,0,4,0,0]")
-	expectPart(t, b, page, `count(//*[@id='waiting']//tbody/tr) = 3`)
-	b.Picture("group-waiting", page)
+	expectPart(t, b, page+"&state=waiting", `count(//*[@id='jobs']//tbody/tr) = 3`)
+	b.Picture("group-waiting", page+"&state=waiting")
+	b.Picture("job", "job"+browser.Value[string](b, `document.querySelector('#jobs tbody a').search`))
 	expectWaiting(t, b, nodes[0], 3)
 	submitForm(t, b, page, browser.Click(`//a[.='Change the settings']`), browser.WaitVisible("#declaration"),
 		browser.Type("[name=ack_timeout]", browser.Delete+"1m"+browser.Enter))
 	if got := run("group show --jq .groups[].settings|[.window,.paused,.ack_timeout]"); got != `[4,true,"60s"]` {
 		t.Errorf("the settings are %s", got)
 	}
-	submitForm(t, b, page, browser.Click(`//summary[.='Purge …']`), browser.Click(`//button[.='Delete the jobs']`))
+	submitForm(t, b, page, browser.Click(`//button[.='Purge …']`), browser.Click(`//button[.='Delete the jobs']`))
 	expect("[7,0,0,4,3,0]")
-	submitForm(t, b, page, browser.Click(`//summary[.='Delete …']`), browser.Click(`//button[.='Delete the group']`))
+	submitForm(t, b, page, browser.Click(`//button[.='Delete …']`), browser.Click(`//button[.='Delete the group']`))
 	drainInConsole(t, b, nodes[1])
 	for _, call := range []string{"Group.AddGroup", "Group.SetGroup", "Group.PurgeGroup", "Group.DeleteGroup", "Maintenance.DrainNode"} {
 		expectPart(t, b, "audit", `//tr[contains(.,'`+call+`')]`)
@@ -84,7 +87,7 @@ func TestSystemGroupConsole(t *testing.T) {
 // expectWaiting checks that the pages and the commands show the same number of waiting messages.
 func expectWaiting(t *testing.T, b *browser.Browser, n *clustertest.Node, want int) {
 	t.Helper()
-	expectPart(t, b, "", fmt.Sprintf(`contains(//*[@id='head'], ' %d messages waiting') and //*[@id='chart-waiting']//b = '%[1]d'`, want))
+	expectPart(t, b, "", fmt.Sprintf(`//*[@id='tile-waiting']/b = '%d' and //*[@id='chart-waiting']//b = '%[1]d'`, want))
 	expectPart(t, b, "nodes", fmt.Sprintf(`sum(//*[@id='members']//td[@data-label='waiting']) = %d`, want))
 	awaitJob(t, n, "cluster show --jq [[.members[].queued]|add]", fmt.Sprintf("[%d]", want))
 	awaitJob(t, n, "top --jq [[.nodes[].waiting]|add]", fmt.Sprintf("[%d]", want))
@@ -94,8 +97,7 @@ func expectWaiting(t *testing.T, b *browser.Browser, n *clustertest.Node, want i
 func drainInConsole(t *testing.T, b *browser.Browser, n *clustertest.Node) {
 	t.Helper()
 	client := connect(t, who{Addr: n.MQTT, ID: "drained", Version: 5})
-	form := `//details[summary='Drain ` + n.Name + ` …']`
-	submitForm(t, b, "nodes", browser.Click(form+"/summary"), browser.Click(form+"//button"))
+	submitForm(t, b, "nodes", browser.Click(`//button[.='Drain `+n.Name+` …']`), browser.Click("dialog[open] .main"))
 	if reason := client.awaitEnd(t); reason != 0x9C {
 		t.Errorf("the client was told 0x%02X", reason)
 	}
@@ -104,7 +106,8 @@ func drainInConsole(t *testing.T, b *browser.Browser, n *clustertest.Node) {
 	// Warnings about the disk of this machine can push the cordon into the folded part of the list.
 	browser.Value[string](b, `sessionStorage['other-problems'] = 'open'`)
 	b.Open("", "#problems")
-	b.Do("reading about the cordon", browser.Click(`//li[contains(.,'is cordoned')]//a[.='Read more']`), browser.WaitVisible("article :target"))
+	b.Do("reading about the cordon", browser.Click(`//div[contains(b,'is cordoned')]//summary`),
+		browser.Click(`//div[contains(b,'is cordoned')]//a[.='Read more']`), browser.WaitVisible("article :target"))
 	b.Picture("manual", "manual/troubleshooting")
 	submitForm(t, b, "nodes", browser.Click(`//button[.='Uncordon `+n.Name+`']`))
 	connect(t, who{Addr: n.MQTT, ID: "drained", Version: 5})

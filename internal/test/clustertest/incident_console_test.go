@@ -21,16 +21,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
 )
 
-// confirm answers the question of a page with "Continue anyway".
-func (p consolePage) confirm(action, typed string) consolePage {
-	p.t.Helper()
-	buttons := findNodes(p.expect("refusal", "Nothing has been done yet.").root, "name", "confirmed")
-	if len(buttons) != 1 {
-		p.t.FailNow()
-	}
-	return p.submit(action, typed+"&confirmed="+findAttribute(buttons[0], "value"))
-}
-
 func TestConsoleDoesNoMoreThanItAnnounced(t *testing.T) {
 	t.Parallel()
 	skipShort(t)
@@ -44,24 +34,36 @@ func TestConsoleDoesNoMoreThanItAnnounced(t *testing.T) {
 		runAdminLine(t, l.nodes[1], "pub topic=g message=m --qos=2")
 	}
 	awaitSession(t, n, "sleeper", offline(n, 3))
-	group.submit("group/delete", "").expect("refusal", "3 jobs would be deleted")
-	group.submit("group/move", "to=other").expect("refusal", "3 jobs would be moved")
-	client.submit("client/purge", "").expect("refusal", "3 messages would be deleted")
-	client.submit("client/disconnect", "").expect("refusal", "3 messages would be deleted")
-	group.submit("group/purge", "").expect("actions", "(now 3)").confirm("group/purge", "").expect("result", "3 jobs were deleted.")
+	group.submit("group/move", "to=other").expectOutcome("Nothing was changed.")
+	group.submit("group/purge", "").expectOutcome("Nothing was changed.")
+	asked := client.submit("client/purge", "").expect("question", "3 messages would be deleted")
+	runAdminLine(t, n, "pub topic=g message=m --qos=2")
+	answer := asked.confirm("client/purge").expect("question", "4 messages would be deleted").readAnswer()
+	runAdminLine(t, n, "pub topic=g message=m --qos=2")
+	answer.Set("include_later", "1")
+	client.send("client/purge", answer).expectOutcome("5 messages were deleted.")
 
-	letters := loadPage(t, n, "group?name=d&reason=rejected").expect("dead-letters", "This applies to 1 dead letter.")
+	group = loadPage(t, n, "group?name=g") // as many jobs arrive as have left
+	runAdminLine(t, n, "group purge name=g --yes")
+	runAdminLine(t, n, "pub topic=g message=m --qos=2")
+	group.submit("group/delete", "").expect("question", "1 job would be deleted")
+
+	letters := loadPage(t, n, "group?name=d&state=dead_letter&reason=rejected")
 	l.bury(t, "d", "later")
-	letters.submit("group/discard", "").expect("result", "1 dead letter was deleted.").expect("dead-letters", "later", "the selection")
+	letters.submit("group/discard", "").expect("question", "1 dead letter would be deleted.").confirm("group/discard").expectOutcome("1 dead letter was deleted.")
 
 	loadPage(t, n, "user?name=ann").submit("permissions/add", "topic=a&access=write").
-		submit("permissions/add", "topic=a&access=read").confirm("permissions/add", "").expect("result", "1 rule was updated.")
+		submit("permissions/add", "topic=a&access=read").confirm("permissions/add").expect("result", "1 rule was updated.")
 	loadPage(t, n, "bans").submit("bans/add", "what=dev-7 &life=").
-		submit("bans/add", "what=dev-7").expect("refusal", "replaces one that never ends").
-		submit("bans/add", "what=dev-19*").expect("refusal", "* is not a wildcard")
+		submit("bans/add", "what=dev-7").expect("question", "replaces one that never ends").confirm("bans/add").expect("result", "1 ban was replaced.").
+		submit("bans/add", "what=dev-19*").expect("question", "* is not a wildcard")
+	for i := range 101 { // more than a page of the API
+		dialPlain(t, l.nodes[i%2], fmt.Sprint("crowd-", i), false, "crowd")
+	}
+	loadPage(t, n, "bans").submit("bans/add", "by=address&what=0.0.0.0/0").expect("question", "disconnects 101 clients")
 	loadPage(t, n, "declaration").submit("group/add", "name=g&topic=g").expect("refusal", "already declared")
 
-	loadPage(t, n, "group?name=d&since=2020-01-05+13:00:00+UTC").expect("dead-letters", "later")
+	loadPage(t, n, "group?name=d&state=dead_letter&since=2020-01-05+13:00:00").expect("jobs", "later")
 	l.runStep(t, "sink add name=s topic=s type=http parallel=2 timeout=5s url="+l.target)
 	loadPage(t, n, "sink?name=s").submit("sink/set", "parallel=&timeout=").expect("result", "1 sink was changed.")
 	awaitJob(t, n, "sink show --jq .sinks[].settings|[.parallel,.timeout]", `[16,"30s"]`)
@@ -76,7 +78,13 @@ func TestConsoleHasNoDeadEnds(t *testing.T) {
 	l.runStep(t, "group add name=jobs topic=waiting")
 	l.bury(t, "dead", payload)
 	runAdminLine(t, l.nodes[1], "pub topic=waiting --qos=2 --retain", "message="+payload)
-	for path, link := range map[string]string{"group?name=dead": "dead", "group?name=jobs": "waiting", "topics?show=retained": "waiting"} {
+	findID := func(group string) string {
+		return strings.TrimSpace(runAdminLine(t, n, "job show --jq .jobs[].job_id group="+group))
+	}
+	for path, link := range map[string]string{
+		"group?name=dead&state=dead_letter": findID("dead"), "group?name=jobs&state=waiting": findID("jobs"), "topics?show=retained": "waiting",
+		"find-job?id=" + findID("dead"): findID("dead"), "find-job?id=" + findID("jobs"): findID("jobs"),
+	} {
 		resp, err := http.Get(loadPage(t, n, path).follow(link).expect("whole", payload).findLink("Download the payload"))
 		if err != nil {
 			t.Fatal(err)
@@ -148,6 +156,9 @@ func TestConsoleNamesTheNodeBehindACut(t *testing.T) {
 	awaitQuorum(t, nodes[0], false)
 	for _, form := range [][3]string{{"bans", "bans/add", "what=dev-7"}, {"keys", "keys/revoke", ""}} {
 		page := loadPage(t, nodes[0], form[0]).submit(form[1], form[2])
+		if page.text("question") != "" {
+			page = page.confirm(form[1])
+		}
 		if page.text("refusal") == "" && !strings.Contains(page.text("result"), nodes[1].Name) || findNodes(page.root, "class", "note ok") != nil {
 			t.Errorf("%s: %s", form[1], page.text("main"))
 		}
@@ -226,8 +237,8 @@ func TestSystemConsolePagesSayWhenTheyAreOld(t *testing.T) {
 	awaitPages(`!w.location.search.endsWith('=g') || w.document.querySelector('#error')`)
 }
 
-// TestSystemConsoleKeepsAQuestionAndAsksAgain uses only the keyboard.
-func TestSystemConsoleKeepsAQuestionAndAsksAgain(t *testing.T) {
+// TestSystemConsoleKeepsAQuestionAndItsMoment uses only the keyboard.
+func TestSystemConsoleKeepsAQuestionAndItsMoment(t *testing.T) {
 	t.Parallel()
 	skipShort(t)
 	n := startCluster(t, 1, openConsole()...)[0]
@@ -245,14 +256,16 @@ func TestSystemConsoleKeepsAQuestionAndAsksAgain(t *testing.T) {
 		}
 		b.Do("pressing "+label, browser.Press(browser.Enter))
 	}
+	runAdminLine(t, n, "pub topic=g message=first --qos=2")
+	b.Do("waiting for a refresh", browser.WaitVisible(`//*[@id='tabs']/a[.='Waiting 1']`))
 	tabTo("Purge …")
-	runAdminLine(t, n, "pub topic=g message=m --qos=2")
-	b.Do("waiting for a refresh", browser.WaitVisible("#waiting table"), browser.WaitVisible(`//details[@open]/form[contains(.,'(now 0)')]`))
-	tabTo("Delete the jobs")
-	b.Do("reading the second question", browser.WaitVisible(`//form[contains(.,'(now 1)')]/*[@id='refusal']`))
+	runAdminLine(t, n, "pub topic=g message=later --qos=2")
+	browser.Value[bool](b, `refresh().then(() => { window.isRefreshed = true; }); true`)
+	awaitScript(t, b, `window.isRefreshed === true`)
+	b.Do("reading the question", browser.WaitVisible(`//dialog[@open]/form[contains(.,'the 1 waiting')]`))
 	b.PictureCurrent("question")
-	tabTo("Continue anyway")
-	b.Do("reading the result", browser.WaitVisible(`//*[@id='result']//span[.='1 job was deleted.']`))
+	tabTo("Delete the jobs")
+	b.Do("reading the result", browser.WaitVisible(`//span[.='1 job was deleted.']`), browser.WaitVisible(`//*[@id='tabs']/a[.='Waiting 1']`))
 	b.PictureCurrent("result")
 
 	browser.Value[bool](b, `{
@@ -263,4 +276,27 @@ func TestSystemConsoleKeepsAQuestionAndAsksAgain(t *testing.T) {
 	if page := browser.Value[string](b, `location.pathname + location.search`); page != "/console/group?name=g" {
 		t.Errorf("a reload would request %s", page)
 	}
+}
+
+func TestSystemConsoleReleasesHeldJobs(t *testing.T) {
+	t.Parallel()
+	skipShort(t)
+	l := startActionLab(t)
+	l.runStep(t, "group add name=g topic=g")
+	awaitJob(t, l.nodes[1], "group show --jq [.groups[].partitions[].node]|length", "2")
+	for range 3 {
+		runAdminLine(t, l.nodes[1], "pub topic=g message=m --qos=2")
+	}
+	b := browser.Start(t, "http://"+l.nodes[0].HTTP+"/console/")
+	b.Use(browser.Wide)
+	l.nodes[1].Hang()
+	expectPart(t, b, "group?name=g", `//*[@id='tabs']/a[.='Waiting 0 + 3 held'] and //*[@id='held']//button and not(//p[contains(.,'idle')])`)
+	expectPart(t, b, "", `contains(//*[@id='incident']/b, '3 jobs wait for it') and //*[@id='tile-waiting']/b = '3'`)
+	const lowest = `Math.max(...['#incident button', '#tiles', '#cluster'].map((part) => document.querySelector(part).getBoundingClientRect().bottom))`
+	if bottom := browser.Value[float64](b, lowest); bottom > 800 {
+		t.Errorf("the first screen ends at %v pixels", bottom)
+	}
+	b.Do("releasing the jobs", browser.Click("#incident button"), browser.WaitVisible(`//dialog[contains(.,'3 jobs') and contains(.,'twice')]`),
+		browser.Click("#question .danger"), browser.WaitVisible(`//span[.='3 held jobs were released.']`))
+	expectPart(t, b, "group?name=g&state=waiting", `count(//*[@id='jobs']//tbody/tr) = 3`)
 }

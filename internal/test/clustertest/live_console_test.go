@@ -150,6 +150,6 @@ func manageSink(t *testing.T, b *browser.Browser, n *clustertest.Node) {
 	b.Open("audit", "#entries")
 	expectNoSecret()
 	b.Open(page, "#sink")
-	b.Do("deleting it", browser.Click(".actions summary"), browser.Click("[value=discard]"), browser.Click(".actions .danger"),
+	b.Do("deleting it", browser.Click(".actions > button"), browser.Click("[value=discard]"), browser.Click("dialog .danger"),
 		browser.WaitVisible(`//span[contains(.,'1 sink was deleted')]`))
 }

@@ -51,7 +51,7 @@ func TestSystemPictureOfWorkQueue(t *testing.T) {
 	}
 	cadence.Pause(load, loadTime)
 
-	expectPart(t, b, page, `not(//*[@class='note long warn']) and count(//*[@id='members']//tbody/tr) = 4`)
+	expectPart(t, b, page, `not(//*[@class='problem warn']) and count(//*[@id='members']//tbody/tr) = 4`)
 	b.WriteFigure("work-queue", page, "#members")
 }
 

@@ -35,7 +35,7 @@ var unmeasuredCommands = map[string]string{
 // unmeasuredPages has the reasons why pages of the console have no row.
 var unmeasuredPages = map[string]string{
 	"shows the configuration or the manual": "bridges, settings, setting, sink, manual, manual/{$}, manual/{page}",
-	"shows one job":                         "job, dead-letter",
+	"shows one job":                         "job, kept",
 	"is a form that starts a stream":        "messages, trace-client, trace-topic",
 }
 

@@ -8,6 +8,8 @@ const heartbeat = 2500; // milliseconds between two checks of the node
 const heartbeatTimeout = 5000;
 const pageTimeout = 30000;
 const lateness = 10000; // after which a page says that it is old, even if its node answers
+// What a refresh may not even remove: a form whose answer was lost, and a list in which rows are selected.
+const unsent = 'form[data-unanswered], section:has(> table tbody :checked)';
 const noNode = 'The node that serves it does not answer.';
 
 let interval = 0; // milliseconds; 0 if the page is not live
@@ -40,7 +42,7 @@ function identify(node) {
  * @returns {boolean}
  */
 function isInUse(element) {
-  if (element.matches('#result, form[aria-busy], form[data-unanswered], table:has(tbody :checked), table:has(tbody :checked) ~ #selected')) return true;
+  if (element.matches(`#result, form[aria-busy], ${unsent}`)) return true;
   // The question in a closed dialog has to stay current. While one is open, the page is not refreshed at all.
   if (element.matches('form:not(dialog *):has(input:not([type=hidden]), select, textarea, #refusal)')) return true;
   const selection = document.getSelection();
@@ -67,7 +69,7 @@ function morph(node, next, isRefresh) {
   const unused = Map.groupBy(node.childNodes, identify);
   const pairs = Array.from(next.childNodes, (child) => [unused.get(identify(child))?.shift(), child]);
   for (const gone of [...unused.values()].flat()) {
-    if (!isRefresh || !gone.matches?.('form[data-unanswered], table:has(tbody :checked), table:has(tbody :checked) ~ #selected')) gone.remove();
+    if (!isRefresh || !gone.matches?.(`${unsent}, :has(form[data-unanswered])`)) gone.remove();
   }
   let place = node.firstChild;
   for (const [kept, child] of pairs) {
@@ -215,7 +217,10 @@ async function sendAction(form, button) {
     refreshing?.abort();
     if (!form.closest('#question')) begunIn = form;
     showPage(page, false);
-    if (answer.ok && !findDialog()) begunIn?.reset();
+    if (answer.ok && !findDialog()) {
+      begunIn?.reset();
+      for (const box of document.querySelectorAll('table :checked')) box.checked = false;
+    }
     const address = document.querySelector('main').dataset.url;
     if (address !== location.pathname + location.search) history.replaceState(null, '', address);
   } catch {

@@ -1,0 +1,83 @@
+package console
+
+import (
+	"cmp"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
+)
+
+// jobPage shows one job in whatever state it is.
+type jobPage struct {
+	Group *pb.Group
+	Job   *pb.GroupJob
+	State jobState
+	wholeMessage
+}
+
+// JobURL returns the address of a listed job. It also says where the job was listed, which saves a search of the backlog.
+func (l jobList) JobURL(g groupspec.Named, j *pb.GroupJob) string {
+	parameters := append(listGroupParameters(g), "id", j.GetJobId())
+	if l.State.IsDead() {
+		return pageURL("job", append(parameters, "letter", j.GetId())...)
+	}
+	return pageURL("job", append(parameters, "state", string(l.State), "page", l.token)...)
+}
+
+// findListedJob looks for a job on the page of the list that its address names. It returns nil if that has only a part of it.
+func (r *request) findListedJob(g *pb.Group) *pb.GroupJob {
+	q := r.URL.Query()
+	resp, _ := pb.NewJobServiceClient(r.conn).ShowJobs(r.Context(), &pb.ShowJobsRequest{ // the search that follows reports an error
+		Name: g.GetName(), Topic: g.GetTopic(), Mountpoint: g.GetMountpoint(), State: new(q.Get("state")), PageToken: q.Get("page"), Limit: pageRows,
+	})
+	for _, j := range resp.GetJobs() {
+		if j.GetJobId() == q.Get("id") && int64(len(j.GetPayload())) == j.GetPayloadSize() && !j.GetPropertiesOmitted() {
+			return j
+		}
+	}
+	return nil
+}
+
+// job is not a live page, because each refresh might search the backlog.
+func (s *Console) job(r *request) error {
+	q := r.URL.Query()
+	inspected, err := pb.NewGroupServiceClient(r.conn).InspectGroup(r.Context(),
+		&pb.InspectGroupRequest{Name: q.Get("name"), Topic: q.Get("topic"), Mountpoint: q.Get("mountpoint")})
+	if err != nil {
+		return err
+	}
+	g := inspected.GetGroup()
+	p, failures := &jobPage{Group: g, State: deadState}, inspected.GetFailures()
+	if letter := q.Get("letter"); letter != "" {
+		resp, err := pb.NewGroupServiceClient(r.conn).ShowDeadLetters(r.Context(),
+			&pb.ShowDeadLettersRequest{Name: g.GetName(), Topic: g.GetTopic(), Mountpoint: g.GetMountpoint(), Id: letter})
+		if err != nil {
+			return err
+		}
+		p.Job, failures = cmp.Or(resp.GetDeadLetters()...), resp.GetFailures()
+	} else if q.Has("state") {
+		p.Job, p.State = r.findListedJob(g), jobState(q.Get("state"))
+	}
+	if id := q.Get("id"); p.Job == nil && id != "" { // a replay keeps the ID
+		resp, err := pb.NewJobServiceClient(r.conn).ShowJobs(r.Context(),
+			&pb.ShowJobsRequest{Name: g.GetName(), Topic: g.GetTopic(), Mountpoint: g.GetMountpoint(), Id: &id, Limit: 1})
+		if err != nil {
+			return err
+		}
+		p.Job, failures = cmp.Or(resp.GetJobs()...), resp.GetFailures()
+		p.State = jobState(p.Job.GetState())
+	}
+	if p.Job == nil {
+		return explainAbsence(failures, "the group no longer has this job: it is done, or was cancelled, moved or dropped")
+	}
+	s.showPayload(r, "job", "Job", p, p.Job.GetPayload())
+	return nil
+}
+
+// Choice returns the ID by which the actions of a state select a job.
+func (s jobState) Choice(j *pb.GroupJob) string {
+	if s.IsDead() {
+		return j.GetId()
+	}
+	return j.GetJobId()
+}
