@@ -68,7 +68,9 @@ class Producer(_Publisher):
 class AsyncProducer(_Publisher):
     """`Producer` for asyncio. The jobs of a cancelled call may have been stored."""
 
-    async def publish(self, topic: str, payload: bytes | str = b"", *, timeout: float | None = None, **options: Unpack[JobOptions]) -> JobId:
+    async def publish(
+        self, topic: str, payload: bytes | str = b"", *, timeout: float | None = None, **options: Unpack[JobOptions]
+    ) -> JobId:
         """See `Producer.publish`."""
         return _take_id(await self._publish([NewJob(topic, payload, **options)], timeout))
 
