@@ -29,7 +29,8 @@ func newShow(f *command.Factory) *cobra.Command {
 		Example: "  mqadmin group show\n  mqadmin group show name=billing --wide",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return listing[*pb.ShowGroupsResponse, *pb.Group]{
-				field: "groups", none: "no groups were found", columns: append(listGroupColumns(), "owner", "cancelled", "repeated"), rowsOf: (*pb.ShowGroupsResponse).GetGroups,
+				field: "groups", none: "no groups were found", rowsOf: (*pb.ShowGroupsResponse).GetGroups,
+				columns: append(listGroupColumns(), "owner", "cancelled", "repeated"),
 				cellsOf: func(g *pb.Group) []any {
 					return append(listShownCells(f, g), output.OrNone(g.GetOwner()), g.GetCancelled(), g.GetRepeated())
 				},
