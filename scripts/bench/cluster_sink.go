@@ -30,7 +30,7 @@ const (
 type sinkResult struct {
 	perSecond float64
 	cpuMicros float64 // of both nodes, for one job
-	peakBytes int64 // of both nodes, while the backlog grew and shrank
+	peakBytes int64   // of both nodes, while the backlog grew and shrank
 }
 
 // sinkBacklog describes the messages that wait for a sink. The devices take turns, and are numbered from 1.
