@@ -210,7 +210,7 @@ func TestKeysOutliveTheirNode(t *testing.T) {
 				case "lost disk":
 					a.Kill()
 					q.must(a.RemoveData("messages"))
-					startNode(c, a)
+					c.Await("the start with the second copy", a.Start)
 				case "backup":
 					file, _ := mustSave(c, b, false)
 					q.Cluster = restoreIntoNew(c.T, file, pairWith())
