@@ -29,6 +29,11 @@ func TestReceiptScript(t *testing.T) {
 	runPairScript(t, "receipt.txtar")
 }
 
+func TestKeysScript(t *testing.T) {
+	skipShort(t)
+	runPairScript(t, "keys.txtar")
+}
+
 func TestSingleJobsScript(t *testing.T) {
 	skipShort(t)
 	runPairScript(t, "single_jobs.txtar")
