@@ -268,9 +268,11 @@ func (p *partition) addAdmitted(tx *txn.Tx, it *disklist.Item) {
 	if !isDropped && !p.isByTopic(&it.Entry.Job) && p.dispatchAtOnce(tx, it, false) {
 		return
 	}
-	load := p.measure(func(s *segment) bool { return s.isLimited() && !s.isUnchecked() })
-	if p.overflow() == groupinfo.DropOld && p.isFull(load.count, load.bytes) {
-		p.displaceFor(it.Message)
+	if p.overflow() == groupinfo.DropOld {
+		load := p.measure(func(s *segment) bool { return s.isLimited() && !s.isUnchecked() })
+		if p.isFull(load.count, load.bytes) {
+			p.displaceFor(it.Message)
+		}
 	}
 	p.add(tx, classNew, it)
 }
@@ -287,9 +289,7 @@ func (p *partition) trimUnchecked(tx *txn.Tx) {
 		if !p.isFull(load.count-1, load.bytes-int64(oldest.Message.Size())) {
 			return
 		}
-		s.take(tx, oldest)
-		p.m.cfg.Queues.CountJobOut()
-		p.drop(tx, oldest, loss.QueueFull)
+		p.drop(tx, s.take(tx, oldest), loss.QueueFull)
 	}
 }
 
