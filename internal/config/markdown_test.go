@@ -10,7 +10,10 @@ import (
 // Markdown returns docs/reference/configuration.md, generated from the table.
 func Markdown() string {
 	var b strings.Builder
-	b.WriteString(markdownHead)
+	before, after, _ := strings.Cut(markdownHead, "COMMON SETTINGS\n")
+	b.WriteString(before)
+	writeCommonSettings(&b)
+	b.WriteString(after)
 	for _, title := range areaTitles() {
 		var rows []*Setting
 		for _, s := range settings().all {
@@ -29,6 +32,43 @@ func Markdown() string {
 	}
 	writeMissing(&b)
 	return b.String()
+}
+
+// writeCommonSettings lists the settings that most installations need. The defaults come from the table.
+func writeCommonSettings(b *strings.Builder) {
+	b.WriteString("| setting | default | set it to |\n|---|---|---|\n")
+	for _, row := range []struct{ key, purpose string }{
+		{"nodename", "Name the node, as `name@host`. The other nodes must be able to reach that host."},
+		{"data_dir", "Choose the disk for queued messages and metadata."},
+		{"listener.tcp.default", "Accept MQTT clients, for example on `0.0.0.0:1883`."},
+		{"listener.ssl.default", "Accept MQTT clients over TLS, for example on `0.0.0.0:8883`."},
+		{"listener.ssl.certfile", "Name the certificate of the TLS listeners."},
+		{"listener.ssl.keyfile", "Name the private key of that certificate."},
+		{"listener.ws.default", "Accept MQTT over WebSocket, as browsers need."},
+		{"listener.http.default", "Serve the web console, metrics and health checks."},
+		{"listener.max_connections", "Accept more clients on each listener."},
+		{"listener.vmq.clustering", "Let other machines reach the cluster port, which is otherwise on 127.0.0.1:44053."},
+		{"distributed_cookie", "Give all nodes the same secret. A cluster on several machines needs it."},
+		{"cluster.seeds", "List all nodes, so that they form the cluster without `cluster join`."},
+		{"cluster.role", "Make this node a `witness`."},
+		{"allow_anonymous", "Accept clients without a password."},
+		{"vmq_passwd.password_file", "Keep users in a file instead of in the cluster."},
+		{"vmq_acl.acl_file", "Keep topic permissions in a file instead of in the cluster."},
+		{"max_inflight_messages", "Send more messages to an MQTT 3 client before it has acknowledged the first."},
+		{"max_message_size", "Refuse large messages."},
+		{"max_offline_messages", "Limit the queue of an offline client. With `auto`, the disk is the limit."},
+		{"max_session_expiry", "Delete the sessions of clients that do not return."},
+		{"shared_subscription_policy", "Choose which member of a shared subscription gets a message."},
+		{"memory_budget", "Leave memory to other programs on the machine."},
+		{"log.console", "Write the log to standard output instead of a file."},
+	} {
+		s, _ := lookup(row.key)
+		anchor := strings.ReplaceAll(strings.ToLower(s.area), " ", "-")
+		if s.isListenerOption() {
+			anchor = "options-of-listeners"
+		}
+		fmt.Fprintf(b, "| [`%s`](#%s) | %s | %s |\n", row.key, anchor, s.defaultCell(), row.purpose)
+	}
 }
 
 // isListenerOption reports whether a setting is one that listenerOptions repeats for types
