@@ -47,7 +47,7 @@ func (a adminMessages) Watch(ctx context.Context, mountpoint, filter string, fn 
 	}
 	near := a.local.dial(&session.Listener{
 		Name: "sub", Type: admin.WatchListener, Mountpoint: mountpoint, AllowedVersions: []byte{packet.V5},
-		Internal: &session.Internal{IsObserver: true, IsProbe: strings.HasPrefix(filter, admin.ProbePrefix)},
+		Traits: session.Traits{IsTrusted: true, IsObserver: true, IsUnlogged: strings.HasPrefix(filter, admin.ProbePrefix)},
 	}, func() {})
 	c := &localClient{conn: near, decoder: packet.Decoder{Version: packet.V5, Client: true}}
 	defer near.Close()

@@ -46,7 +46,7 @@ type bridgeHost struct {
 func (h bridgeHost) DialLocal(c *bridge.Config, o bridge.LocalOptions) net.Conn {
 	return h.local.dial(&session.Listener{
 		Name: c.Name, Type: "bridge", Mountpoint: c.Mountpoint, AllowedVersions: []byte{packet.V5},
-		Internal: &session.Internal{Offline: o.Offline, ResetInFlight: o.ResetInFlight},
+		Traits: session.Traits{IsTrusted: true, StaysOffline: o.Offline, ResetsInFlight: o.ResetInFlight},
 	}, func() {})
 }
 

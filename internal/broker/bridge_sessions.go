@@ -22,7 +22,7 @@ type bridgeSessions struct {
 	opened sync.Map
 }
 
-// adjustOptions implements queue.LiveSettings.BridgeOptions. Of the limits for clients only those on memory apply.
+// adjustOptions implements queue.LiveSettings.ConfiguredOptions. Of the limits for clients only those on memory apply.
 func (s *bridgeSessions) adjustOptions(id message.SessionID, o queue.Options) queue.Options {
 	s.opened.Store(id, nil)
 	limit := bridge.QueueLimit(s.live.Config(), id)

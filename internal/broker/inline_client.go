@@ -67,10 +67,12 @@ func (c *inlineClient) countQueued() int {
 }
 
 // connect returns a client that has its CONNACK. The caller closes it.
-func (in *Inline) connect(ctx context.Context, s InlineSession, window uint16, how *session.Internal) (*inlineClient, error) {
+func (in *Inline) connect(ctx context.Context, s InlineSession, window uint16, staysOffline bool) (*inlineClient, error) {
 	c := &inlineClient{InlineSession: s, in: in, isSpent: func() bool { return false }}
-	how.OnInline = c.originals.push
-	near := in.local.dial(&session.Listener{Name: "inline", Type: extensionName, AllowedVersions: []byte{packet.V5}, Internal: how}, func() {})
+	near := in.local.dial(&session.Listener{
+		Name: "inline", Type: extensionName, AllowedVersions: []byte{packet.V5},
+		Traits: session.Traits{IsTrusted: true, StaysOffline: staysOffline, OnSend: c.originals.push},
+	}, func() {})
 	stop := context.AfterFunc(ctx, func() { near.Close() })
 	c.close = func() { stop(); near.Close() }
 	c.localClient = &localClient{conn: near, decoder: packet.Decoder{Version: packet.V5, Client: true}}

@@ -6,7 +6,6 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/latch"
-	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
@@ -75,7 +74,7 @@ func (in *Inline) Run(ctx context.Context, s InlineSubscription) error {
 	if topic.IsShared(s.Filter) {
 		window = inlineJobWindow
 	}
-	c, err := in.connect(ctx, s.InlineSession, window, &session.Internal{})
+	c, err := in.connect(ctx, s.InlineSession, window, false)
 	if err != nil {
 		return err
 	}
@@ -116,7 +115,7 @@ func (in *Inline) RunCommon(ctx context.Context, s InlineSession, onConnected fu
 	if err := in.local.checkReady(); err != nil {
 		return err
 	}
-	c, err := in.connect(ctx, s, inlineWindow, &session.Internal{})
+	c, err := in.connect(ctx, s, inlineWindow, false)
 	if err != nil {
 		return err
 	}
@@ -128,7 +127,7 @@ func (in *Inline) RunCommon(ctx context.Context, s InlineSession, onConnected fu
 
 // Open creates a session without subscriptions for Keep, or brings it to this node.
 func (in *Inline) Open(ctx context.Context, name string) error {
-	c, err := in.connect(ctx, InlineSession{Name: name}, inlineWindow, &session.Internal{Offline: true})
+	c, err := in.connect(ctx, InlineSession{Name: name}, inlineWindow, true)
 	if err != nil {
 		return err
 	}
@@ -139,7 +138,7 @@ func (in *Inline) Open(ctx context.Context, name string) error {
 // Drain passes on the messages of a session, and then deletes it. filter is the subscription that the session has or had, which Drain
 // removes first. It is empty for a session of Open. onCaughtUp is called when only the messages of unreachable nodes are missing.
 func (in *Inline) Drain(ctx context.Context, s InlineSession, filter string, onCaughtUp func()) error {
-	c, err := in.connect(ctx, s, inlineWindow, &session.Internal{})
+	c, err := in.connect(ctx, s, inlineWindow, false)
 	if err != nil {
 		return err
 	}

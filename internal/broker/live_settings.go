@@ -47,7 +47,7 @@ func (s *liveSettings) GroupSettings() group.Settings  { return s.routing.Load()
 func (s *liveSettings) RefusesWhenFull() bool          { return s.routing.Load().QueuesRefuse }
 func (s *liveSettings) IsOnlineOnly(topic string) bool { return s.onlineOnly.match(topic) }
 
-func (s *liveSettings) BridgeOptions(id message.SessionID, o queue.Options) queue.Options {
+func (s *liveSettings) ConfiguredOptions(id message.SessionID, o queue.Options) queue.Options {
 	return s.bridgeSessions.adjustOptions(id, o)
 }
 

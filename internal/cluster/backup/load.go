@@ -113,7 +113,7 @@ func (l *loader) addSession(ctx context.Context, s backupfile.Session) error {
 
 func (l *loader) createSession(ctx context.Context, s backupfile.Session) (restoredQueue, error) {
 	cfg := &l.s.cfg
-	if s.ID.IsBridge() { // the configuration of this cluster decides about its subscriptions
+	if s.ID.Has(message.Configured) { // the configuration of this cluster decides about its subscriptions
 		q := cfg.Queues.Get(s.ID)
 		if q == nil {
 			return restoredQueue{}, queue.ErrNoSession

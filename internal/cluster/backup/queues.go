@@ -121,7 +121,7 @@ func (m *queueMerge) collectEntry(list []candidate, v *version) []candidate {
 	c, e := candidate{v.entry, v.isCurrent}, &v.entry.Entry
 	if isInOutbox := e.To.ClientID != ""; isInOutbox {
 		c.isCurrent = m.session != nil && m.session.CleanStartStamp <= e.To.Stamp()
-		if !m.id.IsBridge() && !m.w.s.cfg.QueueOptions().UpgradeQoS {
+		if !m.id.Has(message.Relays) && !m.w.s.cfg.QueueOptions().UpgradeQoS {
 			e.QoS = min(e.QoS, c.Message.QoS)
 		}
 	} else {

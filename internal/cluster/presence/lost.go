@@ -76,7 +76,7 @@ func (a *Announcer) loadView(v *state.View) {
 }
 
 func isOnline(s *state.Session) bool {
-	return s != nil && s.IsConnected() && !s.ID.IsBridge() && !s.ID.IsWorker()
+	return s != nil && s.IsConnected() && !s.ID.Has(message.BuiltIn)
 }
 
 // isSameConnection reports whether now, which may be nil, still has the connection of old.

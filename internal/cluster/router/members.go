@@ -70,7 +70,7 @@ func (r *Router) ExplainClosedGroup(id message.SessionID, filter string) string 
 	case g == nil:
 	case g.Declaration().IsHistory():
 		return "the group is a history"
-	case g.Declaration().IsSink() && !id.IsWorker():
+	case g.Declaration().IsSink() && !id.Has(message.ReportsResults):
 		return "the group belongs to a sink"
 	}
 	return ""

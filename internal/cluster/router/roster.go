@@ -56,7 +56,7 @@ func (g *roster) hasClients() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for p, m := range g.members.All() {
-		if p.session.Load() != nil && !(message.SessionID{ClientID: m.ClientID}).IsWorker() {
+		if p.session.Load() != nil && !(message.SessionID{ClientID: m.ClientID}).Has(message.ReportsResults) {
 			return true
 		}
 	}
@@ -145,7 +145,7 @@ func (g *roster) listMembers() []dispatch.Member {
 	list := make([]dispatch.Member, 0, g.members.Len())
 	isSink := g.Declaration().IsSink()
 	for p, m := range g.members.All() {
-		if isSink && !(message.SessionID{ClientID: m.ClientID}).IsWorker() {
+		if isSink && !(message.SessionID{ClientID: m.ClientID}).Has(message.ReportsResults) {
 			continue
 		}
 		if s := p.session.Load(); s != nil {

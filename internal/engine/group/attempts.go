@@ -25,7 +25,7 @@ func (p *partition) recordAttempt(tx *txn.Tx, f fate.Fate, member message.Sessio
 		return
 	}
 	// The timeout of an MQTT client has been reported with the end of its connection.
-	if f.IsFailure || end.Event == fate.TimedOut && member.IsWorker() {
+	if f.IsFailure || end.Event == fate.TimedOut && member.Has(message.ReportsResults) {
 		p.recordFailure(tx, member, job, describeFailure(end))
 	}
 }

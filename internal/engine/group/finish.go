@@ -157,7 +157,7 @@ func (p *partition) discard(tx *txn.Tx, it *disklist.Item, why loss.Reason) {
 // with which a built-in member gets every job.
 func IsBound(job *msgstore.Stored) bool {
 	member := message.SessionID{ClientID: job.Entry.To.ClientID}
-	return min(job.Entry.QoS, job.Message.QoS) != 1 && !member.IsWorker()
+	return min(job.Entry.QoS, job.Message.QoS) != 1 && !member.Has(message.ReportsResults)
 }
 
 // legacyRun is the run in the address of a job that 0.4.0 has sent to a node of the release before it. Such a job can still be in

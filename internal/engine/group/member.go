@@ -106,7 +106,7 @@ func (m *Manager) issueCredit(tx *txn.Tx, a *account) {
 		c = m.cfg.Queues.Capacity(&a.place, a.id, a.key.Name, a.key.Filter)
 	}
 	a.isStalled = a.isStalled && (c.Waiting > 0 || c.InFlight >= c.Limit)
-	if a.id.IsWorker() && c.Limit > 0 {
+	if a.id.Has(message.ReportsResults) && c.Limit > 0 {
 		a.builtIn.window, a.builtIn.maxBytes = c.Limit, c.MaxBytes
 		a.builtIn.parallel = c.Parallel
 	}
@@ -156,7 +156,7 @@ func (m *Manager) enqueueFor(tx *txn.Tx, dispatcher message.NodeID, a *account, 
 	dispatched.IsFresh, dispatched.IsAlone = isFresh(&d.Job), a.Window(limits) == 1
 	dispatched.IsFromBacklog = d.Job.DispatchID.Time >= d.Job.Since+dispatch.BacklogAge
 	isNew := a.Open(d.Job.DispatchID, dispatched)
-	d.Job.ShowsAttempt = a.id.IsWorker() || a.declared != nil
+	d.Job.ShowsAttempt = a.id.Has(message.ReportsResults) || a.declared != nil
 	// The queue does not send a job in the standby place, or the surplus of partitions that have used the same free place at once.
 	isSurplus := a.Len() > a.Window(limits)
 	d.Job.Window = 0

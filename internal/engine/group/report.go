@@ -187,7 +187,7 @@ func (a *account) findWindowLimit(id message.SessionID, c queue.Capacity) groupi
 		return groupinfo.LimitBytes
 	case c.Limit >= window || c.LimitSource == queue.LimitDefault:
 		return ""
-	case id.IsWorker():
+	case id.Has(message.ReportsResults):
 		return groupinfo.LimitConcurrency
 	}
 	return map[queue.LimitSource]groupinfo.WindowLimit{

@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
@@ -12,7 +13,7 @@ const SetAside = packet.ImplementationSpecificError
 
 // asksToSetAside is false for a job, of which its group makes a dead letter. The caller has locked q.mu.
 func (q *Queue) asksToSetAside(e *entry, code packet.Reason) bool {
-	return code == SetAside && q.id.IsBridge() && e.seq != 0 && !e.isJob()
+	return code == SetAside && q.id.Has(message.KeepsRefused) && e.seq != 0 && !e.isJob()
 }
 
 // setAside returns a message from the window to the disk. The caller has locked q.mu.

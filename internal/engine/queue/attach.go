@@ -114,8 +114,8 @@ func (m *Manager) shareOptions(o Options) *Options {
 // setOptions applies the options of a registration. The caller has locked q.mu, and no message
 // that is on disk waits in memory.
 func (q *Queue) setOptions(o Options) {
-	if q.id.IsBridge() {
-		o = q.m.cfg.Settings.BridgeOptions(q.id, o)
+	if q.id.Has(message.Configured) {
+		o = q.m.cfg.Settings.ConfiguredOptions(q.id, o)
 	}
 	q.opts = q.m.shareOptions(o)
 	q.inflight.setLimits(o, q.stored)

@@ -43,8 +43,8 @@ type Config struct {
 type LiveSettings interface {
 	// QueueOptions returns the options of sessions that have not connected since the start.
 	QueueOptions() Options
-	// BridgeOptions replaces the options of a bridge's session whenever its queue is opened, also at the start and after a move.
-	BridgeOptions(id message.SessionID, o Options) Options
+	// ConfiguredOptions replaces the options of a session with message.Configured whenever its queue is opened, also at the start and after a move.
+	ConfiguredOptions(id message.SessionID, o Options) Options
 	// IsOnlineOnly reports whether the messages of a topic are not kept for offline sessions. It is asked for each such message.
 	IsOnlineOnly(topic string) bool
 	// RefusesWhenFull reports whether the limits that the user has set refuse publishers too, instead of dropping their messages.

@@ -12,8 +12,8 @@ type Standalone struct{}
 // QueueOptions implements LiveSettings.
 func (Standalone) QueueOptions() Options { return Options{MaxOnline: -1, MaxOffline: -1} }
 
-// BridgeOptions implements LiveSettings.
-func (Standalone) BridgeOptions(_ message.SessionID, o Options) Options { return o }
+// ConfiguredOptions implements LiveSettings.
+func (Standalone) ConfiguredOptions(_ message.SessionID, o Options) Options { return o }
 
 // IsOnlineOnly implements LiveSettings.
 func (Standalone) IsOnlineOnly(string) bool { return false }

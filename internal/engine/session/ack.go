@@ -120,7 +120,7 @@ func (c *conn) queueAck(s *ackSlot) {
 		c.chargeAck(s)
 	}
 	o.mu.Unlock()
-	if done && c.listener.Internal.isProducer() {
+	if done && c.listener.AcksOutOfOrder {
 		c.round.WakeWriter(&c.Writer)
 	}
 }
@@ -171,7 +171,7 @@ func (s *ackSlot) setResult(r packet.Reason, text string, silent bool, by wake.W
 	s.state.Store(ackDone)
 	first := len(c.out.acks) > 0 && c.out.acks[0] == s
 	c.out.mu.Unlock()
-	if first || c.listener.Internal.isProducer() {
+	if first || c.listener.AcksOutOfOrder {
 		by.Wake(c)
 	}
 }

@@ -130,7 +130,7 @@ func (m *Manager) Purge(ctx context.Context, id message.SessionID) (int, error) 
 // those that plugins refuse, whose queued messages are then blocked, and replaces those that plugins change. It
 // returns the former filters of both.
 func (m *Manager) Reauthorize(ctx context.Context, id message.SessionID, username string) (removed, replaced []string, err error) {
-	if id.IsBridge() { // its subscriptions come from its rules
+	if id.Has(message.Configured) {
 		return nil, nil, nil
 	}
 	s, unlock, err := m.lockSubject(ctx, id, m.cfg.Settings().AllowSubscribe)

@@ -12,7 +12,7 @@ import (
 // CheckAuthorization returns the filters that Reauthorize would remove and replace. It changes neither the subscriptions nor
 // the permissions that plugins keep for the client's connection.
 func (m *Manager) CheckAuthorization(ctx context.Context, id message.SessionID, username string) (removed, replaced []string, err error) {
-	if _, err := m.subjectOf(id, false); err != nil || id.IsBridge() {
+	if _, err := m.subjectOf(id, false); err != nil || id.Has(message.Configured) {
 		return nil, nil, err
 	}
 	chain, client := m.chainOf(id), m.newOfflineClient(id)

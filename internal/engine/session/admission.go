@@ -44,7 +44,7 @@ type waitingConnect struct {
 
 // awaitAdmission returns when c may register its session. It has to call release when the cluster has answered.
 func (c *conn) awaitAdmission() (release func(), err error) {
-	if c.listener.Internal != nil {
+	if c.listener.IsTrusted {
 		return func() {}, nil
 	}
 	if c.m.cfg.Budget.Pressure() == budget.Exhausted {

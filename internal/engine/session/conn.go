@@ -125,7 +125,7 @@ func newConn(m *Manager, nc net.Conn, l *ListenerInfo, onClosed func()) *conn {
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.Init(c, nc)
 	c.in.Init(c, &c.Writer, &m.group)
-	c.settings = l.Internal.adjustSettings(m.cfg.Settings())
+	c.settings = l.adjustSettings(m.cfg.Settings())
 	c.dec = packet.Decoder{Reuse: true, MaxLevels: c.settings.TopicMaxDepth, MaxSize: packetLimit(c.settings.MaxMessageSize)}
 	if n := packetLimit(c.settings.MaxConnectSize); n > 0 && (c.dec.MaxSize == 0 || n < c.dec.MaxSize) {
 		c.dec.MaxSize = n // until onConnect sets the limit for other packets

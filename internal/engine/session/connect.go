@@ -60,14 +60,14 @@ func (c *conn) acceptClient(p *packet.Connect, assigned string) bool {
 		return c.refuse(res)
 	}
 	c.client, c.proof = r.Client, r.Proof
-	if res := checkReservedID(c.client.ID); !res.Allowed() && c.listener.Internal == nil { // after the plugins, which may change the id
+	if res := checkReservedID(c.client.ID); !res.Allowed() && !c.listener.IsTrusted { // after the plugins, which may change the id
 		return c.refuse(res)
 	}
 	if assigned != "" { // [MQTT-3.2.2-16]
 		assigned = c.client.ID.ClientID
 	}
 	c.applyModifiers(r.Modifiers)
-	c.client.AcceptsWideFilters = c.listener.Internal == nil && c.settings.AllowWideSubscriptions
+	c.client.AcceptsWideFilters = !c.listener.IsTrusted && c.settings.AllowWideSubscriptions
 	if res := c.authorizeWill(p.Will); !res.Allowed() {
 		return c.refuse(res.Because("will on " + p.Will.Topic + ": " + cmp.Or(res.Cause, res.Reason.String())))
 	}

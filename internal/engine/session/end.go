@@ -112,11 +112,11 @@ func (c *conn) detachSession(e *closeReason) {
 	if c.will != nil && (isRefused || c.isWillCancelledBy(e)) {
 		c.discardWill()
 	}
-	hasFailed := e.isFailure() && !(e.isNormal() && c.client.ID.IsWorker())
+	hasFailed := e.isFailure() && !(e.isNormal() && c.client.ID.Has(message.ReportsResults))
 	if c.attachment != nil {
 		c.attachment.Detach(queue.DetachOptions{
 			Expiry: c.expiry, HasDefaultExpiry: c.version != packet.V5 && c.expiry == c.capExpiry(c.settings.PersistentExpiry), HasFailed: hasFailed,
-			Will: c.will, Reason: shorten(e.describe(c.keepAlive)), IsObserver: c.listener.Internal != nil && c.listener.Internal.IsObserver,
+			Will: c.will, Reason: shorten(e.describe(c.keepAlive)), IsObserver: c.listener.IsObserver,
 		})
 	}
 	if !c.m.removeUnlessLast(c) {

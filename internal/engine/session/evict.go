@@ -9,10 +9,10 @@ import (
 // EvictClients tells all clients to use another server. Their sockets are closed even if the end of their sessions waits for the disk.
 func (m *Manager) EvictClients(cause string) { m.evict(cause, isAnyConn) }
 
-// EvictMovableClients is EvictClients for network clients, producers and built-in members of groups. It spares bridges and the
-// other connections of the broker itself, which cannot choose another server.
+// EvictMovableClients is EvictClients for network clients, and for those within the process that have Traits.IsMovable. The others
+// cannot choose another server.
 func (m *Manager) EvictMovableClients(cause string) {
-	m.evict(cause, func(c *conn) bool { return c.listener.Internal.isMovable() })
+	m.evict(cause, func(c *conn) bool { return !c.listener.IsTrusted || c.listener.IsMovable })
 }
 
 func (m *Manager) evict(cause string, matches func(*conn) bool) {

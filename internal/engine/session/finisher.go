@@ -130,7 +130,7 @@ func (m *Manager) Finish(ctx context.Context, scope Scope, reason packet.Reason,
 		m.cfg.Queues.StopSending()
 		m.refuseConns()
 	}
-	f.add(m.listConns(func(c *conn) bool { return scope != ClientConns || c.listener.Internal == nil })...)
+	f.add(m.listConns(func(c *conn) bool { return scope != ClientConns || !c.listener.IsTrusted })...)
 	f.Wait()
 }
 

@@ -15,8 +15,8 @@ import (
 // updates a session that was imported before, and does not change one to which a client has
 // connected. With dryRun it only returns the expected result. CONNECTs of the session wait meanwhile.
 func (m *Manager) Import(ctx context.Context, id message.SessionID, subs []message.Subscription, dryRun bool) (message.Import, error) {
-	if id.IsBridge() {
-		return 0, ErrReservedID
+	if id.Has(message.Configured) {
+		return 0, id.CheckReserved()
 	}
 	if err := m.requireAvailable(); err != nil {
 		return 0, err

@@ -50,8 +50,8 @@ type incident struct {
 	level slog.Level
 	// routine incidents are logged only with log.clients.connections.
 	routine bool
-	// isOfProbe: see Internal.IsProbe.
-	isOfProbe bool
+	// isUnlogged: see Traits.IsUnlogged.
+	isUnlogged bool
 	// isOfStranger: the connection has ended without a CONNECT.
 	isOfStranger bool
 	id           message.SessionID
@@ -108,7 +108,7 @@ func newJournal(log *slog.Logger, events *event.Log, settings func() *Settings, 
 
 // write adds an incident to the events, and logs it unless it is a repetition or exceeds the limit.
 func (j *journal) write(i incident) {
-	if i.isOfProbe {
+	if i.isUnlogged {
 		return
 	}
 	id := i.id

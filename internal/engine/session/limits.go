@@ -21,13 +21,10 @@ func (s *Settings) checkClientIDSize(id string) hook.Result {
 	return hook.Allow()
 }
 
-// checkReservedID denies the client id of a bridge or of a built-in member of a group.
+// checkReservedID denies the client id of a built-in client.
 func checkReservedID(id message.SessionID) hook.Result {
-	if id.IsBridge() {
-		return deny(packet.ClientIdentifierNotValid, "%v", ErrReservedID)
-	}
-	if id.IsWorker() {
-		return deny(packet.ClientIdentifierNotValid, "client ids that begin with %s are reserved for sinks and mqadmin group work", message.WorkerPrefix)
+	if err := id.CheckReserved(); err != nil {
+		return deny(packet.ClientIdentifierNotValid, "%v", err)
 	}
 	return hook.Allow()
 }
@@ -68,7 +65,7 @@ func (m *Manager) checkBan(id message.SessionID, user string, address netip.Addr
 
 // checkBan denies a client that is banned, or whose certificate was revoked after its handshake.
 func (c *conn) checkBan() hook.Result {
-	if c.listener.Internal != nil {
+	if c.listener.IsTrusted {
 		return hook.Allow()
 	}
 	if err := c.checkCertificate(); err != nil {

@@ -96,7 +96,7 @@ func (c *conn) releaseDeferred(d *deferredPackets) {
 // announces, is the lower of the configured one (0 for none) and the one that follows from the budget.
 func (c *conn) limitPackets(configured uint32) {
 	c.dec.MaxSize, c.dec.MaxSizeOrigin = configured, ""
-	if c.listener.Internal != nil {
+	if c.listener.IsTrusted {
 		return
 	}
 	b := c.m.cfg.Budget
@@ -128,7 +128,7 @@ type partialPacket struct {
 // that have arrived count, so a false length reserves nothing. While the pool is full, one connection at a time reads on,
 // because otherwise no packet would ever be complete.
 func (c *conn) chargePartial(part []byte) bool {
-	if len(part) < largePacket || !c.isAttached() || c.listener.Internal != nil {
+	if len(part) < largePacket || !c.isAttached() || c.listener.IsTrusted {
 		return true
 	}
 	if c.partial == nil {

@@ -113,7 +113,7 @@ func (o OfflineRules) FindLimits(id message.SessionID) queue.ReadLimits {
 // findClient returns nil for a session to which no rules apply, or whose user is unknown.
 func (o OfflineRules) findClient(id message.SessionID) (_ *hook.Client, isNarrowed bool) {
 	user, isNarrowed := o.Source.FindLogin(id)
-	if user == nil || id.IsBridge() {
+	if user == nil || id.Has(message.Configured) {
 		return nil, false
 	}
 	return &hook.Client{ID: id, Username: user.Name, HasUsername: user.Named, AcceptsWideFilters: o.Source.AcceptsWideFilters()}, isNarrowed

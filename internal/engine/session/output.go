@@ -224,7 +224,7 @@ func (c *conn) gatherAnswers(s *scratch) (*queue.Attachment, *closeReason) {
 		o.answers = nil
 	}
 	o.encodedAcks = ackCount{}
-	if len(o.acks) > 0 && c.listener.Internal.isProducer() {
+	if len(o.acks) > 0 && c.listener.AcksOutOfOrder {
 		o.putDoneAcksFirst()
 	}
 	n := 0
@@ -303,8 +303,8 @@ func (c *conn) encodeMessage(s *scratch, o *queue.Out, att *queue.Attachment, is
 		s.buf = packet.AppendAck(s.buf, c.version, packet.TypePubrel, o.PacketID, packet.Success)
 		return
 	}
-	if w := c.listener.Internal.findWorker(); w != nil {
-		w.OnJob(o)
+	if r := c.listener.Receiver; r != nil {
+		r.OnJob(o)
 		c.sent.Add(1)
 		c.m.count.jobsToWorkers.Inc() // no packet is sent
 		return
@@ -325,7 +325,7 @@ func (c *conn) encodeMessage(s *scratch, o *queue.Out, att *queue.Attachment, is
 			p.Expiry, p.HasExpiry = uint32(max(expires-now+999, 1000)/1000), true
 		}
 		hasNoTimeLeft := m.IsImmediate
-		if c.listener.Internal != nil { // a bridge takes 0 for a message that has expired
+		if c.listener.IsTrusted { // such a client takes 0 for a message that has expired
 			hasNoTimeLeft = m.Expired(now)
 		}
 		if hasNoTimeLeft {
@@ -358,8 +358,8 @@ func (c *conn) encodeMessage(s *scratch, o *queue.Out, att *queue.Attachment, is
 		c.outboundAliases.confirm(p)
 	}
 	s.sent++
-	if i := c.listener.Internal; i != nil && i.OnInline != nil {
-		i.OnInline(m)
+	if onSend := c.listener.OnSend; onSend != nil {
+		onSend(m)
 	} else if !hooked {
 		o.Release()
 	}

@@ -36,7 +36,7 @@ type delayedPublish struct {
 
 // publishOrDelay routes a QoS 1 or 2 message, at once if there is room.
 func (c *conn) publishOrDelay(m *message.Message, o *PublishOptions, slot *ackSlot) {
-	if c.listener.Internal.isProducer() && c.parkBehindOthers(m, o, slot) {
+	if c.listener.AcksOutOfOrder && c.parkBehindOthers(m, o, slot) {
 		return
 	}
 	slot.full, o.Full = nil, &slot.full
@@ -46,7 +46,7 @@ func (c *conn) publishOrDelay(m *message.Message, o *PublishOptions, slot *ackSl
 		return
 	}
 	delayed := c.delay(m, o, slot, slot.full)
-	if c.listener.Internal.isProducer() {
+	if c.listener.AcksOutOfOrder {
 		c.park(delayed)
 		return
 	}

@@ -36,7 +36,7 @@ func (l *lane) isFor(name string) bool {
 
 // parkBehindOthers reports whether a job has joined a lane.
 func (c *conn) parkBehindOthers(m *message.Message, o *PublishOptions, slot *ackSlot) bool {
-	p := &c.listener.Internal.parking
+	p := &c.listener.parking
 	p.mu.Lock()
 	i := slices.IndexFunc(p.lanes, func(l *lane) bool { return l.isFor(m.Topic) })
 	if i >= 0 {
@@ -51,7 +51,7 @@ func (c *conn) parkBehindOthers(m *message.Message, o *PublishOptions, slot *ack
 
 // park takes a job for which the router has had no room.
 func (c *conn) park(job *delayedPublish) {
-	p := &c.listener.Internal.parking
+	p := &c.listener.parking
 	p.mu.Lock()
 	i := slices.IndexFunc(p.lanes, func(l *lane) bool { return l.full.Destination == job.full.Destination })
 	if i < 0 {
@@ -74,7 +74,7 @@ func (c *conn) addToLane(l *lane, job *delayedPublish) {
 
 // awaitParkingRoom stops reading a producer that has parked jobs, while those of the node take too much memory.
 func (c *conn) awaitParkingRoom() {
-	p := &c.listener.Internal.parking
+	p := &c.listener.parking
 	hasRoom := func() bool {
 		p.mu.Lock()
 		defer p.mu.Unlock()

@@ -28,7 +28,7 @@ type Presence struct {
 }
 
 func (c *conn) isAnnounced() bool {
-	return c.m.cfg.Announcer != nil && c.listener.Internal == nil && c.m.cfg.Announcer.IsEnabled()
+	return c.m.cfg.Announcer != nil && !c.listener.IsTrusted && c.m.cfg.Announcer.IsEnabled()
 }
 
 func (c *conn) describePresence() Presence {

@@ -181,7 +181,7 @@ func (c *conn) mustCloseToRefuse(how hook.V3Refusal) bool {
 
 // routeMessage routes an authorized message, the current one of the batch.
 func (c *conn) routeMessage(h *hook.Publish, slot *ackSlot, due ticket.Time) {
-	mustRetain := h.QoS > 0 && !c.client.ID.IsBridge() // a bridge cannot pass a refusal on to the publisher
+	mustRetain := h.QoS > 0 && !c.client.ID.Has(message.Relays)
 	var o PublishOptions
 	o.AllowNetsplit, o.SharePolicy = c.mayPublishAlone(), c.settings.SharePolicy
 	o.MustRetain, o.Due = mustRetain, due
@@ -203,8 +203,8 @@ func (c *conn) routeMessage(h *hook.Publish, slot *ackSlot, due ticket.Time) {
 		slot.size, slot.receipt = m.Size(), receipt
 	}
 	if slot != nil && slot.kind == packet.TypePubrec {
-		if i := c.listener.Internal; i.isProducer() {
-			o.Receipt = i.FindReceipt(slot.pid)
+		if find := c.listener.FindReceipt; find != nil {
+			o.Receipt = find(slot.pid)
 			id := o.Receipt.JobID
 			m.Origin = &message.Origin{Sender: o.Sender, Due: id.UnixMicro, Digest: id.Digest}
 		}

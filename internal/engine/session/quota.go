@@ -29,7 +29,7 @@ type Quotas interface {
 // Rank says that a registration was the user's nth connection and session. A number that it did not raise is 0.
 type Rank struct{ Connections, Sessions int32 }
 
-func (c *conn) hasQuotas() bool { return c.m.cfg.Quotas != nil && c.listener.Internal == nil }
+func (c *conn) hasQuotas() bool { return c.m.cfg.Quotas != nil && !c.listener.IsTrusted }
 
 // refuseForQuota names the limit to the client and in the log.
 func refuseForQuota(err error) hook.Result {
@@ -75,7 +75,7 @@ func (c *conn) limitDurableFilters(filters []requestedFilter) {
 
 // capExpiry applies max_session_expiry to an interval in seconds.
 func (c *conn) capExpiry(seconds uint32) uint32 {
-	if c.settings.MaxSessionExpiry == 0 || c.listener.Internal != nil {
+	if c.settings.MaxSessionExpiry == 0 || c.listener.IsTrusted {
 		return seconds
 	}
 	return min(seconds, c.settings.MaxSessionExpiry)

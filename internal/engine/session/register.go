@@ -38,7 +38,7 @@ func (c *conn) openSession(r *hook.Register, p *packet.Connect) (present, ok boo
 // registerSession is openSession for a client that has locked its slot.
 func (c *conn) registerSession(r *hook.Register, p *packet.Connect) (present bool, res hook.Result) {
 	c.startedAt = time.Now().UnixNano()
-	if c.m.cfg.Verifier != nil && c.listener.Internal == nil {
+	if c.m.cfg.Verifier != nil && !c.listener.IsTrusted {
 		c.trustedAt = monotonic.Now()
 	}
 	check := r.Modifiers != nil && r.Modifiers.CheckSubscriptions
@@ -114,7 +114,7 @@ func (c *conn) openQueue(r *hook.Register, p *packet.Connect, other *conn, onOwn
 	if c.version == packet.V5 {
 		o.MaxInflight, o.RetryInterval = int(p.ReceiveMaximum), 0
 		o.LimitSource = queue.LimitClient
-		if c.listener.Internal == nil { // a bridge widens its window later, and keeps no places for retired messages
+		if !c.listener.IsTrusted { // a built-in client may widen its window later, and keeps no places for retired messages
 			o.ReceiveMaximum = p.ReceiveMaximum
 		}
 		if n := c.settings.ReceiveMaxClient; n > 0 && n < o.MaxInflight {
@@ -167,7 +167,7 @@ func (c *conn) attachToQueue(registration *Registration, checkSubscriptions bool
 		}
 	}
 	c.FitRoundsToQueue(c.settings.MaxOnline)
-	att, err := c.listener.Internal.attach(c, registration.Queue)
+	att, err := c.listener.attach(c, registration.Queue)
 	if err == nil {
 		c.attachment, c.queue = att, registration.Queue
 		if registration.WithoutQuorum || registration.PreviousIncomplete {

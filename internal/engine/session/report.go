@@ -27,7 +27,7 @@ const (
 func (c *conn) newIncident(name, reason string) incident {
 	return incident{
 		event: name, level: slog.LevelInfo, id: c.client.ID, user: c.client.Username, peer: c.listener.Peer, reason: reason,
-		isOfProbe: c.listener.Internal != nil && c.listener.Internal.IsProbe,
+		isUnlogged: c.listener.IsUnlogged,
 	}
 }
 
@@ -98,7 +98,7 @@ func (c *conn) reportFull(full *FullError) {
 // reportSilentClose reports a client that has left before its CONNECT. That is usually a port check, so it is not logged.
 func (c *conn) reportSilentClose(e *closeReason) {
 	l := c.listener
-	if e.notify || l.Internal != nil {
+	if e.notify || l.IsTrusted {
 		return
 	}
 	failure := event.Event{Type: event.ConnectionFailed, Peer: l.Peer}

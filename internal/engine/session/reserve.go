@@ -16,7 +16,7 @@ import (
 var ErrReserved = errors.New("the session belongs to another user")
 
 func (c *conn) isBoundByReservations() bool {
-	return c.settings.ReserveSessions && c.listener.Internal == nil
+	return c.settings.ReserveSessions && !c.listener.IsTrusted
 }
 
 func (c *conn) login() message.Login { return message.Login{User: c.user(), Proof: c.proof} }

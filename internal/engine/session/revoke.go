@@ -11,7 +11,7 @@ import (
 
 // This file applies revoked users, certificates and permissions to clients that are connected.
 
-// clientConns returns the connections that have joined a session, except for those of bridges.
+// clientConns returns the connections that have joined a session, except for those within the process.
 func (m *Manager) clientConns() []*conn {
 	var list []*conn
 	m.mu.Lock()
@@ -19,7 +19,7 @@ func (m *Manager) clientConns() []*conn {
 		list = append(list, s.conns...)
 	}
 	m.mu.Unlock()
-	return slices.DeleteFunc(list, func(c *conn) bool { return c.listener.Internal != nil })
+	return slices.DeleteFunc(list, func(c *conn) bool { return c.listener.IsTrusted })
 }
 
 // CloseUsers ends the connections of the clients that have one of these user names. cause is for the log.

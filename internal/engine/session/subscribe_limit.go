@@ -36,7 +36,7 @@ func isLongFilter(f requestedFilter) bool { return len(f.Filter) > basicFilter }
 func (c *conn) limitSubscriptions(filters []requestedFilter, memory *budget.Reservation) {
 	limit, count := c.settings.MaxSubscriptions, c.m.cfg.Router.CountSubscriptions(c.client.ID)
 	areAllBasic := count+len(filters) <= basicSubscriptions && !slices.ContainsFunc(filters, isLongFilter)
-	if c.listener.Internal != nil || (areAllBasic && limit <= 0) {
+	if c.listener.IsTrusted || (areAllBasic && limit <= 0) {
 		return
 	}
 	added := map[string]bool{}

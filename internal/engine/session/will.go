@@ -13,7 +13,7 @@ import (
 
 // newWillAuthor describes the client for a will that the plugins have allowed.
 func (c *conn) newWillAuthor(topic string) *queue.WillAuthor {
-	if c.listener.Internal != nil {
+	if c.listener.IsTrusted {
 		return nil
 	}
 	chain := c.listener.Chain

@@ -223,10 +223,10 @@ func (m *Member) awaitEnd() {
 	m.done.Close()
 }
 
-// receiver implements session.Worker.
+// receiver implements session.JobReceiver.
 type receiver struct{ m *Member }
 
-// OnAttached implements session.Worker.
+// OnAttached implements session.JobReceiver.
 func (r receiver) OnAttached(a *queue.Attachment) {
 	a.AllowPrefetch(r.m.parallel)
 	r.m.mu.Lock()
@@ -234,7 +234,7 @@ func (r receiver) OnAttached(a *queue.Attachment) {
 	r.m.attachment = a
 }
 
-// OnJob implements session.Worker.
+// OnJob implements session.JobReceiver.
 func (r receiver) OnJob(o *queue.Out) {
 	m, job := r.m, newJob(o)
 	m.mu.Lock()

@@ -54,7 +54,8 @@ func (h *Host) OpenProducer(ctx context.Context, mountpoint, username string, se
 		checker: packet.Decoder{Version: packet.V5}, decoder: packet.Decoder{Version: packet.V5, Client: true},
 	}
 	p.nc = h.Dial(&session.Listener{
-		Name: "producer", Type: "worker", Mountpoint: mountpoint, AllowedVersions: []byte{packet.V5}, Internal: &session.Internal{FindReceipt: p.findReceipt},
+		Name: "producer", Type: "worker", Mountpoint: mountpoint, AllowedVersions: []byte{packet.V5},
+		Traits: session.Traits{IsTrusted: true, IsMovable: true, AcksOutOfOrder: true, FindReceipt: p.findReceipt},
 	}, p.closed.Close)
 	defer context.AfterFunc(ctx, func() { p.nc.Close() })()
 	p.add(&packet.Connect{

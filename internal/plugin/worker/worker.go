@@ -85,7 +85,7 @@ func (h *Host) Join(ctx context.Context, o Options) (*Member, error) {
 	}
 	m.conn = newConnection(h.Dial(&session.Listener{
 		Name: o.Name, Type: "worker", Mountpoint: o.Group.Mountpoint, AllowedVersions: []byte{packet.V5},
-		Internal: &session.Internal{Worker: receiver{m}},
+		Traits: session.Traits{IsTrusted: true, IsMovable: true, Receiver: receiver{m}},
 	}, m.closed.Close))
 	stop := context.AfterFunc(ctx, m.conn.disconnect)
 	err := m.conn.subscribe(m.clientID, m.filter, uint16(min(o.Window+o.Prefetch, MaxWindow)))

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/config"
-	"github.com/mqadmin/mqadmin/internal/engine/session"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/plugin/bridge"
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
@@ -55,7 +55,7 @@ func TestNobodyTakesTheSession(t *testing.T) {
 		if refusal, ok := errors.AsType[*simulation.RefusedError](err); !ok || refusal.Reason != packet.ClientIdentifierNotValid {
 			s.T.Errorf("CONNECT with the id of the bridge: %v", err)
 		}
-		if _, err := s.node.Parts().Sessions.Import(s.T.Context(), bridgeSession, nil, false); !errors.Is(err, session.ErrReservedID) {
+		if _, err := s.node.Parts().Sessions.Import(s.T.Context(), bridgeSession, nil, false); !errors.Is(err, message.ErrBridgeID) {
 			s.T.Errorf("import of the bridge's session: %v", err)
 		}
 		s.remote.start()

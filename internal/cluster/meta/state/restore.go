@@ -25,14 +25,14 @@ func (v *View) RestoredFile() []byte { return v.restoredFile }
 
 // ClientSessions calls fn for each session that does not belong to a bridge, until it returns false.
 func (v *View) ClientSessions(fn func(*Session) bool) {
-	v.sessions.Scan(func(_ string, s *Session) bool { return s.ID.IsBridge() || fn(s) })
+	v.sessions.Scan(func(_ string, s *Session) bool { return s.ID.Has(message.Configured) || fn(s) })
 }
 
 // SessionsAgainstRestore calls fn for each session that prevents a restore, until it returns false. Sinks and other built-in members
 // start by themselves and keep nothing, so a restore ends their sessions instead. Earlier releases apply the log without that exception.
 func (v *View) SessionsAgainstRestore(fn func(*Session) bool) {
 	endsWorkers := v.level >= LevelV08
-	v.ClientSessions(func(s *Session) bool { return endsWorkers && s.ID.IsWorker() || fn(s) })
+	v.ClientSessions(func(s *Session) bool { return endsWorkers && s.ID.Has(message.BuiltIn) || fn(s) })
 }
 
 // setRestore begins or finishes a restore. A new restore replaces an unfinished one, whose sessions it then has to delete.
@@ -56,5 +56,5 @@ func (s *State) setRestore(r *metapb.SetRestore) Result {
 // answered without a quorum cannot be refused any more. One with a condition moves a session away from a node that
 // leaves, which may be necessary before the restore can be repeated.
 func (s *State) isRefusedByRestore(c *metapb.Command, id message.SessionID) bool {
-	return s.restore != 0 && !id.IsBridge() && !s.isOverlayMerge(c) && c.GetRegister().GetIfEpoch() == nil
+	return s.restore != 0 && !id.Has(message.Configured) && !s.isOverlayMerge(c) && c.GetRegister().GetIfEpoch() == nil
 }

@@ -30,7 +30,7 @@ func (u Usage) SelectRaised(former *Session, user string) Usage {
 // CountedUser returns the name of the user whose Usage includes the session, or "" if there is none.
 func (s *Session) CountedUser() string {
 	login := s.Login()
-	if login == nil || s.ID.IsBridge() || s.ID.IsWorker() {
+	if login == nil || s.ID.Has(message.BuiltIn) {
 		return ""
 	}
 	return login.Name
