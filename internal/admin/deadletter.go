@@ -8,7 +8,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
-	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
 
@@ -54,7 +54,7 @@ func (v groupService) ReplayDeadLetters(ctx context.Context, req *pb.ReplayDeadL
 
 func (s partitionSum) warnOfUnreplayed() {
 	if s.skipped > 0 {
-		s.warn(`skipped %s whose message has expired; expired dead letters stay until "dead-letter delete"`, plural.Count(s.skipped, "dead letter"))
+		s.warn(`skipped %s whose message has expired; expired dead letters stay until "dead-letter delete"`, human.Count(s.skipped, "dead letter"))
 	}
 	s.warnOfLeft("dead letter")
 }

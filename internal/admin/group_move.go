@@ -9,7 +9,7 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
-	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
@@ -45,7 +45,7 @@ func (v groupService) MoveJobs(ctx context.Context, req *pb.MoveJobsRequest) (*p
 	}
 	sum, err := changePartitions(ctx, v, from, v.MoveJobs, pb.GroupServiceClient.MoveJobs, local)
 	if sum.skipped > 0 {
-		sum.warn("skipped %s whose topic does not match the filter %.200q of the other group", plural.Count(sum.skipped, "job"), target.GetTopic())
+		sum.warn("skipped %s whose topic does not match the filter %.200q of the other group", human.Count(sum.skipped, "job"), target.GetTopic())
 	}
 	sum.warnOfLeft("job")
 	return &pb.MoveJobsResponse{Effect: sum.effect, Failures: sum.failures, Skipped: sum.skipped, Left: sum.left}, err

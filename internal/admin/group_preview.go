@@ -13,7 +13,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
 	"github.com/mqadmin/mqadmin/internal/admin/impact"
-	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/cluster/groupsetting"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
@@ -31,22 +31,22 @@ func (v groupService) PreviewDeletion(ctx context.Context, d *groupinfo.Declarat
 	switch {
 	case d.IsHistory():
 		if loss.Jobs = int(jobs); jobs > 0 {
-			warn("is a history, and loses %s", plural.Count(jobs, "message"))
+			warn("is a history, and loses %s", human.Count(jobs, "message"))
 		}
 	case d.IsSink(): // its members end with it
 		loss.Jobs, loss.DeadLetters = int(jobs+g.GetInFlight()), int(g.GetDeadLetters())
 		if loss.Jobs+loss.DeadLetters > 0 {
-			warn("ends with its sink, and loses %s and %s", plural.Count(loss.Jobs, "job"), plural.Count(loss.DeadLetters, "dead letter"))
+			warn("ends with its sink, and loses %s and %s", human.Count(loss.Jobs, "job"), human.Count(loss.DeadLetters, "dead letter"))
 		}
 	case g.GetMembers() > 0:
-		warn("has members, so it continues as an undeclared group and keeps its %s until the last member leaves", plural.Count(jobs, "job"))
+		warn("has members, so it continues as an undeclared group and keeps its %s until the last member leaves", human.Count(jobs, "job"))
 		if d.Paused && jobs > 0 {
 			warn(`is paused; without its declaration it resumes, and its members get the backlog of %s; to prevent that, first use "group purge" or "group move"`,
-				plural.Count(jobs, "job"))
+				human.Count(jobs, "job"))
 		}
 	case jobs+g.GetDeadLetters() > 0:
 		loss.Jobs, loss.DeadLetters = int(jobs), int(g.GetDeadLetters())
-		warn("has no members, so it ends and loses %s and %s", plural.Count(jobs, "job"), plural.Count(g.GetDeadLetters(), "dead letter"))
+		warn("has no members, so it ends and loses %s and %s", human.Count(jobs, "job"), human.Count(g.GetDeadLetters(), "dead letter"))
 	}
 	loss.Warnings = append(loss.Warnings, describeUncounted(d.Key, failures, err)...)
 	return loss
@@ -72,7 +72,7 @@ func (v groupService) PreviewChange(ctx context.Context, former, d *groupinfo.De
 	loss = v.countOverdue(ctx, d.Key, d.MessageExpiry)
 	if loss.Jobs > 0 {
 		loss.Warnings = slices.Insert(loss.Warnings, 0, fmt.Sprintf("with a message expiry of %s, the group %.200q loses %s that arrived earlier than that",
-			d.MessageExpiry, d.Key, plural.Count(loss.Jobs, "job")))
+			d.MessageExpiry, d.Key, human.Count(loss.Jobs, "job")))
 	}
 	return loss
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/fanout"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
-	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
@@ -190,7 +190,7 @@ func (c historyCopy) sumResults(parts []*pb.CopyHistoryResult, unanswered []*pb.
 func (c historyCopy) listWarnings(sum *pb.CopyHistoryResult, unanswered []*pb.NodeFailure) (warnings []string) {
 	warn := func(count uint64, format string) {
 		if count > 0 {
-			warnings = append(warnings, fmt.Sprintf(format, plural.Count(count, "message")))
+			warnings = append(warnings, fmt.Sprintf(format, human.Count(count, "message")))
 		}
 	}
 	warn(sum.GetSkipped(), "skipped %s whose topic does not match the filter of the other group")

@@ -8,7 +8,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
-	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
 
@@ -122,7 +122,7 @@ func (v jobService) retryOwnJobs(ctx context.Context, req *pb.RetryJobsRequest, 
 // warnIfAny adds a warning whose format begins with a number of jobs and the verb "have".
 func (s partitionSum) warnIfAny(jobs uint64, format string) {
 	if jobs > 0 {
-		s.warn(format, plural.CountAs(jobs, "job has", "jobs have"))
+		s.warn(format, human.CountAs(jobs, "job has", "jobs have"))
 	}
 }
 

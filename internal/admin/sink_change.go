@@ -12,7 +12,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
 	"github.com/mqadmin/mqadmin/internal/admin/sinkspec"
-	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/base/textfile"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
@@ -97,7 +97,7 @@ func (v sinkService) checkAdoption(ctx context.Context, k groupinfo.Key, former 
 	}
 	if former != nil {
 		warnings = []string{fmt.Sprintf("the sink takes over the declared group %.200q with its %s, and replaces the settings of that group",
-			k, plural.Count(groupstats.CountBacklog(resp.GetGroup()), "job"))}
+			k, human.Count(groupstats.CountBacklog(resp.GetGroup()), "job"))}
 	}
 	return warnings, nil
 }
@@ -162,7 +162,7 @@ func (v sinkService) deleteWithGroup(ctx context.Context, req *pb.DeleteSinkRequ
 	case req.GetDiscardJobs():
 	case loss.Jobs+loss.DeadLetters > 0:
 		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_SINK_HAS_JOBS,
-			fmt.Sprintf("the sink %.200q still has %s and %s", d.Name, plural.Count(loss.Jobs, "job"), plural.Count(loss.DeadLetters, "dead letter")))
+			fmt.Sprintf("the sink %.200q still has %s and %s", d.Name, human.Count(loss.Jobs, "job"), human.Count(loss.DeadLetters, "dead letter")))
 	case len(loss.Warnings) > 0:
 		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_SINK_HAS_JOBS, fmt.Sprintf("the sink %.200q may still have jobs: %s", d.Name, loss.Warnings[0]))
 	}

@@ -8,21 +8,20 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/observe/graphite"
+	"github.com/mqadmin/mqadmin/internal/observe/exporter"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
-	"github.com/mqadmin/mqadmin/internal/observe/systree"
 )
 
 // exportMetrics publishes on $SYS and pushes to Graphite, as the settings say,
 // until ctx ends.
 func (b *Broker) exportMetrics(ctx context.Context, group *errgroup.Group) {
 	b.secrets.measureCertificates()
-	tree := systree.New(systree.Config{
+	tree := exporter.NewSysTree(exporter.SysTreeConfig{
 		Node: b.name, Settings: b.settings.systreeSettings, Samples: b.metrics.Samples,
 		IsReady: b.router.IsReady, Publish: func(m *message.Message, done func(error)) { b.sessions.Publish(m, true, done) },
 		Metrics: b.metrics, Logger: b.log.With("part", "systree"),
 	})
-	pusher := graphite.New(graphite.Config{
+	pusher := exporter.NewGraphite(exporter.GraphiteConfig{
 		Settings: b.settings.graphiteSettings, Samples: b.metrics.Samples,
 		Dial: b.sys.Dial, Metrics: b.metrics, Logger: b.log.With("part", "graphite"),
 	})

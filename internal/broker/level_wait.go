@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
-	"github.com/mqadmin/mqadmin/internal/base/shellword"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
@@ -50,7 +50,7 @@ func (w levelWait) describe() (text, help string) {
 	}
 	names := strings.Join(awaited, " and ")
 	return subject + " waits for " + names, "Upgrade and start " + names + ". To remove a member that is lost for good, run: " +
-		"mqadmin cluster leave node=" + shellword.Quote(awaited[0])
+		"mqadmin cluster leave node=" + human.ShellQuote(awaited[0])
 }
 
 // awaitLevel reports the wait and each change of the awaited members. Then it opens the node to clients.

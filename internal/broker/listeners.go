@@ -5,7 +5,7 @@ import (
 	"net"
 	"os"
 
-	"github.com/mqadmin/mqadmin/internal/base/neterr"
+	"github.com/mqadmin/mqadmin/internal/base/platform"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/engine/listener"
 )
@@ -48,7 +48,7 @@ func listen(network, address string) (net.Listener, error) {
 		c, err := net.Dial(network, address)
 		if err == nil {
 			c.Close() // in use: Listen says so
-		} else if errors.Is(err, neterr.Refused) {
+		} else if errors.Is(err, platform.ErrRefused) {
 			os.Remove(address)
 		}
 	}

@@ -16,8 +16,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/observe/graphite"
-	"github.com/mqadmin/mqadmin/internal/observe/systree"
+	"github.com/mqadmin/mqadmin/internal/observe/exporter"
 )
 
 // liveSettings has the current settings in the form in which each part wants them. It implements cluster.Settings, and the
@@ -141,9 +140,9 @@ func (s *liveSettings) readStoredQuota() int64 {
 }
 
 // systreeSettings are those in force.
-func (s *liveSettings) systreeSettings() systree.Settings {
+func (s *liveSettings) systreeSettings() exporter.SysTreeSettings {
 	c := s.live.Config()
-	return systree.Settings{
+	return exporter.SysTreeSettings{
 		Enabled: c.Flag("systree_enabled") && c.Duration("systree_interval") > 0 && !c.IsWitness(), Interval: c.Duration("systree_interval"),
 		Mountpoint: c.String("systree_mountpoint"),
 		QoS:        byte(c.Int("systree_qos")), Retain: c.Flag("systree_retain"),
@@ -151,9 +150,9 @@ func (s *liveSettings) systreeSettings() systree.Settings {
 }
 
 // graphiteSettings are those in force.
-func (s *liveSettings) graphiteSettings() graphite.Settings {
+func (s *liveSettings) graphiteSettings() exporter.GraphiteSettings {
 	c := s.live.Config()
-	return graphite.Settings{
+	return exporter.GraphiteSettings{
 		Enabled: c.Flag("graphite_enabled"), Host: c.String("graphite_host"), Port: c.Int("graphite_port"),
 		Interval: c.Duration("graphite_interval"), ConnectTimeout: c.Duration("graphite_connect_timeout"),
 		ReconnectTimeout: c.Duration("graphite_reconnect_timeout"), APIKey: c.Secret("graphite_api_key"), Prefix: c.String("graphite_prefix"),

@@ -17,7 +17,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin"
-	"github.com/mqadmin/mqadmin/internal/base/clienttls"
+	"github.com/mqadmin/mqadmin/internal/base/outbound"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/observe/logging"
@@ -67,7 +67,7 @@ func hooksOf[T any](b *Broker) (hooks T) {
 	return hooks
 }
 
-func webhookTLS(b *Broker) clienttls.Options { return webhookSettings(b).TLS }
+func webhookTLS(b *Broker) outbound.TLS { return webhookSettings(b).TLS }
 
 // concrete gives the free names of a key those of the bridges in the test.
 func concrete(key string) string {

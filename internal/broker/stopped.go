@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/base/neterr"
+	"github.com/mqadmin/mqadmin/internal/base/platform"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
@@ -57,5 +57,5 @@ func (p peerProcesses) IsPortClosed(ctx context.Context, name string) bool {
 	if err == nil {
 		_ = conn.Close()
 	}
-	return errors.Is(err, neterr.Refused)
+	return errors.Is(err, platform.ErrRefused)
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/readiness"
 	"github.com/mqadmin/mqadmin/internal/base/budget"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
-	"github.com/mqadmin/mqadmin/internal/base/gctune"
-	"github.com/mqadmin/mqadmin/internal/base/stopmark"
+	"github.com/mqadmin/mqadmin/internal/base/platform"
+	"github.com/mqadmin/mqadmin/internal/base/tuning"
 	"github.com/mqadmin/mqadmin/internal/broker/daemon"
 	"github.com/mqadmin/mqadmin/internal/cluster"
 	"github.com/mqadmin/mqadmin/internal/cluster/backup"
@@ -104,7 +104,7 @@ type Tracer interface {
 // operatingSystem returns the System of a real process.
 func operatingSystem() *System {
 	s := GuestSystem()
-	s.Tend, s.Heap = gctune.Start(), ownHeap{}
+	s.Tend, s.Heap = tuning.StartCollector(), ownHeap{}
 	return s
 }
 
@@ -126,7 +126,7 @@ func GuestSystem() *System {
 			return closerFunc(l.Release), nil
 		},
 		Listen: listen, AcceptDelay: acceptDelay * time.Second, ListenAdmin: listenAdmin, Dial: dialer.DialContext, Addresses: net.InterfaceAddrs,
-		MarkStopped: stopmark.Set,
+		MarkStopped: platform.SetStopMark,
 		Secret:      peer.NewSecret,
 		DialBridge:  (&net.Dialer{}).DialContext,
 		Heap:        budget.GuestHeap{},

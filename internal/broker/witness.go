@@ -7,7 +7,7 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin"
 	"github.com/mqadmin/mqadmin/internal/admin/readiness"
-	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
@@ -63,7 +63,7 @@ func (c witnessCheck) checkEmpty() error {
 	var contents string
 	switch {
 	case sessions > 0:
-		contents = plural.Count(sessions, "durable session")
+		contents = human.Count(sessions, "durable session")
 	case jobs > 0:
 		contents = "jobs, dead letters or delayed messages"
 	case c.outboxes.FindWaiting() != 0 || c.outboxes.Size(0) > 0:

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
-	"github.com/mqadmin/mqadmin/internal/base/stall"
+	"github.com/mqadmin/mqadmin/internal/base/monotonic"
 	"github.com/mqadmin/mqadmin/internal/base/steady"
 	"github.com/mqadmin/mqadmin/internal/cluster/failover"
 	"github.com/mqadmin/mqadmin/internal/cluster/gaps"
@@ -64,7 +64,7 @@ type Config struct {
 	Replicas  Replicas
 	StandIns  StandIns
 	Copies    membership.Copies
-	Stalls    *stall.Detector
+	Stalls    *monotonic.StallDetector
 	Remnants  handover.Remnants // may be nil
 	Releases  failover.Releases
 

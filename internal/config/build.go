@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mqadmin/mqadmin/internal/base/spelling"
-	"github.com/mqadmin/mqadmin/internal/base/sysdir"
+	"github.com/mqadmin/mqadmin/internal/base/human"
+	"github.com/mqadmin/mqadmin/internal/base/platform"
 	"github.com/mqadmin/mqadmin/internal/base/textfile"
 )
 
@@ -132,8 +132,8 @@ func (b *builder) chooseDirectories(file string) {
 	}
 	if file != "" {
 		c.dirs = map[string]string{
-			"<data>": given("data_dir", b.defaultDataDir()), "<run>": given("run_dir", sysdir.Run()),
-			"<log>": given("log_dir", sysdir.Log()), "<etc>": filepath.Dir(file), "<share>": "/usr/share/mqadmin",
+			"<data>": given("data_dir", b.defaultDataDir()), "<run>": given("run_dir", platform.RunDir()),
+			"<log>": given("log_dir", platform.LogDir()), "<etc>": filepath.Dir(file), "<share>": "/usr/share/mqadmin",
 		}
 		if b.container != nil {
 			c.dirs["<etc>"] = b.container.path("etc")
@@ -195,7 +195,7 @@ func (e *entry) nameHint() string {
 	last := len(e.set.words) - 1
 	if strings.HasPrefix(e.set.words[last], "$") {
 		for _, near := range nearest(e.key, 8) {
-			if settings().literal[near] != nil && spelling.Distance(near, e.key) <= 2 {
+			if settings().literal[near] != nil && human.EditDistance(near, e.key) <= 2 {
 				return "; did you mean " + near + "?"
 			}
 		}

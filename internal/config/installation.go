@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/mqadmin/mqadmin/internal/base/sysdir"
+	"github.com/mqadmin/mqadmin/internal/base/platform"
 )
 
 // findInstallation returns DIR for a configuration file DIR/etc/vernemq.conf, and "" for any other.
@@ -32,9 +32,9 @@ const ownData = "mqadmin"
 // defaultDataDir returns data_dir for a file that does not set it. In an installation of VerneMQ that is
 // below its data directory, which may be the only one that is kept, unless an earlier start has used the usual one.
 func (b *builder) defaultDataDir() string {
-	usual := sysdir.Data()
-	if usual != sysdir.UnixData && !b.opts.exists(usual) && b.opts.exists(sysdir.UnixData+"/meta") {
-		usual = sysdir.UnixData
+	usual := platform.DataDir()
+	if usual != platform.UnixDataDir && !b.opts.exists(usual) && b.opts.exists(platform.UnixDataDir+"/meta") {
+		usual = platform.UnixDataDir
 	}
 	home := b.c.home
 	data := filepath.Join(home, "data")

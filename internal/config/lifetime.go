@@ -5,7 +5,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/base/timetext"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 )
 
 // lifetimeForm is the Form of settings that checkLifetime checks.
@@ -19,7 +19,7 @@ func checkLifetime(v any) bool {
 
 // checkUnit refuses a bare number for a lifetime, because a wrong guess of its unit would delete messages or sessions.
 func (e *entry) checkUnit() error {
-	if _, err := timetext.ParseDuration(e.value); e.set.Form == lifetimeForm && errors.Is(err, timetext.ErrNoUnit) {
+	if _, err := human.ParseDuration(e.value); e.set.Form == lifetimeForm && errors.Is(err, human.ErrNoUnit) {
 		return err
 	}
 	return nil

@@ -3,7 +3,7 @@ package config
 import (
 	"fmt"
 
-	"github.com/mqadmin/mqadmin/internal/base/spelling"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/base/textfile"
 )
 
@@ -16,7 +16,7 @@ func DescribeAmbiguity(key, value string) string {
 	s, isKnown := Lookup(key)
 	if isKnown && (s.Form == fixedPatterns || s.Form == topicPatterns) {
 		for _, filter := range textfile.SplitList(value) {
-			if text := spelling.DescribeFilterMistake(filter); text != "" {
+			if text := human.DescribeFilterMistake(filter); text != "" {
 				return key + ": " + text
 			}
 		}

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mqadmin/mqadmin/internal/base/spelling"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 )
 
 // suggestions is how many known keys an error about an unknown one names.
@@ -45,7 +45,7 @@ func nearest(key string, n int) []string {
 				if strings.HasPrefix(w, "$") {
 					filled[i] = words[i]
 				} else {
-					off += spelling.Distance(w, words[i])
+					off += human.EditDistance(w, words[i])
 				}
 			}
 			if off > mostOff {
@@ -53,7 +53,7 @@ func nearest(key string, n int) []string {
 			}
 			k = strings.Join(filled, ".")
 		}
-		if d := spelling.Distance(key, k); !seen[k] && d <= len(key)*2/5 {
+		if d := human.EditDistance(key, k); !seen[k] && d <= len(key)*2/5 {
 			seen[k] = true
 			all = append(all, candidate{k, d})
 		}

@@ -10,8 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/base/sizetext"
-	"github.com/mqadmin/mqadmin/internal/base/timetext"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 )
 
 // Infinity is the value of Int and Bytes for the word "infinity".
@@ -122,7 +121,7 @@ func (s *Setting) parseFlag(text string) (any, error) {
 
 // parseBytes reads a size such as 512 or 10MB.
 func (s *Setting) parseBytes(text string) (any, error) {
-	size, ok := sizetext.Parse(text)
+	size, ok := human.ParseSize(text)
 	if !ok {
 		return nil, s.expected()
 	}
@@ -141,7 +140,7 @@ func (s *Setting) parseDuration(text string) (any, error) {
 		}
 		return time.Duration(n) * unit, nil
 	}
-	d, err := timetext.ParseDuration(text)
+	d, err := human.ParseDuration(text)
 	if err != nil || d < 0 || d%time.Millisecond != 0 {
 		return nil, s.expected()
 	}

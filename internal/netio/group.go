@@ -4,7 +4,7 @@ import (
 	"sync"
 
 	"github.com/mqadmin/mqadmin/internal/base/fifo"
-	"github.com/mqadmin/mqadmin/internal/base/stack"
+	"github.com/mqadmin/mqadmin/internal/base/tuning"
 )
 
 // MaxIdleGoroutines limits the goroutines of a Group that wait for work. Further ones end after their task.
@@ -57,7 +57,7 @@ func (g *Group) unlockAndWake() {
 }
 
 func (g *Group) run() {
-	stack.Grow()
+	tuning.GrowStack()
 	wake := make(chan struct{}, 1)
 	for g.runTasks(wake) {
 		if _, isOpen := <-wake; !isOpen {

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/mqadmin/mqadmin/internal/base/neterr"
+	"github.com/mqadmin/mqadmin/internal/base/platform"
 )
 
 var errCut = errors.New("the test has cut the link")
@@ -57,7 +57,7 @@ func (n *network) checkLink(from, to string) error {
 	case source.isCrashed, source.isCut, target.isCut:
 		return errCut
 	case target.isCrashed:
-		return &net.OpError{Op: "dial", Net: "tcp", Err: neterr.Refused}
+		return &net.OpError{Op: "dial", Net: "tcp", Err: platform.ErrRefused}
 	}
 	return nil
 }

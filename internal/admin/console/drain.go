@@ -13,7 +13,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/fanout"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
 	"github.com/mqadmin/mqadmin/internal/admin/readiness"
-	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
 
@@ -45,7 +45,7 @@ func drainNode(r *request) (any, error) {
 	report.Warn(r.describeRemains(node))
 	for k, dead := range r.countDeadJobs() {
 		if before, isKnown := deadBefore[k]; isKnown && dead > before {
-			report.Warn(fmt.Sprintf("during the drain, the group %.200q gave up %s; see its dead letters", k, plural.Count(dead-before, "job")))
+			report.Warn(fmt.Sprintf("during the drain, the group %.200q gave up %s; see its dead letters", k, human.Count(dead-before, "job")))
 		}
 	}
 	return report, nil

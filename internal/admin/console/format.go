@@ -16,14 +16,14 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/display"
 	"github.com/mqadmin/mqadmin/internal/admin/doctor"
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
-	"github.com/mqadmin/mqadmin/internal/mqtt/protocol"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 // functions are those of the templates.
 var functions = template.FuncMap{
 	"asset": assetURL, "count": display.Count, "size": display.Size, "rate": rate, "name": display.Name, "ago": ago, "moment": moment, "span": display.Span,
 	"hidden": hiddenField, "clientURL": clientURL, "preview": preview, "plural": display.CountOf, "delay": delay, "share": share, "at": at,
-	"tab": tabOf, "options": optionsOf, "inner": innerFilter, "group": groupOf, "protocol": protocol.Name, "role": roleName,
+	"tab": tabOf, "options": optionsOf, "inner": innerFilter, "group": groupOf, "protocol": packet.DescribeLevel, "role": roleName,
 	"hasTopics": hasTopics, "method": shortMethod, "traceURL": traceURL, "words": words, "eventText": eventText, "eventState": eventState,
 	"clientQuery": clientQuery, "userURL": userURL, "access": describeAccess, "seconds": formatSeconds, "sentence": sentence, "join": strings.Join,
 	"groupURL": groupURL, "sinkError": findSinkError, "groupClass": classifyGroup, "groupState": groupstats.Summarize, "age": groupstats.FormatSeconds,

@@ -9,7 +9,7 @@ import (
 	"unicode"
 
 	"github.com/mqadmin/mqadmin/internal/admin/audit"
-	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 )
 
 // Count writes a number with commas.
@@ -25,8 +25,8 @@ func Count(n int64) string {
 	return s
 }
 
-// CountOf is plural.Count with commas in the number.
-func CountOf(n int64, noun string) string { return Count(n) + " " + plural.Noun(n, noun) }
+// CountOf is human.Count with commas in the number.
+func CountOf(n int64, noun string) string { return Count(n) + " " + human.Noun(n, noun) }
 
 // Size writes a number of bytes in the largest unit that it has one of.
 func Size(n int64) string {

@@ -11,15 +11,15 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/display"
 	"github.com/mqadmin/mqadmin/internal/admin/finding"
 	"github.com/mqadmin/mqadmin/internal/admin/remedy"
-	"github.com/mqadmin/mqadmin/internal/base/shellword"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/config"
 )
 
 func describeBacklog(node string, l *pb.FullLimit) *pb.Problem {
 	owner, command := "client", "mqadmin session show --client_id --offline_messages --online_messages --order-by=-offline_messages"
-	purge := "mqadmin queue purge " + shellword.Quote("client-id="+l.GetConsumer())
+	purge := "mqadmin queue purge " + human.ShellQuote("client-id="+l.GetConsumer())
 	if mountpoint := l.GetMountpoint(); mountpoint != "" {
-		purge += " " + shellword.Quote("mountpoint="+mountpoint)
+		purge += " " + human.ShellQuote("mountpoint="+mountpoint)
 	}
 	advice := `Make the client read its messages, delete them with "` + purge + `", or end the session with "mqadmin session delete"`
 	if l.GetKind() == pb.FullLimit_KIND_GROUP_BACKLOG {

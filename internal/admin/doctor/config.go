@@ -8,7 +8,7 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/finding"
 	"github.com/mqadmin/mqadmin/internal/admin/remedy"
-	"github.com/mqadmin/mqadmin/internal/base/shellword"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 )
 
 func (e *examination) checkConfig(ctx context.Context) {
@@ -56,11 +56,11 @@ func (e *examination) checkFile(node string, differences []*pb.FileDifference) {
 	case needsRotation: // first, because a restart with another cookie would split the cluster
 		help, command = "Put the same cookie into the files of all nodes, then run:", "mqadmin cookie rotate"
 	case !needsRestart:
-		help, command = "To apply them, run:", "mqadmin config reload --node "+shellword.Quote(node)
+		help, command = "To apply them, run:", "mqadmin config reload --node "+human.ShellQuote(node)
 	case e.result.GetNodes() == 1:
 		help = "Restart the broker to apply them."
 	default:
-		help, command = "Restart the broker on that node when this command passes:", "mqadmin node safe-to-stop --wait --node "+shellword.Quote(node)
+		help, command = "Restart the broker on that node when this command passes:", "mqadmin node safe-to-stop --wait --node "+human.ShellQuote(node)
 	}
 	e.addConfigProblem(finding.ConfigNotApplied, node+" has not applied changes in its configuration file: "+strings.Join(keys, ", "), help, command)
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/display"
 	"github.com/mqadmin/mqadmin/internal/admin/finding"
 	"github.com/mqadmin/mqadmin/internal/admin/remedy"
-	"github.com/mqadmin/mqadmin/internal/base/shellword"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 )
 
 // checkLimits reports the limits that are reached or nearly reached. One that several nodes report about the whole cluster is one problem.
@@ -66,10 +66,10 @@ func describeLimit(node string, l *pb.FullLimit) *pb.Problem {
 
 func describeRetained(l *pb.FullLimit) *pb.Problem {
 	topics := fmt.Sprintf("those on %.200q", l.GetConsumer())
-	command := "mqadmin retain show " + shellword.Quote("--topic="+l.GetConsumer()) + " --topic --payload_size"
+	command := "mqadmin retain show " + human.ShellQuote("--topic="+l.GetConsumer()) + " --topic --payload_size"
 	if mountpoint := l.GetMountpoint(); mountpoint != "" {
 		topics += fmt.Sprintf(" in the mountpoint %q", mountpoint)
-		command += " " + shellword.Quote("--mountpoint="+mountpoint)
+		command += " " + human.ShellQuote("--mountpoint="+mountpoint)
 	}
 	setting := l.GetName()
 	if setting == "max_retained_memory" {
@@ -111,5 +111,5 @@ func listSessionsOf(user string) string {
 	if user == "" {
 		return "mqadmin session show"
 	}
-	return "mqadmin session show " + shellword.Quote("user="+user)
+	return "mqadmin session show " + human.ShellQuote("user="+user)
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/fanout"
 	"github.com/mqadmin/mqadmin/internal/admin/finding"
 	"github.com/mqadmin/mqadmin/internal/admin/remedy"
-	"github.com/mqadmin/mqadmin/internal/base/shellword"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -43,7 +43,7 @@ func isProgramAway(view *pb.ShowClusterResponse, clientID string) bool {
 }
 
 func describeUnusedSubscription(row *pb.SessionRow) *pb.Problem {
-	command := "mqadmin session delete " + shellword.Quote("client-id="+row.GetClientId())
+	command := "mqadmin session delete " + human.ShellQuote("client-id="+row.GetClientId())
 	return &pb.Problem{
 		Kind: string(finding.SubscriptionUnused), Manual: remedy.Subscriptions, Check: "programs", Command: command,
 		Text: fmt.Sprintf("%s keeps messages for a subscription to %.200q that its program does not make any more; queued: %d",

@@ -8,7 +8,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
-	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 )
 
 // Describe returns a sentence such as "1 listener was stopped; 2 connections were closed", or "" if all counts are 0.
@@ -25,7 +25,7 @@ func Describe(counts map[string]uint64, isDryRun bool) string {
 		}
 		words := strings.Split(key, "_")
 		things, done := strings.Join(words[:len(words)-1], " "), words[len(words)-1]
-		clauses = append(clauses, plural.CountAs(counts[key], strings.TrimSuffix(things, "s")+one, things+many)+done)
+		clauses = append(clauses, human.CountAs(counts[key], strings.TrimSuffix(things, "s")+one, things+many)+done)
 	}
 	return strings.Join(clauses, "; ")
 }

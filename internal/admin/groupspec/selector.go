@@ -5,7 +5,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/mqadmin/mqadmin/internal/base/timetext"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
 
@@ -87,7 +87,7 @@ func (t SelectorText) Parse(now time.Time) (s Selector, err error) {
 
 // parseTime parses the value of since or until, or returns a *groupinfo.FieldError.
 func parseTime(key, text string, now time.Time) (*timestamppb.Timestamp, error) {
-	m, err := timetext.ParseMoment(text)
+	m, err := human.ParseMoment(text)
 	if err != nil {
 		return nil, &groupinfo.FieldError{Field: key, Rule: err.Error()}
 	}

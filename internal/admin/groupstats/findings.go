@@ -8,7 +8,7 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
 	"github.com/mqadmin/mqadmin/internal/admin/remedy"
-	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
 
@@ -92,7 +92,7 @@ func judgeDeadLetters(g *pb.Group) *pb.GroupFinding {
 		return nil
 	}
 	f := &pb.GroupFinding{
-		Kind: KindDeadLetters, Text: "The group has " + plural.Count(g.GetDeadLetters(), "dead letter") + ".",
+		Kind: KindDeadLetters, Text: "The group has " + human.Count(g.GetDeadLetters(), "dead letter") + ".",
 		Help: "Look at their reasons. " + outcomeAdvice,
 	}
 	if g.LastDeadSeconds != nil && g.GetLastDeadSeconds() < recentSeconds {
@@ -136,7 +136,7 @@ func judgeStalled(g *pb.Group, m *pb.GroupMember) *pb.GroupFinding {
 	f := &pb.GroupFinding{
 		Kind: KindStalled, IsProblem: true,
 		Text: fmt.Sprintf("The member %.200q holds %s and has acknowledged nothing for %s.",
-			m.GetClientId(), plural.Count(m.GetInFlight(), "job"), FormatSeconds(m.GetSilentSeconds())),
+			m.GetClientId(), human.Count(m.GetInFlight(), "job"), FormatSeconds(m.GetSilentSeconds())),
 		Help: "An ack-timeout frees such jobs automatically. Before you restart the worker, take its jobs back.",
 	}
 	if !m.GetIsOnline() {
@@ -177,7 +177,7 @@ func judgePublishing(g *pb.Group) *pb.GroupFinding {
 		return nil
 	}
 	return &pb.GroupFinding{
-		Kind: "publishing", Text: "No jobs go to " + plural.Count(g.GetPublishingMembers(), "member") + " whose own messages wait for room in a full group or queue.",
+		Kind: "publishing", Text: "No jobs go to " + human.Count(g.GetPublishingMembers(), "member") + " whose own messages wait for room in a full group or queue.",
 		Help: "Look for the full group, and add workers to it or raise its limit.", Steps: []*pb.Step{remedy.ShowGroups.With()},
 	}
 }
@@ -187,7 +187,7 @@ func judgeRetries(g *pb.Group) *pb.GroupFinding {
 		return nil
 	}
 	return &pb.GroupFinding{Kind: "retrying", Text: fmt.Sprintf("The group will retry %s, starting in %s.",
-		plural.Count(g.GetRetrying(), "failed job"), FormatSeconds(g.GetNextRetrySeconds()))}
+		human.Count(g.GetRetrying(), "failed job"), FormatSeconds(g.GetNextRetrySeconds()))}
 }
 
 func judgeUnconfirmed(g *pb.Group) *pb.GroupFinding {
@@ -196,7 +196,7 @@ func judgeUnconfirmed(g *pb.Group) *pb.GroupFinding {
 	}
 	f := &pb.GroupFinding{
 		Kind: KindUnconfirmed,
-		Text: plural.Count(g.GetUnconfirmed(), "unconfirmed job") + " may not have been done, because a QoS 2 worker was interrupted or a worker had QoS 0.",
+		Text: human.Count(g.GetUnconfirmed(), "unconfirmed job") + " may not have been done, because a QoS 2 worker was interrupted or a worker had QoS 0.",
 	}
 	if g.LastUnconfirmedSeconds != nil {
 		f.Text += " A worker was last interrupted " + FormatSeconds(g.GetLastUnconfirmedSeconds()) + " ago."

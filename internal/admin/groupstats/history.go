@@ -6,7 +6,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/remedy"
-	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
 
@@ -61,7 +61,7 @@ func explainGap(gap *pb.HistoryGap) (cause, advice string) {
 }
 
 func judgeHistory(g *pb.Group) *pb.GroupFinding {
-	messages := plural.Count(g.GetWaiting(), "message")
+	messages := human.Count(g.GetWaiting(), "message")
 	switch gap := g.GetHistoryGap(); {
 	case g.GetRetired():
 		return &pb.GroupFinding{Kind: KindRetired, Text: "The history collects nothing any more. It has " + messages + ", and ends when all have expired."}

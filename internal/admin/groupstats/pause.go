@@ -6,7 +6,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/remedy"
-	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 )
 
 // pauseSeconds is the time for which the backlog of a paused group may grow before that is a problem. The alert GroupStaysPaused has it too.
@@ -46,7 +46,7 @@ func judgePause(g *pb.Group) *pb.GroupFinding {
 	if g.GetPausedGrowthSeconds() >= pauseSeconds {
 		f.IsProblem = true
 		f.Text = fmt.Sprintf("The group is still paused, and its backlog has grown by %s in the last %s.",
-			plural.Count(g.GetPausedGrowth(), "job"), FormatSeconds(g.GetPausedGrowthSeconds()))
+			human.Count(g.GetPausedGrowth(), "job"), FormatSeconds(g.GetPausedGrowthSeconds()))
 	}
 	return recommend(f, newStep(remedy.ResumeGroup, g))
 }

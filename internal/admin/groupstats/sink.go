@@ -9,7 +9,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/remedy"
-	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
 
@@ -154,7 +154,7 @@ func judgeSinkSpeed(g *pb.Group) *pb.GroupFinding {
 	}
 	return &pb.GroupFinding{
 		Kind: KindSinkSlow, IsProblem: g.EmptyInSeconds == nil && g.GetOldestSeconds() >= burstSeconds,
-		Text: fmt.Sprintf("The sink is behind by %s. On %s, %s.", plural.Count(g.GetWaiting()+g.GetInFlight(), "job"), r.GetNode(), r.GetSlowdown()),
+		Text: fmt.Sprintf("The sink is behind by %s. On %s, %s.", human.Count(g.GetWaiting()+g.GetInFlight(), "job"), r.GetNode(), r.GetSlowdown()),
 		Help: "The jobs wait and use up no attempts. Give the sink a higher limit or a faster line, or send it fewer messages.",
 	}
 }
@@ -200,7 +200,7 @@ func judgeSinkMembers(g *pb.Group) *pb.GroupFinding {
 	f := &pb.GroupFinding{
 		Kind: "no_members", IsProblem: CountBacklog(g) > 0, Steps: []*pb.Step{remedy.RunDoctor.With()},
 		Help: "A sink runs on each node that accepts clients. Find out why no node does.",
-		Text: "The sink does not run on any node yet, with " + plural.Count(CountBacklog(g), "job") + " waiting.",
+		Text: "The sink does not run on any node yet, with " + human.Count(CountBacklog(g), "job") + " waiting.",
 	}
 	if lastError != "" {
 		f.Text += " The last error was: " + lastError + "."

@@ -11,7 +11,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
 	"github.com/mqadmin/mqadmin/internal/admin/remedy"
 	"github.com/mqadmin/mqadmin/internal/admin/waitreport"
-	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
 
@@ -136,7 +136,7 @@ func judgeMembers(g *pb.Group, isPartial bool) *pb.GroupFinding {
 	}
 	f := &pb.GroupFinding{
 		Kind: "no_members", IsProblem: CountBacklog(g) > 0 && !g.GetSettings().GetPaused(),
-		Text: fmt.Sprintf("No member is connected%s, with %s waiting.", where, plural.Count(CountBacklog(g), "job")),
+		Text: fmt.Sprintf("No member is connected%s, with %s waiting.", where, human.Count(CountBacklog(g), "job")),
 		Help: fmt.Sprintf("Start a worker that subscribes to %.200q.", groupspec.KeyOf(g).Subscription()),
 	}
 	if !g.GetDeclared() && g.GetMembers() == 0 && !isPartial { // as after the loss of the metadata
@@ -190,7 +190,7 @@ func judgeTrend(g *pb.Group, isPartial bool) *pb.GroupFinding {
 		return nil
 	case g.GetWaiting() > 0:
 		return &pb.GroupFinding{Kind: "steady", Text: fmt.Sprintf("The backlog is steady at %s, and the oldest has waited for %s.",
-			plural.Count(g.GetWaiting(), "job"), FormatSeconds(g.GetOldestSeconds()))}
+			human.Count(g.GetWaiting(), "job"), FormatSeconds(g.GetOldestSeconds()))}
 	case CountHeldBeyondBacklog(g) > 0:
 		return nil
 	case g.GetOutRate() > 0 || g.GetInFlight() > 0:
@@ -212,12 +212,12 @@ func adviseWorkers(g *pb.Group) string {
 	}
 	const tolerance = 0.2 // of a worker, because the rates are not exact
 	missing := math.Ceil((g.GetInRate()-g.GetOutRate())/(g.GetOutRate()/float64(working)) - tolerance)
-	return "To keep up, the group needs about " + plural.Count(max(int64(missing), 1), "more worker") + " of this speed."
+	return "To keep up, the group needs about " + human.Count(max(int64(missing), 1), "more worker") + " of this speed."
 }
 
 // DescribeLastMember returns the warning for a command that ends the last subscription of a group.
 func DescribeLastMember(jobs uint64) string {
-	return "an undeclared group ends with its last member, which turns " + plural.Count(jobs, "job") +
+	return "an undeclared group ends with its last member, which turns " + human.Count(jobs, "job") +
 		` into dead letters; a group from "group add" keeps its jobs`
 }
 
@@ -240,7 +240,7 @@ func Summarize(g *pb.Group) string {
 		return summarizeHistory(g)
 	}
 	if hung := len(g.GetStalledMembers()); hung > 0 && isKeepingUp(g) {
-		return describeState(g) + ", " + plural.Count(hung, "hung member")
+		return describeState(g) + ", " + human.Count(hung, "hung member")
 	}
 	return describeState(g)
 }

@@ -6,7 +6,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/remedy"
-	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
 
@@ -34,7 +34,7 @@ func judgeWindow(g *pb.Group) *pb.GroupFinding {
 	return &pb.GroupFinding{
 		Kind: "window_limited", Help: help,
 		Text: fmt.Sprintf("The group has window=%d, but the member %.200q gets only %s at a time, because of %s.",
-			g.GetSettings().GetWindow(), m.GetClientId(), plural.Count(held, "job"), cause),
+			g.GetSettings().GetWindow(), m.GetClientId(), human.Count(held, "job"), cause),
 	}
 }
 
@@ -47,7 +47,7 @@ func addCapacityAdvice(f *pb.GroupFinding, g *pb.Group) *pb.GroupFinding {
 	case g.GetSingleJobMembers() > 0 && isServed(g) && !isSink(g) && !failsEveryAttempt(g):
 		f.Help = strings.TrimSpace(f.GetHelp() + fmt.Sprintf(" The group sends one job at a time to %s. If workers acknowledge in batches or work in "+
 			"parallel, set window=N, where N is the number of jobs that each should hold.",
-			plural.Count(g.GetSingleJobMembers(), "QoS 2 worker")))
+			human.Count(g.GetSingleJobMembers(), "QoS 2 worker")))
 		f.Steps = []*pb.Step{newStep(chooseChange(g), g, "window", "")}
 	}
 	return f

@@ -10,9 +10,9 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/base/redact"
 	"github.com/mqadmin/mqadmin/internal/base/textfile"
-	"github.com/mqadmin/mqadmin/internal/base/timetext"
 	"github.com/mqadmin/mqadmin/internal/config"
 )
 
@@ -193,7 +193,7 @@ func (f field) set(key, value *yaml.Node, read SecretReader) (err error) {
 		}
 	default:
 		// A duration would name another time at each apply, and the metadata stores 0 for "never".
-		m, err := timetext.ParseMoment(value.Value)
+		m, err := human.ParseMoment(value.Value)
 		if *f.time = m.At; err != nil || m.At.UnixMilli() <= 0 {
 			return errorAt(key, "%s must be a time after 1970, such as 2030-01-31T12:00:00Z, 2030-01-31 or \"@1896091200\"", key.Value)
 		}

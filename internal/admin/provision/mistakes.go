@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/mqadmin/mqadmin/internal/admin/manifest"
-	"github.com/mqadmin/mqadmin/internal/base/spelling"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/base/textfile"
 	"github.com/mqadmin/mqadmin/internal/cluster/account"
 	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
@@ -17,7 +17,7 @@ import (
 type mistakes struct{ authfile.Warnings }
 
 func (d *mistakes) addUser(file string, line int, name, hash string) {
-	d.Add(file, line, spelling.DescribeNameMistake(name))
+	d.Add(file, line, human.DescribeNameMistake(name))
 	if authfile.IsHashShort(hash) {
 		d.Add(file, line, "the password hash is shorter than usual; the file may be truncated")
 	}
@@ -52,19 +52,19 @@ func findManifestMistakes(m *manifest.Manifest) []string {
 		d.Add(manifestFile, m.Rules[i].Line, mistakes...)
 	}
 	for _, b := range m.Bans {
-		d.Add(manifestFile, b.Line, spelling.DescribeNameMistake(b.ClientID+b.User), spelling.DescribeNameMistake(b.Mountpoint))
+		d.Add(manifestFile, b.Line, human.DescribeNameMistake(b.ClientID+b.User), human.DescribeNameMistake(b.Mountpoint))
 	}
 	for _, k := range m.APIKeys {
 		for _, filter := range k.Topics {
-			d.Add(manifestFile, k.Line, spelling.DescribeFilterMistake(filter))
+			d.Add(manifestFile, k.Line, human.DescribeFilterMistake(filter))
 		}
 	}
 	for _, g := range m.Groups {
-		d.Add(manifestFile, g.Line, spelling.DescribeFilterMistake(g.Topic))
+		d.Add(manifestFile, g.Line, human.DescribeFilterMistake(g.Topic))
 	}
 	for _, s := range m.Sinks {
 		for _, filter := range append(textfile.SplitList(s.Target.Skip), s.Topic) {
-			d.Add(manifestFile, s.Line, spelling.DescribeFilterMistake(filter))
+			d.Add(manifestFile, s.Line, human.DescribeFilterMistake(filter))
 		}
 	}
 	return d.List()

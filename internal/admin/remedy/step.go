@@ -5,7 +5,7 @@ import (
 	"unicode"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/base/shellword"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 )
 
 // Kind is a kind of step, which is named by the words of its command. The console has a link for each constant.
@@ -92,11 +92,11 @@ func FormatCommand(s *pb.Step) string {
 func formatArgument(name, value string) string {
 	switch {
 	case name == "":
-		return shellword.Quote(value)
+		return human.ShellQuote(value)
 	case name == "--node":
-		return name + " " + shellword.Quote(value)
+		return name + " " + human.ShellQuote(value)
 	case value != "":
-		return name + "=" + shellword.Quote(value)
+		return name + "=" + human.ShellQuote(value)
 	case strings.HasPrefix(name, "-"):
 		return name
 	}

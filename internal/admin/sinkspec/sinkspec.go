@@ -14,9 +14,8 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/base/redact"
-	"github.com/mqadmin/mqadmin/internal/base/sizetext"
-	"github.com/mqadmin/mqadmin/internal/base/timetext"
 	"github.com/mqadmin/mqadmin/internal/cluster/groupsetting"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
@@ -110,7 +109,7 @@ func (t *Text) Parse() (s *pb.SinkSettings, err error) {
 		Compression: given(t.Compression), Timestamp: given(t.Timestamp),
 	}
 	if t.MaxRecordBytes != "" {
-		size, ok := sizetext.Parse(t.MaxRecordBytes)
+		size, ok := human.ParseSize(t.MaxRecordBytes)
 		if !ok {
 			return nil, &groupinfo.FieldError{Field: "max_record_bytes", Rule: "must be a size such as 5MB"}
 		}
@@ -119,7 +118,7 @@ func (t *Text) Parse() (s *pb.SinkSettings, err error) {
 	if t.Timeout == "" {
 		return s, err
 	}
-	timeout, parseErr := timetext.ParseSeconds(t.Timeout)
+	timeout, parseErr := human.ParseSeconds(t.Timeout)
 	if parseErr != nil {
 		return nil, &groupinfo.FieldError{Field: "timeout", Rule: "must be a duration such as 30s"}
 	}

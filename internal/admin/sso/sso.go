@@ -20,7 +20,7 @@ import (
 	"golang.org/x/time/rate"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/base/clienttls"
+	"github.com/mqadmin/mqadmin/internal/base/outbound"
 	"github.com/mqadmin/mqadmin/internal/base/redact"
 )
 
@@ -91,7 +91,7 @@ type discovery struct {
 
 // New returns a Provider. It fails only if it cannot read c.CAFile.
 func New(c Config) (*Provider, error) {
-	secured, err := clienttls.Options{CAFile: c.CAFile}.Config()
+	secured, err := outbound.TLS{CAFile: c.CAFile}.Config()
 	if err != nil {
 		return nil, fmt.Errorf("oidc.cafile: %w", err)
 	}

@@ -10,7 +10,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/remedy"
-	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/waits"
 )
@@ -92,7 +92,7 @@ func (r report) describeLimit(left float64) string {
 
 // describeWork returns a phrase for the waiting work, and a clause with the cause of the wait.
 func (r report) describeWork() (subject, cause string) {
-	jobs, sessions := plural.Count(r.Count, "job"), plural.Count(r.Count, "session")
+	jobs, sessions := human.Count(r.Count, "job"), human.Count(r.Count, "session")
 	switch r.Kind {
 	case waits.HeldWork:
 		switch {
@@ -101,7 +101,7 @@ func (r report) describeWork() (subject, cause string) {
 		case r.Messages > 0:
 			jobs = r.countJobsAndMessages()
 		case !r.isOfGroup:
-			jobs = plural.Count(r.Count, "old job") + " and its QoS 2 messages"
+			jobs = human.Count(r.Count, "old job") + " and its QoS 2 messages"
 		}
 		return jobs, "which " + r.awaited + " may have delivered from the second copy"
 	case waits.Takeover:
@@ -123,23 +123,23 @@ func (r report) describeWork() (subject, cause string) {
 	case waits.TopicOrder:
 		return jobs + " with the policy by_topic", "because " + r.awaited + " may have older ones"
 	case waits.TopicGrant:
-		return "the jobs of " + plural.Count(r.Count, "topic"), "because " + r.awaited + " has not confirmed that its older ones are finished"
+		return "the jobs of " + human.Count(r.Count, "topic"), "because " + r.awaited + " has not confirmed that its older ones are finished"
 	case waits.MessageOrder:
 		return "the messages of " + sessions, "because " + r.awaited + " has not handed over older ones"
 	case waits.MovedQueue:
 		return "the jobs and QoS 2 messages of " + sessions, "because " + r.awaited + " has not handed over what it had queued for them"
 	case waits.Spool:
-		return plural.Count(r.Count, "message"), "because their receivers are on " + r.awaited
+		return human.Count(r.Count, "message"), "because their receivers are on " + r.awaited
 	}
 	return "work", "which needs " + r.awaited
 }
 
 func (r report) countJobsAndMessages() string {
-	messages := plural.Count(r.Messages, "QoS 2 message")
+	messages := human.Count(r.Messages, "QoS 2 message")
 	if r.Count == r.Messages {
 		return messages
 	}
-	return plural.Count(r.Count-r.Messages, "job") + " and " + messages
+	return human.Count(r.Count-r.Messages, "job") + " and " + messages
 }
 
 // advise returns the reason why release-held may not end the wait, if there is one, and the steps that an operator can take.

@@ -1,10 +1,10 @@
-// Package latch provides a one-time signal whose channel is created only when a goroutine waits for it. An idle
-// connection has several such signals that are rarely used, and each channel would take 96 bytes.
+// Package latch has the small types with which goroutines signal each other and wait for each other.
 package latch
 
 import "sync/atomic"
 
-// Latch is open until Close. The zero value is ready to use.
+// Latch is a one-time signal, which is open until Close. Its channel is created only when a goroutine waits for it: an idle
+// connection has several signals that are rarely used, and each channel would take 96 bytes. The zero value is ready to use.
 type Latch struct{ done atomic.Pointer[chan struct{}] }
 
 var closed = func() *chan struct{} {

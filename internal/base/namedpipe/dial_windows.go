@@ -14,7 +14,7 @@ import (
 	"github.com/Microsoft/go-winio"
 	"golang.org/x/sys/windows"
 
-	"github.com/mqadmin/mqadmin/internal/base/winservice"
+	"github.com/mqadmin/mqadmin/internal/base/platform"
 )
 
 var (
@@ -101,7 +101,7 @@ func isTrusted(account *windows.SID) bool {
 	if caller, err := windows.GetCurrentProcessToken().GetTokenUser(); err == nil && account.Equals(caller.User.Sid) {
 		return true
 	}
-	service, err := winservice.Query()
+	service, err := platform.QueryService()
 	if err != nil {
 		return false
 	}

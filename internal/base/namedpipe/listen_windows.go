@@ -12,7 +12,7 @@ import (
 	"github.com/Microsoft/go-winio"
 	"golang.org/x/sys/windows"
 
-	"github.com/mqadmin/mqadmin/internal/base/private"
+	"github.com/mqadmin/mqadmin/internal/base/platform"
 )
 
 // ErrInUse means that another process serves the path.
@@ -31,7 +31,7 @@ const bufferSize = 64 << 10
 // Listen creates a pipe, and writes its name to the file at path. The members of group can connect too, unless it is empty.
 // Windows refuses clients on other machines.
 func Listen(path, group string) (net.Listener, error) {
-	own, err := private.DescribeAccess()
+	own, err := platform.DescribePrivateAccess()
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +85,7 @@ func listen(path, pipeAccess, fileAccess string) (net.Listener, error) {
 		return nil, err
 	}
 	useUpFirstInstance(name)
-	file, err := private.CreateFile(path, fileAccess)
+	file, err := platform.CreatePrivateFile(path, fileAccess)
 	if err != nil {
 		return nil, errors.Join(err, pipe.Close())
 	}

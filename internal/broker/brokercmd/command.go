@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/mqadmin/mqadmin/internal/admin/web"
-	"github.com/mqadmin/mqadmin/internal/base/sysdir"
+	"github.com/mqadmin/mqadmin/internal/base/platform"
 	"github.com/mqadmin/mqadmin/internal/base/version"
 	"github.com/mqadmin/mqadmin/internal/broker"
 	"github.com/mqadmin/mqadmin/internal/broker/daemon"
@@ -63,7 +63,7 @@ func Main(ctx context.Context, args []string, stdio Stdio) int {
 }
 
 func execute(ctx context.Context, args []string, stdio Stdio) int {
-	c := &command{name: strings.TrimSuffix(filepath.Base(args[0]), ".exe"), installed: sysdir.ConfigFile(), stdio: stdio}
+	c := &command{name: strings.TrimSuffix(filepath.Base(args[0]), ".exe"), installed: platform.ConfigFile(), stdio: stdio}
 	words := c.translate(args[1:])
 	root := c.root()
 	fitHelp(root, cmp.Or(output.MeasureRoom(stdio.Out), output.MeasureRoom(stdio.Err), output.DefaultRoom))
@@ -88,7 +88,9 @@ func execute(ctx context.Context, args []string, stdio Stdio) int {
 }
 
 // Tree returns all commands, for the manual pages.
-func Tree() *cobra.Command { return (&command{name: "broker", installed: sysdir.ConfigFile()}).root() }
+func Tree() *cobra.Command {
+	return (&command{name: "broker", installed: platform.ConfigFile()}).root()
+}
 
 // usageError is a mistake on the command line.
 type usageError struct{ err error }
@@ -101,7 +103,7 @@ func (c *command) root() *cobra.Command {
 		Use:   c.name,
 		Short: "Clustered MQTT broker",
 		Long: "A clustered broker for MQTT 3.1, 3.1.1 and 5.0.\n\n" +
-			"Without --config, the broker reads " + sysdir.ConfigFile() + " if that file exists.\n" +
+			"Without --config, the broker reads " + platform.ConfigFile() + " if that file exists.\n" +
 			"If the file does not exist, the broker runs with its default settings. If you give --data-dir or\n" +
 			"--run-dir, the broker does not read that file. With the default settings, the broker accepts\n" +
 			"connections from this machine only, and its data directory is ./data.",

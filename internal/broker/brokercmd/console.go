@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/mqadmin/mqadmin/internal/base/private"
+	"github.com/mqadmin/mqadmin/internal/base/platform"
 	"github.com/mqadmin/mqadmin/internal/base/version"
 	"github.com/mqadmin/mqadmin/internal/broker"
 	"github.com/mqadmin/mqadmin/internal/broker/daemon"
@@ -119,7 +119,7 @@ func createPrivateDirs(cfg *config.Config) error {
 		}
 		err := os.MkdirAll(filepath.Dir(dir), 0o755)
 		if err == nil {
-			err = private.Mkdir(dir, 0o750)
+			err = platform.MkdirPrivate(dir, 0o750)
 		}
 		if err != nil {
 			return fmt.Errorf("creating %s: %w", key, err)

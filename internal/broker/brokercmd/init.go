@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/mqadmin/mqadmin/internal/base/shellword"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/broker/setup"
 )
 
@@ -185,7 +185,7 @@ func (o initOptions) changeCookie(cmd *cobra.Command, args []string) error {
 	}
 	commands := []string{formatAdmin(dir, r.Hosts[0]) + " cookie rotate"}
 	if !r.Hosts[0].IsLoopback() {
-		commands = slices.Insert(commands, 0, "broker deploy --cookie --dir "+shellword.Quote(o.dir))
+		commands = slices.Insert(commands, 0, "broker deploy --cookie --dir "+human.ShellQuote(o.dir))
 	}
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), "Wrote a new cookie for %s.\nThe former one is in %s.\n%s", setup.JoinHosts(r.Hosts, ", "), r.Archive,
 		formatStep("Next, switch the nodes to it, with mqadmin on any one host. Restart no node\nuntil that is done:", commands...))
@@ -195,7 +195,7 @@ func (o initOptions) changeCookie(cmd *cobra.Command, args []string) error {
 // formatAdmin returns the command that reaches the broker on its host.
 func formatAdmin(dir setup.Dir, h setup.Host) string {
 	if h.IsLoopback() {
-		return "mqadmin --socket " + shellword.Quote(dir.Path(string(h), "run", "admin.sock"))
+		return "mqadmin --socket " + human.ShellQuote(dir.Path(string(h), "run", "admin.sock"))
 	}
 	return "sudo mqadmin"
 }
@@ -236,7 +236,7 @@ func describeStart(dir setup.Dir, r setup.Result) string {
 	}
 	var commands []string
 	for _, h := range r.Hosts {
-		commands = append(commands, "broker start --config "+shellword.Quote(dir.Path(string(h), setup.ConfFile))+" &")
+		commands = append(commands, "broker start --config "+human.ShellQuote(dir.Path(string(h), setup.ConfFile))+" &")
 	}
 	return formatStep("Next, start the brokers:", append(commands, "wait")...)
 }
@@ -246,7 +246,7 @@ func formatStep(text string, commands ...string) string {
 }
 
 func formatDeployCommand(dir setup.Dir, hosts []setup.Host) string {
-	return "broker deploy " + setup.JoinHosts(hosts, " ") + " --dir " + shellword.Quote(string(dir))
+	return "broker deploy " + setup.JoinHosts(hosts, " ") + " --dir " + human.ShellQuote(string(dir))
 }
 
 // formatNetsplitCommand returns a command whose effect outlasts restarts, and overrides the files of all nodes.

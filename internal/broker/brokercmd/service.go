@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/mqadmin/mqadmin/internal/base/winservice"
+	"github.com/mqadmin/mqadmin/internal/base/platform"
 	"github.com/mqadmin/mqadmin/internal/broker/daemon"
 )
 
@@ -81,8 +81,8 @@ func (c *command) serviceArgs() ([]string, error) {
 // withService makes a command act on the Windows service if one is installed, unless a flag names another broker.
 func (c *command) withService(run func(*cobra.Command) error) func(*cobra.Command) error {
 	return func(cmd *cobra.Command) error {
-		service, err := winservice.Query()
-		if errors.Is(err, winservice.ErrNotInstalled) {
+		service, err := platform.QueryService()
+		if errors.Is(err, platform.ErrNoService) {
 			return run(cmd)
 		}
 		if err == nil && c.matchesService(service.Args) {

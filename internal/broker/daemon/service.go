@@ -5,11 +5,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/base/winservice"
+	"github.com/mqadmin/mqadmin/internal/base/platform"
 )
 
 // ServiceName is the name of the broker among the services and in the event log of Windows.
-const ServiceName = winservice.Name
+const ServiceName = platform.ServiceName
 
 // ExitConfig is the exit code of a process with a wrong configuration or wrong arguments.
 const ExitConfig = 2

@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sys/windows/svc/eventlog"
 	"golang.org/x/sys/windows/svc/mgr"
 
-	"github.com/mqadmin/mqadmin/internal/base/winservice"
+	"github.com/mqadmin/mqadmin/internal/base/platform"
 )
 
 // restartPause is how long Windows waits until it starts a service that has failed again.
@@ -133,7 +133,7 @@ func withService(do func(*mgr.Service) error) error {
 	defer func() { _ = m.Disconnect() }()
 	s, err := m.OpenService(ServiceName)
 	if errors.Is(err, windows.ERROR_SERVICE_DOES_NOT_EXIST) {
-		return winservice.ErrNotInstalled
+		return platform.ErrNoService
 	} else if err != nil {
 		return fmt.Errorf("opening the service %s: %w", ServiceName, err)
 	}

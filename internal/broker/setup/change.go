@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/base/private"
+	"github.com/mqadmin/mqadmin/internal/base/platform"
 )
 
 // Modes of the files.
@@ -43,7 +43,7 @@ func (c *change) makeFolder(path string) {
 	if c.err != nil {
 		return
 	}
-	if c.err = private.Mkdir(path, folderMode); c.err == nil {
+	if c.err = platform.MkdirPrivate(path, folderMode); c.err == nil {
 		c.undo = append(c.undo, func() error { return os.Remove(path) })
 	}
 }

@@ -12,8 +12,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/base/textfile"
-	"github.com/mqadmin/mqadmin/internal/base/timetext"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
@@ -55,7 +55,7 @@ func (o *createOptions) parse() error {
 			return nil
 		}
 	}
-	m, err := timetext.ParseMoment(o.expires)
+	m, err := human.ParseMoment(o.expires)
 	if err != nil {
 		return command.Usage("expires=: %v", err)
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/base/private"
+	"github.com/mqadmin/mqadmin/internal/base/platform"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
@@ -178,7 +178,7 @@ func writeFile(path string, write func(io.Writer) error) error {
 		}
 		return errors.Join(write(file), file.Close())
 	}
-	file, err := private.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*.tmp")
+	file, err := platform.CreatePrivateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*.tmp")
 	if pathErr, ok := errors.AsType[*fs.PathError](err); ok {
 		return fmt.Errorf("cannot create a file in %s: %w", filepath.Dir(path), pathErr.Err)
 	} else if err != nil {

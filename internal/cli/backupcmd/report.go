@@ -7,16 +7,16 @@ import (
 	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
 
 // describe returns the main numbers of a backup as the object of a sentence.
 func describe(c *pb.BackupContents) string {
-	return fmt.Sprintf("%s, %s, %s and %s", plural.Count(c.GetSessions(), "session"),
-		plural.Count(c.GetMessages(), "queued message"),
-		plural.Count(c.GetRetained(), "retained message"), plural.Count(c.GetUsers(), "user"))
+	return fmt.Sprintf("%s, %s, %s and %s", human.Count(c.GetSessions(), "session"),
+		human.Count(c.GetMessages(), "queued message"),
+		human.Count(c.GetRetained(), "retained message"), human.Count(c.GetUsers(), "user"))
 }
 
 // listFigures returns all facts about a backup.
@@ -60,7 +60,7 @@ func warnAboutGaps(f *command.Factory, c *pb.BackupContents) {
 		f.Note("warning: the backup was made without a quorum, so it may lack the latest changes to sessions, users and settings")
 	}
 	if n := c.GetOmittedMessages(); n > 0 {
-		f.Note("warning: the backup lacks %s for shared groups that had no durable member", plural.Count(n, "message"))
+		f.Note("warning: the backup lacks %s for shared groups that had no durable member", human.Count(n, "message"))
 	}
 }
 

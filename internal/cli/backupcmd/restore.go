@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
@@ -73,11 +73,11 @@ func restore(ctx context.Context, f *command.Factory, path string) error {
 		sentence = command.Tense(f.DryRun, "Nothing changed", "Nothing would change") + ": this backup has already been restored"
 	}
 	if n := resp.GetExpiredSessions(); n > 0 {
-		f.Note("warning: the expiry interval of %s has passed; expired sessions end as soon as they are restored", plural.Count(n, "session"))
+		f.Note("warning: the expiry interval of %s has passed; expired sessions end as soon as they are restored", human.Count(n, "session"))
 	}
 	if bridges := resp.GetSkippedBridges(); len(bridges) > 0 {
 		f.Note("warning: the restore leaves out %s of bridges that this cluster does not run: %s",
-			plural.Count(resp.GetSkippedMessages(), "message"), output.Escape(strings.Join(bridges, ", ")))
+			human.Count(resp.GetSkippedMessages(), "message"), output.Escape(strings.Join(bridges, ", ")))
 	}
 	return f.Summary(sentence, append(listFigures(resp.GetContents()), command.Figure{Name: "changed", Value: resp.GetChanged()},
 		command.Figure{Name: "expired_sessions", Value: resp.GetExpiredSessions()}, command.Figure{Name: "skipped_messages", Value: resp.GetSkippedMessages()},
@@ -93,7 +93,7 @@ func cancelRestore(ctx context.Context, f *command.Factory) error {
 	sentence := "There is no unfinished restore"
 	if resp.GetChanged() {
 		sentence = command.Tense(f.DryRun, "Canceled the restore and deleted ", "Would cancel the restore and delete ") +
-			plural.Count(resp.GetDeletedSessions(), "session")
+			human.Count(resp.GetDeletedSessions(), "session")
 	}
 	return f.Summary(sentence, command.Figure{Name: "changed", Value: resp.GetChanged()},
 		command.Figure{Name: "deleted_sessions", Value: resp.GetDeletedSessions()}, command.Figure{Name: "dry_run", Value: f.DryRun})

@@ -13,8 +13,8 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/mqadmin/mqadmin/internal/base/clienttls"
-	"github.com/mqadmin/mqadmin/internal/base/sizetext"
+	"github.com/mqadmin/mqadmin/internal/base/human"
+	"github.com/mqadmin/mqadmin/internal/base/outbound"
 	"github.com/mqadmin/mqadmin/internal/base/textfile"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/mqtt/loadgen"
@@ -114,7 +114,7 @@ func (o *options) buildConfig(f *command.Factory, fs *pflag.FlagSet) (cfg loadge
 	if err := o.checkRanges(fs); err != nil {
 		return cfg, err
 	}
-	size, ok := sizetext.Parse(o.size)
+	size, ok := human.ParseSize(o.size)
 	if !ok || size < loadgen.MinPayload || size > maxSize {
 		return cfg, command.Usage("--size %q: expected a size from 64 to 1MB, such as 256 or 16KB", o.size)
 	}
@@ -151,9 +151,9 @@ func (o *options) buildLogin(f *command.Factory, id string) (l loadgen.Login, er
 	if l.Password != "" && l.User == "" {
 		return l, command.Usage("a password from --password-file or %s needs --user", PasswordEnv)
 	}
-	options := clienttls.Options{CAFile: f.CACert, CertFile: f.Cert, KeyFile: f.Key, ServerName: f.ServerName}
+	options := outbound.TLS{CAFile: f.CACert, CertFile: f.Cert, KeyFile: f.Key, ServerName: f.ServerName}
 	hasTLS := slices.ContainsFunc(o.endpoints, func(e loadgen.Endpoint) bool { return e.HasTLS })
-	if !hasTLS && options != (clienttls.Options{}) { // the password would be sent in plain text
+	if !hasTLS && options != (outbound.TLS{}) { // the password would be sent in plain text
 		return l, command.Usage("--cacert, --cert, --key and --server-name need an address with mqtts://")
 	}
 	if l.TLS, err = options.Config(); err != nil {

@@ -9,7 +9,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/readiness"
-	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 )
 
@@ -75,7 +75,7 @@ func fetchDownMembers(ctx context.Context, f *command.Factory) (map[string]*pb.M
 // describeRescue says what the removal of a member that is down recovers from its second copy. It returns "" if no running
 // node has a copy. m may be nil. Even a current copy can lack messages, because some nodes may continue without their holder.
 func describeRescue(m *pb.Member, sessions uint64) string {
-	messages := "the messages that it queued for " + plural.Count(sessions, "durable session")
+	messages := "the messages that it queued for " + human.Count(sessions, "durable session")
 	if sessions == 0 {
 		messages = "its jobs and messages"
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 )
@@ -72,7 +72,7 @@ func rebalance(ctx context.Context, f *command.Factory, req *pb.RebalanceCluster
 	if err := t.Close(); err != nil {
 		return err
 	}
-	switch clients := plural.Count(r.GetDisconnected(), "client"); {
+	switch clients := human.Count(r.GetDisconnected(), "client"); {
 	case !r.GetBalanced():
 		return command.CheckFailed("the nodes are still uneven after disconnecting " + clients + "; check that clients reconnect and can reach every node")
 	case f.IsAPIFormat():

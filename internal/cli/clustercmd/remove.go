@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 )
@@ -80,7 +80,7 @@ func callRemove(ctx context.Context, f *command.Factory, req *pb.RemoveNodeReque
 
 // describeRemoval returns the effect of a removal. member has the state of the second copy of a node that is down, and may be nil.
 func describeRemoval(r *pb.RemoveResult, member *pb.Member) string {
-	sessions := plural.Count(r.GetDurableSessions(), "durable session")
+	sessions := human.Count(r.GetDurableSessions(), "durable session")
 	switch {
 	case !r.GetChanged():
 		return fmt.Sprintf("Nothing changed: %s is not in the cluster, whose nodes are %s", r.GetNode(), strings.Join(r.GetMembers(), ", "))
@@ -92,7 +92,7 @@ func describeRemoval(r *pb.RemoveResult, member *pb.Member) string {
 			". Without a witness, the allow_*_during_netsplit settings apply again"
 	case r.GetRunning():
 		return fmt.Sprintf(command.Tense(r.GetDryRun(), "Removed %s: disconnected %s, and moved %s with %s", "Would remove %s, disconnect %s, and move %s with %s"),
-			r.GetNode(), plural.Count(r.GetClients(), "client"), sessions, plural.Count(r.GetQueuedMessages(), "queued message"))
+			r.GetNode(), human.Count(r.GetClients(), "client"), sessions, human.Count(r.GetQueuedMessages(), "queued message"))
 	}
 	removal := fmt.Sprintf(command.Tense(r.GetDryRun(), "Removed %s, which is down: ", "Would remove %s, which is down: "), r.GetNode())
 	if rescue := describeRescue(member, r.GetDurableSessions()); rescue != "" {

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 )
@@ -83,10 +83,10 @@ func describeReplacement(r *pb.ReplaceResult) string {
 		return command.Tense(isPlan, "Replaced", "Would replace") + " the witness " + r.GetNode() + ". It had no sessions or messages, so nothing is lost"
 	}
 	text := fmt.Sprintf(command.Tense(isPlan, "Replaced %s, and recovered %s", "Would replace %s, and recover %s"),
-		r.GetNode(), plural.Count(r.GetDurableSessions(), "durable session"))
+		r.GetNode(), human.Count(r.GetDurableSessions(), "durable session"))
 	if c := r.GetRecovered(); c != nil {
-		text += fmt.Sprintf(", %s, %s and %s", plural.Count(c.GetMessages(), "queued message"),
-			plural.Count(c.GetJobs(), "job"), plural.Count(c.GetDeadLetters(), "dead letter"))
+		text += fmt.Sprintf(", %s, %s and %s", human.Count(c.GetMessages(), "queued message"),
+			human.Count(c.GetJobs(), "job"), human.Count(c.GetDeadLetters(), "dead letter"))
 	} else if r.GetCopyHolder() != "" {
 		text += " and an unknown number of messages and jobs"
 	}

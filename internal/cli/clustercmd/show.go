@@ -10,7 +10,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/readiness"
-	"github.com/mqadmin/mqadmin/internal/base/shellword"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
@@ -141,7 +141,7 @@ func linkLine(m *pb.Member) string {
 	case pb.LinkProblemKind_LINK_PROBLEM_KIND_COOKIE:
 		return line + "; put the same distributed_cookie into the files of all nodes, then run on a node that you changed: mqadmin cookie rotate"
 	case pb.LinkProblemKind_LINK_PROBLEM_KIND_NEW_DISK:
-		return line + "; if its disk is lost, run: mqadmin cluster replace node=" + shellword.Quote(m.GetNode())
+		return line + "; if its disk is lost, run: mqadmin cluster replace node=" + human.ShellQuote(m.GetNode())
 	default:
 		return line
 	}

@@ -9,7 +9,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/readiness"
-	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 )
@@ -63,7 +63,7 @@ func wait(ctx context.Context, f *command.Factory, size uint32) error {
 		return command.CheckFailed(resp.GetProblem())
 	}
 	f.NoteWarnings(resp.GetWarnings())
-	return f.Done("The cluster is healthy and has " + plural.Count(resp.GetMembers(), "node"))
+	return f.Done("The cluster is healthy and has " + human.Count(resp.GetMembers(), "node"))
 }
 
 // newFetch returns a function that reads the state of the cluster from the broker.

@@ -15,8 +15,8 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
 
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/base/pipe"
-	"github.com/mqadmin/mqadmin/internal/base/timetext"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
 
@@ -121,7 +121,7 @@ const DefaultTimeout = 10 * time.Second
 
 // CompletionContext limits how long a shell waits for candidates from the broker.
 func (f *Factory) CompletionContext(ctx context.Context) (context.Context, context.CancelFunc) {
-	d, err := timetext.ParseDuration(f.Getenv("MQADMIN_COMPLETION_TIMEOUT"))
+	d, err := human.ParseDuration(f.Getenv("MQADMIN_COMPLETION_TIMEOUT"))
 	if err != nil { // a completion cannot report it
 		d = 300 * time.Millisecond
 	}

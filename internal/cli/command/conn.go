@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/mqadmin/mqadmin/api/client"
-	"github.com/mqadmin/mqadmin/internal/base/stopmark"
+	"github.com/mqadmin/mqadmin/internal/base/platform"
 	"github.com/mqadmin/mqadmin/internal/cli/signin"
 )
 
@@ -139,7 +139,7 @@ func socketError(path string, err error) error {
 		Code: ExitUnreachable, Reason: "UNREACHABLE", Message: message,
 		Hint: "start the broker with " + quoteStartCommand(os.DirFS("/")) + ", or select another socket with --socket PATH or " + SocketEnv,
 	}
-	f.isStopped = errors.Is(err, fs.ErrNotExist) && stopmark.Exists(path)
+	f.isStopped = errors.Is(err, fs.ErrNotExist) && platform.HasStopMark(path)
 	if errors.Is(err, fs.ErrPermission) {
 		f.Code, f.Reason = ExitNotAllowed, "NOT_ALLOWED"
 		f.Message = fmt.Sprintf("permission denied for the socket %s", path)

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
 
@@ -86,7 +86,7 @@ func DescribeAge(age time.Duration) string {
 		name   string
 	}{{24 * time.Hour, "day"}, {time.Hour, "hour"}, {time.Minute, "minute"}, {time.Second, "second"}} {
 		if age%unit.length == 0 {
-			return plural.Count(uint64(age/unit.length), unit.name)
+			return human.Count(uint64(age/unit.length), unit.name)
 		}
 	}
 	return age.String()

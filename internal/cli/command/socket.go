@@ -7,8 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/mqadmin/mqadmin/internal/base/stopmark"
-	"github.com/mqadmin/mqadmin/internal/base/sysdir"
+	"github.com/mqadmin/mqadmin/internal/base/platform"
 )
 
 // places are the paths at which a broker on this host can be found.
@@ -19,7 +18,7 @@ type places struct {
 }
 
 // defaultPlaces are the paths that the broker program uses without flags.
-var defaultPlaces = places{config: sysdir.ConfigFile(), installed: filepath.Join(sysdir.Run(), "admin.sock"), local: "./data/run/admin.sock"}
+var defaultPlaces = places{config: platform.ConfigFile(), installed: filepath.Join(platform.RunDir(), "admin.sock"), local: "./data/run/admin.sock"}
 
 // socket returns the default socket. If a broker is installed, that is its socket. Otherwise it prefers a broker that
 // was started in this directory. That socket must belong to the caller or to root, because its owner sees the commands.
@@ -68,7 +67,7 @@ func exists(path string) bool {
 // unreachable returns the error for a broker that has none of the missing sockets.
 func unreachable(message, hint string, missing ...string) error {
 	return &Failure{
-		Code: ExitUnreachable, Reason: "UNREACHABLE", Message: message, isStopped: slices.ContainsFunc(missing, stopmark.Exists),
+		Code: ExitUnreachable, Reason: "UNREACHABLE", Message: message, isStopped: slices.ContainsFunc(missing, platform.HasStopMark),
 		Hint: hint + ", or select a socket with --socket PATH or " + SocketEnv,
 	}
 }

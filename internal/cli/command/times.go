@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/mqadmin/mqadmin/internal/base/timetext"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 )
 
 // Times is a flag that vmq-admin defines as a number of seconds or milliseconds. It also accepts a duration such as
@@ -46,7 +46,7 @@ func (t Times) Set(s string) error {
 		*t.n = n
 		return nil
 	}
-	d, err := timetext.ParseDuration(s)
+	d, err := human.ParseDuration(s)
 	if err != nil || d%t.unit != 0 {
 		return errors.New("expected " + t.Type() + ", or a duration such as 30s")
 	}

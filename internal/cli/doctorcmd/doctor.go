@@ -9,7 +9,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/remedy"
-	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
@@ -71,7 +71,7 @@ func printProblems(f *command.Factory, r *pb.CheckClusterResponse) error {
 	if err := cmp.Or(printAll(f, r.GetProblems()), printNotes(f, r.GetNotes())); err != nil || len(r.GetProblems()) == 0 {
 		return err
 	}
-	return command.CheckFailed("found " + plural.Count(len(r.GetProblems()), "problem") + "; " + summarize(r))
+	return command.CheckFailed("found " + human.Count(len(r.GetProblems()), "problem") + "; " + summarize(r))
 }
 
 func printTable(f *command.Factory, problems []*pb.Problem) error {

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/base/timetext"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
@@ -87,7 +87,7 @@ func (t timeoutFlag) Set(text string) (err error) {
 	if _, err := strconv.Atoi(text); err == nil {
 		text += "s"
 	}
-	if *t.value, err = timetext.ParseDuration(text); err != nil || *t.value <= 0 {
+	if *t.value, err = human.ParseDuration(text); err != nil || *t.value <= 0 {
 		return errors.New("expected a positive number of seconds, or a duration such as 30s")
 	}
 	return nil

@@ -12,7 +12,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/remedy"
-	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
@@ -54,7 +54,7 @@ func checkUpgrade(ctx context.Context, f *command.Factory) error {
 	}
 	required := slices.DeleteFunc(findings, func(found upgradecheck.Finding) bool { return found.Level != upgradecheck.Required })
 	if len(required) > 0 {
-		return command.CheckFailed("take care of " + plural.Count(len(required), "required change") + " before you upgrade")
+		return command.CheckFailed("take care of " + human.Count(len(required), "required change") + " before you upgrade")
 	}
 	return nil
 }
@@ -65,7 +65,7 @@ func concludeUpgradeCheck(c *upgradecheck.Cluster) string {
 	var sentences []string
 	if len(former) > 0 {
 		sentences = append(sentences, fmt.Sprintf("Checked %s for the upgrade from %s to %s.",
-			plural.Count(len(former), "node"), upgradecheck.FromRelease, upgradecheck.ToRelease))
+			human.Count(len(former), "node"), upgradecheck.FromRelease, upgradecheck.ToRelease))
 	}
 	if len(upgraded) > 0 {
 		sentences = append(sentences, fmt.Sprintf("The changes of %s are already in effect on %s.", upgradecheck.ToRelease, strings.Join(upgraded, ", ")))

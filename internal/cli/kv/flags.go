@@ -7,10 +7,10 @@ import (
 	"github.com/spf13/pflag"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/mqadmin/mqadmin/internal/base/timetext"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 )
 
-// ExtendFlags makes the durations of a set accept the units of package timetext, and its lists a space after each comma.
+// ExtendFlags makes the durations of a set accept the units of human.ParseDuration, and its lists a space after each comma.
 func ExtendFlags(flags *pflag.FlagSet) {
 	flags.VisitAll(func(f *pflag.Flag) {
 		value := &f.Value
@@ -30,7 +30,7 @@ type durationValue struct{ pflag.Value }
 
 // Set implements pflag.Value.
 func (v durationValue) Set(text string) error {
-	d, err := timetext.ParseDuration(text)
+	d, err := human.ParseDuration(text)
 	if err != nil {
 		return err
 	}
@@ -52,13 +52,13 @@ func (v listValue) Set(text string) error {
 // Since is a flag for the beginning of a period.
 type Since struct {
 	text   string
-	moment timetext.Moment
+	moment human.Moment
 }
 
 // Set implements pflag.Value.
 func (s *Since) Set(text string) (err error) {
 	s.text = text
-	s.moment, err = timetext.ParseMoment(text)
+	s.moment, err = human.ParseMoment(text)
 	return err
 }
 

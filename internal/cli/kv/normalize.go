@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/mqadmin/mqadmin/internal/base/spelling"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 )
 
 // Normalize rewrites a command line into the spellings that its command has declared, before cobra parses it. It also joins an
@@ -126,7 +126,7 @@ func Suggest(word string, candidates []string) string {
 // Misspelt returns the number of mistakes between word and meant. ok: they are few enough for a
 // typing error.
 func Misspelt(word, meant string) (mistakes int, ok bool) {
-	d := spelling.Distance(strings.ToLower(word), strings.ToLower(meant))
+	d := human.EditDistance(strings.ToLower(word), strings.ToLower(meant))
 	if len(word) >= 3 && strings.HasPrefix(meant, word) {
 		d = min(d, 1)
 	}

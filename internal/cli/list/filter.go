@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/base/timetext"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 )
@@ -68,7 +68,7 @@ func (o *Selection) IsSweeping() bool {
 
 // explainAge returns a warning for a filter such as offline_since>30d, which reads like the opposite of what it selects.
 func explainAge(f *pb.Filter) []string {
-	age, _ := timetext.ParseDuration(f.GetValue())
+	age, _ := human.ParseDuration(f.GetValue())
 	if op := f.GetOperator(); age <= 0 || op != pb.Filter_OPERATOR_GREATER && op != pb.Filter_OPERATOR_GREATER_OR_EQUAL {
 		return nil
 	}
@@ -109,7 +109,7 @@ func timeFilters(f *pb.Filter, now time.Time) ([]*pb.Filter, error) {
 	if isUnixMillis(f) || op == pb.Filter_OPERATOR_MATCH || op == pb.Filter_OPERATOR_NOT_MATCH {
 		return []*pb.Filter{f}, nil
 	}
-	m, err := timetext.ParseMoment(strings.TrimPrefix(f.GetValue(), "-"))
+	m, err := human.ParseMoment(strings.TrimPrefix(f.GetValue(), "-"))
 	at, length := m.Before(now), cmp.Or(m.Length, time.Millisecond)
 	switch {
 	case err != nil:

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/base/timetext"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
@@ -83,7 +83,7 @@ func newShow(f *command.Factory) *cobra.Command {
 // request checks the options. For a named member the request is for that one only.
 func (o *showOptions) request(single bool) (*pb.ShowLossesRequest, error) {
 	now := time.Now()
-	start, err := timetext.ParseMoment(cmp.Or(o.since, "1h"))
+	start, err := human.ParseMoment(cmp.Or(o.since, "1h"))
 	since := now.Sub(start.Before(now))
 	switch {
 	case err != nil:

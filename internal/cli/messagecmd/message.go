@@ -14,7 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
@@ -73,7 +73,7 @@ func NewPub(f *command.Factory) *cobra.Command {
 }
 
 func printReceipt(f *command.Factory, resp *pb.PublishMessageResponse) error {
-	sentence := command.Tense(f.DryRun, "Published", "Would publish") + " 1 message of " + plural.Count(resp.GetBytes(), "byte")
+	sentence := command.Tense(f.DryRun, "Published", "Would publish") + " 1 message of " + human.Count(resp.GetBytes(), "byte")
 	why := explainDiscard(resp.GetDiscarded())
 	if resp.GetKeyStatus() == "repeat" {
 		why = "it repeats the job " + resp.GetJobId() + ", which has the same key"
@@ -169,7 +169,7 @@ func subscribe(ctx context.Context, f *command.Factory, req *pb.WatchMessagesReq
 		}
 	}
 	if skipped > 0 {
-		f.Note("warning: at least %s skipped", plural.CountAs(skipped, "message was", "messages were"))
+		f.Note("warning: at least %s skipped", human.CountAs(skipped, "message was", "messages were"))
 	}
 	if !errors.Is(err, io.EOF) && !errors.Is(ctx.Err(), context.Canceled) { // Ctrl-C is the normal end
 		return err

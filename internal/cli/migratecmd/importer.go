@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 )
 
@@ -219,5 +219,5 @@ func (in *importer) noteWaiting(sessions []*session) {
 		return
 	}
 	in.addNote("note: %s queued in VerneMQ for %s; to move queued messages, repeat the command with --queues",
-		plural.CountAs(messages, "message is", "messages are"), plural.Count(clients, "client"))
+		human.CountAs(messages, "message is", "messages are"), human.Count(clients, "client"))
 }

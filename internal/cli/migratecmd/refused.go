@@ -2,7 +2,7 @@ package migratecmd
 
 import (
 	"github.com/mqadmin/mqadmin/internal/admin/remedy"
-	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 )
 
 // noteRefusedFilters names the imported subscriptions that the ACL rules of this cluster would refuse.
@@ -24,7 +24,7 @@ func (in *importer) noteRefusedFilters(sessions []*session) {
 		}
 	}
 	if omitted > 0 {
-		in.addNote("warning: the ACL rules will also refuse filters of %s", plural.Count(omitted, "further client"))
+		in.addNote("warning: the ACL rules will also refuse filters of %s", human.Count(omitted, "further client"))
 	}
 	for _, isWide := range []bool{true, false} {
 		if hasKind[isWide] {

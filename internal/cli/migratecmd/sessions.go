@@ -9,7 +9,7 @@ import (
 
 	adminclient "github.com/mqadmin/mqadmin/api/client"
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
@@ -143,7 +143,7 @@ func (in *importer) importSessions(ctx context.Context, list []*session, mustMov
 	}
 	if busy > 0 {
 		in.addNote("warning: skipped %s whose clients or shared groups are still working on VerneMQ; repeat the command when they "+
-			"have disconnected, or use --include-online", plural.Count(busy, "session"))
+			"have disconnected, or use --include-online", human.Count(busy, "session"))
 	}
 	in.report(t, len(list), true)
 	return ctx.Err()

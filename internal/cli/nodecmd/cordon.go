@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 )
@@ -32,7 +32,7 @@ func newCordon(f *command.Factory) *cobra.Command {
 			if r.GetChanged() {
 				text = command.Tense(r.GetDryRun(), "Cordoned ", "Would cordon ") + r.GetNode()
 			}
-			return f.Summary(text+"; it has "+plural.Count(r.GetClients(), "connected client"),
+			return f.Summary(text+"; it has "+human.Count(r.GetClients(), "connected client"),
 				append(listFigures(r), command.Figure{Name: "clients", Value: r.GetClients()})...)
 		},
 	}
@@ -120,7 +120,7 @@ func drain(ctx context.Context, f *command.Factory, req *pb.DrainNodeRequest) er
 	text := "Nothing changed: " + r.GetNode() + " is cordoned and has no clients"
 	if r.GetChanged() {
 		text = fmt.Sprintf(command.Tense(r.GetDryRun(), "Drained %s: disconnected %s", "Would drain %s and disconnect %s"),
-			r.GetNode(), plural.Count(r.GetDisconnected(), "client"))
+			r.GetNode(), human.Count(r.GetDisconnected(), "client"))
 	}
 	return f.Summary(text, append(listFigures(r), command.Figure{Name: "disconnected", Value: r.GetDisconnected()})...)
 }

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/base/private"
+	"github.com/mqadmin/mqadmin/internal/base/platform"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 )
@@ -151,7 +151,7 @@ func save(ctx context.Context, f *command.Factory, name, otherwise string, write
 	if name == "" {
 		name = otherwise
 	}
-	tmp, err := private.CreateTemp(filepath.Dir(name), ".mqadmin-*")
+	tmp, err := platform.CreatePrivateTemp(filepath.Dir(name), ".mqadmin-*")
 	if err != nil {
 		return fmt.Errorf("writing %s: %w", name, err)
 	}

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/base/shellword"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 	"github.com/mqadmin/mqadmin/internal/cli/list"
@@ -96,7 +96,7 @@ func noteGroup(ctx context.Context, f *command.Factory, name string) {
 	req := &pb.ShowGroupsRequest{Name: name, Limit: 1}
 	resp, err := command.Ask(command.Unrecorded(ctx), f, pb.NewGroupServiceClient, pb.GroupServiceClient.ShowGroups, req)
 	if err == nil && len(resp.GetGroups()) > 0 {
-		f.Note("a group has this name; to see its jobs, run: %s group inspect name=%s", f.Name, shellword.Quote(name))
+		f.Note("a group has this name; to see its jobs, run: %s group inspect name=%s", f.Name, human.ShellQuote(name))
 	}
 }
 

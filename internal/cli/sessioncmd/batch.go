@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 )
@@ -145,9 +145,9 @@ func (o *batchOptions) run(ctx context.Context, f *command.Factory) error {
 }
 
 func question(req *pb.DisconnectSessionsRequest) string {
-	who := plural.Count(len(req.GetClientIds()), "client")
+	who := human.Count(len(req.GetClientIds()), "client")
 	if req.GetCount() > 0 {
-		who = "up to " + plural.Count(req.GetCount(), "client")
+		who = "up to " + human.Count(req.GetCount(), "client")
 	}
 	if req.GetCleanup() {
 		return fmt.Sprintf("This will disconnect %s and delete their subscriptions and queued messages. Continue?", who)

@@ -14,9 +14,8 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
-	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/base/textfile"
-	"github.com/mqadmin/mqadmin/internal/base/timetext"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/list"
 )
@@ -167,20 +166,20 @@ func warnOfDeletedJobs(f *command.Factory, n uint64) {
 func describeClosed(r *pb.CloseSessionsResult) string {
 	var clauses []string
 	if n := r.GetDisconnected(); n > 0 {
-		clauses = append(clauses, command.Tense(r.GetDryRun(), "disconnected ", "would disconnect ")+plural.Count(n, "client"))
+		clauses = append(clauses, command.Tense(r.GetDryRun(), "disconnected ", "would disconnect ")+human.Count(n, "client"))
 	}
 	if n := r.GetDeleted(); n > 0 {
-		clauses = append(clauses, command.Tense(r.GetDryRun(), "deleted ", "would delete ")+plural.Count(n, "session")+
-			" with "+plural.Count(r.GetDeletedMessages(), "queued message"))
+		clauses = append(clauses, command.Tense(r.GetDryRun(), "deleted ", "would delete ")+human.Count(n, "session")+
+			" with "+human.Count(r.GetDeletedMessages(), "queued message"))
 	}
 	if n := r.GetDeletedJobs(); n > 0 {
-		clauses = append(clauses, command.Tense(r.GetDryRun(), "turned ", "would turn ")+plural.Count(n, "job")+" into dead letters")
+		clauses = append(clauses, command.Tense(r.GetDryRun(), "turned ", "would turn ")+human.Count(n, "job")+" into dead letters")
 	}
 	if clauses == nil {
 		clauses = append(clauses, command.Tense(r.GetDryRun(), "nothing changed", "nothing would change"))
 	}
 	if n := r.GetSkipped(); n > 0 {
-		clauses = append(clauses, "skipped "+plural.Count(n, "session")+" whose client connected or disconnected in the meantime")
+		clauses = append(clauses, "skipped "+human.Count(n, "session")+" whose client connected or disconnected in the meantime")
 	}
 	text := strings.Join(clauses, "; ")
 	return strings.ToUpper(text[:1]) + text[1:]
@@ -208,10 +207,10 @@ func newDelete(f *command.Factory) *cobra.Command {
 		Args:    o.parse,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			req := &pb.CloseSessionsRequest{Action: pb.CloseAction_CLOSE_ACTION_DELETE_OFFLINE}
-			switch age, err := timetext.ParseDuration(offlineFor); {
+			switch age, err := human.ParseDuration(offlineFor); {
 			case age > 0:
 				req.OfflineFor = durationpb.New(age)
-			case errors.Is(err, timetext.ErrNoUnit):
+			case errors.Is(err, human.ErrNoUnit):
 				return command.Usage("--offline-for: %v", err)
 			case cmd.Flags().Changed("offline-for"):
 				return command.Usage("--offline-for %q is not a positive duration such as 12h or 30d", offlineFor)

@@ -11,7 +11,7 @@ import (
 	"unicode"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/base/shellword"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 )
@@ -87,13 +87,13 @@ func checkExclusion(ctx context.Context, f *command.Factory, field, value string
 	if looksMistaken.MatchString(value) {
 		return &kv.Error{
 			Message: fmt.Sprintf("%s!=%s spares no session, because its value is compared as one text; nothing was changed", field, value),
-			Hint:    "for exactly that text, write " + shellword.Quote(field+"!~"+literal) + "; otherwise write " + spellExclusions(field, splitItems(value)),
+			Hint:    "for exactly that text, write " + human.ShellQuote(field+"!~"+literal) + "; otherwise write " + spellExclusions(field, splitItems(value)),
 		}
 	}
 	if hasOtherCase, _ := hasSessionWith(ctx, f, field, pb.Filter_OPERATOR_MATCH, "(?i)"+literal); hasOtherCase { // only texts can be matched
 		return &kv.Error{
 			Message: fmt.Sprintf("%s!=%s spares no session, but some have that value in another letter case; nothing was changed", field, value),
-			Hint:    "write " + shellword.Quote(field+"!~(?i)"+literal),
+			Hint:    "write " + human.ShellQuote(field+"!~(?i)"+literal),
 		}
 	}
 	return nil
@@ -110,7 +110,7 @@ func checkExcludedPattern(ctx context.Context, f *command.Factory, filter *pb.Fi
 	}
 	return &kv.Error{
 		Message: fmt.Sprintf("%s!~%s spares no session, because a regular expression is not a list; nothing was changed", field, value),
-		Hint:    "write " + shellword.Quote(field+"!~"+strings.Join(splitItems(value), "|")),
+		Hint:    "write " + human.ShellQuote(field+"!~"+strings.Join(splitItems(value), "|")),
 	}
 }
 
@@ -146,7 +146,7 @@ func spellExclusions(field string, items []string) string {
 		case strings.ContainsAny(item, "*%"):
 			filter = field + "!~^" + strings.ReplaceAll(regexp.QuoteMeta(strings.NewReplacer(".*", "*", "%", "*").Replace(item)), `\*`, ".*") + "$"
 		}
-		words[i] = shellword.Quote(filter)
+		words[i] = human.ShellQuote(filter)
 	}
 	return strings.Join(words, " ")
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 )
@@ -59,7 +59,7 @@ func diffConfig(ctx context.Context, f *command.Factory, req *pb.DiffConfigReque
 	if err := command.PartialFailures(resp.GetFailures()); err != nil || len(keys) == 0 {
 		return err
 	}
-	return command.CheckFailed(plural.CountAs(len(keys), "setting differs", "settings differ"))
+	return command.CheckFailed(human.CountAs(len(keys), "setting differs", "settings differ"))
 }
 
 func newConfigReload(f *command.Factory) *cobra.Command {
@@ -99,7 +99,7 @@ func reloadConfig(ctx context.Context, f *command.Factory, req *pb.ReloadConfigR
 	text := command.Tense(f.DryRun, "No setting changed", "No setting would change")
 	for i, d := range resp.GetApplied() {
 		if text += ", "; i == 0 {
-			text = command.Tense(f.DryRun, "Changed ", "Would change ") + plural.Count(len(resp.GetApplied()), "setting") + ": "
+			text = command.Tense(f.DryRun, "Changed ", "Would change ") + human.Count(len(resp.GetApplied()), "setting") + ": "
 		}
 		text += fmt.Sprintf("%s = %s", d.GetKey(), d.GetFileValue())
 	}

@@ -20,7 +20,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/mqadmin/mqadmin/internal/admin/sso"
-	"github.com/mqadmin/mqadmin/internal/base/clienttls"
+	"github.com/mqadmin/mqadmin/internal/base/outbound"
 	"github.com/mqadmin/mqadmin/internal/plugin/jwt"
 )
 
@@ -61,7 +61,7 @@ type Login struct {
 }
 
 func (p Provider) newClient() (*http.Client, error) {
-	secured, err := clienttls.Options{CAFile: p.CAFile}.Config()
+	secured, err := outbound.TLS{CAFile: p.CAFile}.Config()
 	if err != nil {
 		return nil, fmt.Errorf("loading the CA of the identity provider: %w", err)
 	}

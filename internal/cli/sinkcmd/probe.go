@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
@@ -63,7 +63,7 @@ func printResults(f *command.Factory, resp *pb.TestSinkResponse) error {
 		return err
 	}
 	if failed > 0 {
-		return command.CheckFailed("the test failed on " + plural.Count(failed, "node"))
+		return command.CheckFailed("the test failed on " + human.Count(failed, "node"))
 	}
 	return command.PartialFailures(resp.GetFailures())
 }

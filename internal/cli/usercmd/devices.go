@@ -16,7 +16,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/manifest"
-	"github.com/mqadmin/mqadmin/internal/base/private"
+	"github.com/mqadmin/mqadmin/internal/base/platform"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
 	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
@@ -147,7 +147,7 @@ func writePasswords(path string, devices []device) error {
 	if err := t.Close(); err != nil {
 		return err
 	}
-	file, err := private.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*")
+	file, err := platform.CreatePrivateTemp(filepath.Dir(path), filepath.Base(path)+".*")
 	if err != nil {
 		return fmt.Errorf("cannot create %s, so nothing was imported: %w", path, err)
 	}

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
@@ -107,14 +107,14 @@ func summarize(r *pb.ChangeReport) string {
 		var amounts []string
 		for _, c := range listCounts(r) {
 			if n := action.count(c.ChangeCount); n > 0 {
-				amounts = append(amounts, plural.CountAs(n, c.one, c.many))
+				amounts = append(amounts, human.CountAs(n, c.one, c.many))
 			}
 		}
 		if n := r.GetJobsDeleted(); n > 0 && action.past == "deleted" {
-			amounts = append(amounts, plural.Count(n, "job"))
+			amounts = append(amounts, human.Count(n, "job"))
 		}
 		if n := r.GetDeadLettersDeleted(); n > 0 && action.past == "deleted" {
-			amounts = append(amounts, plural.Count(n, "dead letter"))
+			amounts = append(amounts, human.Count(n, "dead letter"))
 		}
 		verb := action.past
 		if r.GetDryRun() {

@@ -20,7 +20,6 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/monotonic"
-	"github.com/mqadmin/mqadmin/internal/base/stall"
 	"github.com/mqadmin/mqadmin/internal/cluster/failover/phase"
 	"github.com/mqadmin/mqadmin/internal/cluster/local"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
@@ -30,7 +29,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
-	"github.com/mqadmin/mqadmin/internal/observe/disorder"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
@@ -111,7 +109,7 @@ type Config struct {
 	Remnants Remnants // may be nil
 	Releases Releases
 	Settings Settings
-	Stalls   *stall.Detector
+	Stalls   *monotonic.StallDetector
 	// StoreID identifies the message store, as in state.Replica.
 	StoreID uint64
 	// WasWiped reports that the metadata is new, although the message store has had a replica.
@@ -140,7 +138,7 @@ type Failover struct {
 	// expectsJoin is explained at minJoinWait.
 	expectsJoin atomic.Bool
 	downs       *metrics.Counter
-	yields      disorder.Counters
+	yields      metrics.DisorderCounters
 }
 
 // New returns a Failover in the first phase. Start lets it proceed.
@@ -151,7 +149,7 @@ func New(cfg Config) *Failover {
 	cfg.Outboxes.HoldJobs()
 	f := &Failover{cfg: cfg, tracker: newTracker(cfg.Context(), cfg.Stalls, phase.New(isExposed))}
 	f.downs = cfg.Metrics.Counter("cluster_nodes_down", "Number of times that this node, as the cluster leader, declared another node down.")
-	f.yields = disorder.NewCounters(cfg.Metrics)
+	f.yields = metrics.NewDisorderCounters(cfg.Metrics)
 	f.loadWaivers()
 	hasJobs := cfg.Groups.CountWaiting()+cfg.Groups.CountDelayed()+cfg.Outboxes.CountDispatched() > 0
 	f.expectsJoin.Store(cfg.WasWiped && (hasJobs || cfg.Groups.HasQueuedJobs()))

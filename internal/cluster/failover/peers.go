@@ -12,7 +12,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/observe/disorder"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
 // This file says what other packages can expect of a member and of its replica: for which nodes the groups with the policy by_topic
@@ -124,9 +124,9 @@ func (f *Failover) MayTakeOver(node message.NodeID) bool {
 func (f *Failover) CountYield(node message.NodeID) {
 	state := f.cfg.Port.StateOf(node)
 	if state.IsOutOfReach() && !state.HasEnded() && f.cfg.Meta.IsMember(node) && f.cfg.Settings.RegistersAlone() {
-		f.yields.Count(disorder.SplitBrain)
+		f.yields.Count(metrics.DisorderSplitBrain)
 	} else {
-		f.yields.Count(disorder.NodeMissing)
+		f.yields.Count(metrics.DisorderNodeMissing)
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/waits"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/observe/disorder"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
 // An operator can end the time limits for a member that is out of reach. The usual rules then apply, as if the operator had set that
@@ -85,7 +85,7 @@ func (f *Failover) Release(ctx context.Context, list waits.List) error {
 			return err
 		}
 	}
-	f.yields.Count(disorder.Operator)
+	f.yields.Count(metrics.DisorderOperator)
 	for _, m := range f.cfg.Meta.DataNodes() {
 		if slices.ContainsFunc(list, func(w waits.Wait) bool { return w.For == m.ID }) {
 			f.grantWaiver(m)

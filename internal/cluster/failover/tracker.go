@@ -7,14 +7,14 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/latch"
-	"github.com/mqadmin/mqadmin/internal/base/stall"
+	"github.com/mqadmin/mqadmin/internal/base/monotonic"
 	"github.com/mqadmin/mqadmin/internal/cluster/failover/phase"
 )
 
 // tracker keeps the state machine of this node. It performs the one action that never waits, ForgetJournals, and returns the others.
 type tracker struct {
 	ctx    context.Context
-	stalls *stall.Detector
+	stalls *monotonic.StallDetector
 	// changes is woken after each transition, and whenever an input of this package changes that has no signal of its own.
 	changes latch.Changes
 	// acceptsOffers is that of state.Phase. Each message from another node reads it, and a stall need not be noticed for it.
@@ -44,7 +44,7 @@ type tracker struct {
 	isWaking bool
 }
 
-func newTracker(ctx context.Context, stalls *stall.Detector, s phase.State) *tracker {
+func newTracker(ctx context.Context, stalls *monotonic.StallDetector, s phase.State) *tracker {
 	t := &tracker{ctx: ctx, stalls: stalls, state: s, journals: newJournals(ctx), contactChangedAt: time.Now()}
 	t.round, t.endRound = context.WithCancel(ctx)
 	return t

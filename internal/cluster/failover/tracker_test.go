@@ -4,11 +4,11 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/mqadmin/mqadmin/internal/base/stall"
+	"github.com/mqadmin/mqadmin/internal/base/monotonic"
 	"github.com/mqadmin/mqadmin/internal/cluster/failover/phase"
 )
 
-func startServing(t *testing.T, stalls *stall.Detector) *tracker {
+func startServing(t *testing.T, stalls *monotonic.StallDetector) *tracker {
 	t.Helper()
 	tr := newTracker(t.Context(), stalls, phase.New(false))
 	for _, e := range []phase.Event{phase.Compared, phase.JournalsMerged, phase.Reconciled, phase.Reported} {
@@ -22,7 +22,7 @@ func startServing(t *testing.T, stalls *stall.Detector) *tracker {
 
 func TestFirstReaderAfterAStallSeesIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var stalls stall.Detector
+		var stalls monotonic.StallDetector
 		tr := startServing(t, &stalls)
 		before := tr.current()
 		stalls.Record()
@@ -37,7 +37,7 @@ func TestFirstReaderAfterAStallSeesIt(t *testing.T) {
 
 func TestReportForAnEarlierHoldReleasesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		tr := startServing(t, new(stall.Detector))
+		tr := startServing(t, new(monotonic.StallDetector))
 		tr.step(phase.JobsHeld)
 		earlier := tr.current()
 		tr.step(phase.JobsHeld)

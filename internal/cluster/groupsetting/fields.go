@@ -10,8 +10,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/mqadmin/mqadmin/internal/base/sizetext"
-	"github.com/mqadmin/mqadmin/internal/base/timetext"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
 
@@ -97,7 +96,7 @@ func formatCount(api *int64) (text string, isOff bool) {
 type size struct{ count }
 
 func (f size) parse(text string) error {
-	n, ok := sizetext.Parse(text)
+	n, ok := human.ParseSize(text)
 	if !ok {
 		return errors.New("must be a size such as 500MB, or 0")
 	}
@@ -107,7 +106,7 @@ func (f size) parse(text string) error {
 
 func (f size) format() (string, bool) {
 	n := valueOf(*f.api)
-	return sizetext.Format(n), n == 0
+	return human.FormatSize(n), n == 0
 }
 
 // duration is a time that needs a unit. The metadata stores it in milliseconds.
@@ -117,14 +116,14 @@ type duration struct {
 	stored *int64
 }
 
-func (f duration) parse(text string) error { return f.setParsed(timetext.ParseDuration(text)) }
+func (f duration) parse(text string) error { return f.setParsed(human.ParseDuration(text)) }
 func (f duration) describe()               { *f.api = durationpb.New(*f.value) }
 func (f duration) store()                  { *f.stored = f.value.Milliseconds() }
 func (f duration) load()                   { *f.value = groupinfo.FromMillis(*f.stored) }
 
 func (f duration) setParsed(d time.Duration, err error) error {
 	switch {
-	case errors.Is(err, timetext.ErrNoUnit):
+	case errors.Is(err, human.ErrNoUnit):
 		return err
 	case err != nil || d < 0:
 		return errors.New("must be a duration such as 30s or 7d, or 0")
@@ -150,7 +149,7 @@ func (f duration) merge() bool {
 // pause is a duration that may be a bare number of seconds. That is safe only for a time that ends no job.
 type pause struct{ duration }
 
-func (f pause) parse(text string) error { return f.setParsed(timetext.ParseSeconds(text)) }
+func (f pause) parse(text string) error { return f.setParsed(human.ParseSeconds(text)) }
 
 // retention is a duration that is shown in days, and that the API omits while it is 0.
 type retention struct{ duration }

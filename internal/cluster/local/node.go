@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
-	"github.com/mqadmin/mqadmin/internal/base/serial"
+	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
@@ -34,7 +34,7 @@ type Node struct {
 	ctx        context.Context
 	stop       context.CancelFunc
 	goroutines goroutineSet
-	tasks      serial.Tasks
+	tasks      latch.Serial
 }
 
 // New returns a node that runs no task before Start.

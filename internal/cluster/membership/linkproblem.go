@@ -8,7 +8,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
-	"github.com/mqadmin/mqadmin/internal/base/neterr"
+	"github.com/mqadmin/mqadmin/internal/base/platform"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -28,7 +28,7 @@ func (l *Links) explainLink(m *state.Member) *pb.LinkProblem {
 	switch other, isWrongNode := peer.FindWrongNode(err); {
 	case l.node.Port.IsRefusing(m.ID):
 		return describe(pb.LinkProblemKind_LINK_PROBLEM_KIND_NOT_LISTENING, "no program listens at %s", address)
-	case errors.Is(err, neterr.Refused):
+	case errors.Is(err, platform.ErrRefused):
 		return describe(pb.LinkProblemKind_LINK_PROBLEM_KIND_NOT_LISTENING, "no program listens at %s, or a firewall rejects the connection", address)
 	case isWrongNode && other.Name == m.Name:
 		return describe(pb.LinkProblemKind_LINK_PROBLEM_KIND_NEW_DISK, "its broker is running with a new data directory")

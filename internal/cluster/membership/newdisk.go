@@ -9,7 +9,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
-	"github.com/mqadmin/mqadmin/internal/base/shellword"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/local"
@@ -40,7 +40,7 @@ type conflict struct {
 
 // ReplaceCommand returns the command that brings back a node with a new disk.
 func ReplaceCommand(node string) string {
-	return "mqadmin cluster replace node=" + shellword.Quote(node)
+	return "mqadmin cluster replace node=" + human.ShellQuote(node)
 }
 
 func newDiskError(node string) error {

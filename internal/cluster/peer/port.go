@@ -14,7 +14,6 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/mqadmin/mqadmin/internal/base/latch"
-	"github.com/mqadmin/mqadmin/internal/base/serial"
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
@@ -47,7 +46,7 @@ type Port struct {
 	raftInterrupted latch.Changes
 	callReports     atomic.Uint64 // see CountCallReports
 
-	callbacks     serial.Tasks // calls of Config.OnLink, OnEnded and OnUnheard, which may be slow
+	callbacks     latch.Serial // calls of Config.OnLink, OnEnded and OnUnheard, which may be slow
 	changes       latch.Changes
 	receiver      Receiver
 	payloads      knownPayloads

@@ -13,7 +13,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/backoff"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/latch"
-	"github.com/mqadmin/mqadmin/internal/base/neterr"
+	"github.com/mqadmin/mqadmin/internal/base/platform"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -194,12 +194,12 @@ func (l *link) recordAttempt(err error) {
 }
 
 // isRefused reports whether the host, or something in between, has answered that no process listens at the address.
-func isRefused(err error) bool { return errors.Is(err, neterr.Refused) }
+func isRefused(err error) bool { return errors.Is(err, platform.ErrRefused) }
 
 // isSilence reports whether an attempt to connect has failed without an answer from the other host, or was not made at all.
 func isSilence(err error) bool {
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" {
-		return !isRefused(err) && !errors.Is(err, neterr.Reset)
+		return !isRefused(err) && !errors.Is(err, platform.ErrReset)
 	}
 	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, errIsolated) || errors.Is(err, errWithdrawn)
 }

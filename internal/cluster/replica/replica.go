@@ -24,7 +24,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/mqadmin/mqadmin/internal/base/stall"
+	"github.com/mqadmin/mqadmin/internal/base/monotonic"
 	"github.com/mqadmin/mqadmin/internal/cluster/bodycache"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
@@ -93,7 +93,7 @@ type Config struct {
 	Port     *peer.Port
 	// Bodies is that of the Port, or nil.
 	Bodies *bodycache.Cache
-	Stalls *stall.Detector
+	Stalls *monotonic.StallDetector
 	Host   Host
 	// KeepDamagedBytes limits the damaged files that are kept.
 	KeepDamagedBytes int64

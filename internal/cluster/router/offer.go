@@ -12,7 +12,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/observe/disorder"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
@@ -123,7 +123,7 @@ func (r *Router) receiveForClean(from peer.Identity, f *peer.ReceivedEnvelope, w
 		return
 	}
 	if isLate := r.former.recordMessage(f.Message, e.To.Index()); isLate { // it may have been acknowledged, so it must not be refused
-		r.counters.yields.Count(disorder.NodeMissing)
+		r.counters.yields.Count(metrics.DisorderNodeMissing)
 	}
 	mayRepeat := e.InDoubt || e.Ticket.Time < r.startedAt // a stand-in may have offered it to the previous process
 	r.receivePublish(from.Name, &peer.Publish{Message: f.Message, Applied: e.To.Index(), Waker: w}, mayRepeat, f.Done)

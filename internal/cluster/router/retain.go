@@ -7,7 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/mqadmin/mqadmin/internal/base/stack"
+	"github.com/mqadmin/mqadmin/internal/base/tuning"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
@@ -125,7 +125,7 @@ func (t *retainTable) takeValue(key routeKey) *retainedValue {
 
 // proposeValues proposes the messages of one topic until none is left.
 func (t *retainTable) proposeValues(key routeKey) {
-	stack.Grow()
+	tuning.GrowStack()
 	for v := t.takeValue(key); v != nil; v = t.takeValue(key) {
 		index, err := t.proposeValue(v)
 		t.uncount(v)

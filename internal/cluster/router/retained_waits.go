@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/fields"
-	"github.com/mqadmin/mqadmin/internal/base/serial"
+	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
@@ -119,7 +119,7 @@ func (r *Router) receiveNote(from message.NodeID, b []byte) error {
 // coalescedWait runs one wait for many callers. Callers that arrive during a run share the next
 // run.
 type coalescedWait struct {
-	runs serial.Tasks
+	runs latch.Serial
 	mu   sync.Mutex
 	next chan struct{} // closed at the end of the next run; nil if no caller needs one
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/group/order"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
-	"github.com/mqadmin/mqadmin/internal/observe/disorder"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
 // publishInTurns sends each job through the next node.
@@ -20,7 +20,7 @@ func (c *testCluster) publishInTurns(jobs ...string) {
 	}
 }
 
-func (n *node) expectYields(why disorder.Reason, want int64) {
+func (n *node) expectYields(why metrics.Disorder, want int64) {
 	n.t.Helper()
 	var got int64
 	for _, s := range n.cfg.Metrics.Samples() {
@@ -69,12 +69,12 @@ func TestJobsWaitForANodeThatIsDown(t *testing.T) {
 	run(func(a, b *node, w *client) {
 		a.adopt(b)
 		w.complete("t:1", "t:2", "t:3")
-		a.expectYields(disorder.NodeMissing, 0)
+		a.expectYields(metrics.DisorderNodeMissing, 0)
 	})
 	run(func(a, b *node, w *client) {
 		b.set(func(c *conditions) { c.isAwaited = false })
 		w.complete("t:1", "t:3")
-		a.expectYields(disorder.NodeMissing, 1)
+		a.expectYields(metrics.DisorderNodeMissing, 1)
 	})
 	run(func(a, b *node, w *client) {
 		b.restart()
@@ -83,7 +83,7 @@ func TestJobsWaitForANodeThatIsDown(t *testing.T) {
 		w.expect()
 		b.releaseHeld()
 		w.complete("t:1", "t:2", "t:3", "t:4")
-		a.expectYields(disorder.NodeMissing, 0)
+		a.expectYields(metrics.DisorderNodeMissing, 0)
 	})
 }
 
@@ -106,7 +106,7 @@ func TestReplayCountsOneYield(t *testing.T) {
 		_, err := a.ReplayDeadLetters(c.t.Context(), workKey, groupinfo.Selection{})
 		a.must(err)
 		w.complete("t:1", "t:2")
-		a.expectYields(disorder.Operator, 1)
+		a.expectYields(metrics.DisorderOperator, 1)
 	})
 }
 

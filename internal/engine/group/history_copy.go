@@ -14,7 +14,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
-	"github.com/mqadmin/mqadmin/internal/observe/disorder"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
@@ -41,7 +41,7 @@ func (m *Manager) CopyHistory(ctx context.Context, c groupinfo.Copy) (groupinfo.
 	if err != nil {
 		return groupinfo.CopyCounts{}, err
 	}
-	cp := copier{m: m, Copy: c, countYield: sync.OnceFunc(func() { m.yields.Count(disorder.Operator) })}
+	cp := copier{m: m, Copy: c, countYield: sync.OnceFunc(func() { m.yields.Count(metrics.DisorderOperator) })}
 	cp.name, cp.begunAt = nameCopy(c), ticket.Time(m.cfg.Txns.Clock().Wall().UnixMicro())
 	for _, record := range c.Earlier {
 		cp.earlier.read(&fields.Reader{Rest: record})

@@ -14,8 +14,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
-	"github.com/mqadmin/mqadmin/internal/observe/disorder"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
 // This file has the commands of operators.
@@ -105,7 +105,7 @@ func (m *Manager) Move(ctx context.Context, from, to Key, until time.Time) (n gr
 	if m.findDeclaration(to).IsHistory() {
 		return m.moveHistory(ctx, from, to, until)
 	}
-	countYield := sync.OnceFunc(func() { m.yields.Count(disorder.Operator) })
+	countYield := sync.OnceFunc(func() { m.yields.Count(metrics.DisorderOperator) })
 	later := 0
 	err = m.changeJobs(ctx, from, func(tx *txn.Tx, s *segment, it *disklist.Item) error {
 		if !m.isSelected(groupinfo.JobSelection{Until: until}, it) {
@@ -177,7 +177,7 @@ func (m *Manager) ReplayDeadLetters(ctx context.Context, k Key, s groupinfo.Sele
 	if err != nil {
 		return n, err
 	}
-	countYield := sync.OnceFunc(func() { m.yields.Count(disorder.Operator) })
+	countYield := sync.OnceFunc(func() { m.yields.Count(metrics.DisorderOperator) })
 	left, err := m.changeEach(ctx, cursors, func(tx *txn.Tx, seg *segment, it *disklist.Item) error {
 		if !s.Matches(new(seg.describeDead(it))) {
 			return nil

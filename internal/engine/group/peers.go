@@ -12,7 +12,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
-	"github.com/mqadmin/mqadmin/internal/observe/disorder"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
 // With by_topic, every node that may have jobs has to grant a dispatch. The holder of a replica covers a node that is down: once it has
@@ -317,9 +317,9 @@ func (ps *peers) releaseFetched(tx *txn.Tx) {
 // countYields is called for each dispatch. It counts each absence of a node once.
 func (ps *peers) countYields() {
 	for _, p := range ps.uncounted {
-		why := disorder.NodeMissing
+		why := metrics.DisorderNodeMissing
 		if p.MayBeServing {
-			why = disorder.SplitBrain
+			why = metrics.DisorderSplitBrain
 		}
 		ps.counted[p.Node] = true
 		ps.m.yields.Count(why)

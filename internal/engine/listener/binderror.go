@@ -7,7 +7,7 @@ import (
 	"os"
 	"syscall"
 
-	"github.com/mqadmin/mqadmin/internal/base/neterr"
+	"github.com/mqadmin/mqadmin/internal/base/platform"
 )
 
 // BindError has the reason why a listener could not be opened, and a remedy.
@@ -35,11 +35,11 @@ func (e *BindError) Unwrap() error { return e.Err }
 // remedy returns the remedy for the operator.
 func (e *BindError) remedy() string {
 	switch {
-	case errors.Is(e.Err, neterr.AddressInUse) && e.Network == "unix":
+	case errors.Is(e.Err, platform.ErrAddressInUse) && e.Network == "unix":
 		return fmt.Sprintf("stop the program that uses the socket or remove the file, or change %s", e.Key)
-	case errors.Is(e.Err, neterr.AddressInUse):
+	case errors.Is(e.Err, platform.ErrAddressInUse):
 		return fmt.Sprintf("stop the program that uses the port or set %s to another address", e.Key)
-	case errors.Is(e.Err, neterr.AddressNotOnHost):
+	case errors.Is(e.Err, platform.ErrAddressNotOnHost):
 		return fmt.Sprintf("this host does not have that address; set %s to one of the host's addresses", e.Key)
 	case errors.Is(e.Err, syscall.EACCES) && e.Network == "unix":
 		return fmt.Sprintf("make the directory writable for the broker or change %s", e.Key)

@@ -8,7 +8,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/mqadmin/mqadmin/internal/mqtt/sniff"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 // This file finds the likely cause of a connection that has failed before MQTT.
@@ -30,10 +30,10 @@ func (e *entry) explainHandshake(tc *tls.Conn, err error) error {
 		return fmt.Errorf("TLS handshake: %s: %w", describeCertificate(bad.UnverifiedCertificates[0]), bad.Err)
 	}
 	if record, ok := errors.AsType[tls.RecordHeaderError](err); ok && record.Conn != nil { // Conn is set for the first record
-		switch sniff.Detect(record.RecordHeader[:]) {
-		case sniff.MQTT:
+		switch packet.DetectProtocol(record.RecordHeader[:]) {
+		case packet.ProtocolMQTT:
 			return errPlainMQTT
-		case sniff.HTTP:
+		case packet.ProtocolHTTP:
 			return errPlainHTTP
 		default:
 		}
@@ -69,10 +69,10 @@ func (e *entry) checkFirstByte(first byte) error {
 	if e.secrets != nil || e.cfg.ProxyProtocol { // those layers explain their own errors
 		return nil
 	}
-	switch sniff.Detect([]byte{first}) {
-	case sniff.MQTT:
+	switch packet.DetectProtocol([]byte{first}) {
+	case packet.ProtocolMQTT:
 		return errNotWeb
-	case sniff.TLS:
+	case packet.ProtocolTLS:
 		return errTLSToWeb
 	default:
 		return nil

@@ -14,7 +14,7 @@ import (
 
 	"github.com/pires/go-proxyproto"
 
-	"github.com/mqadmin/mqadmin/internal/base/neterr"
+	"github.com/mqadmin/mqadmin/internal/base/platform"
 	"github.com/mqadmin/mqadmin/internal/observe/event"
 )
 
@@ -65,7 +65,7 @@ func (e *entry) logRejection(reason error, attrs ...any) {
 
 // isHangUp reports whether the client has ended the connection.
 func isHangUp(err error) bool {
-	return errors.Is(err, errHungUp) || errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) || errors.Is(err, neterr.Reset) ||
+	return errors.Is(err, errHungUp) || errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) || errors.Is(err, platform.ErrReset) ||
 		errors.Is(err, errHandshakeGone) || errors.Is(err, errLeftHandshake)
 }
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
-	"github.com/mqadmin/mqadmin/internal/observe/disorder"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
 // A message is early while an older one can still arrive from another node. It waits, so that the older one can take its place before it.
@@ -91,7 +91,7 @@ func (q *Queue) waitIfEarly(e *entry) bool {
 		return false
 	case q.isHalfFull():
 		v.early = earlyYielded
-		q.m.yields.Count(disorder.QueueFull)
+		q.m.yields.Count(metrics.DisorderQueueFull)
 		return false
 	case v.early == earlyNone:
 		v.early = earlyWaiting

@@ -14,7 +14,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
-	"github.com/mqadmin/mqadmin/internal/observe/disorder"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
@@ -25,7 +25,7 @@ type Manager struct {
 	cfg      Config
 	groups   Groups // may be nil
 	pageSize int    // bounds the messages that a durable queue has in memory behind the window
-	yields   disorder.Counters
+	yields   metrics.DisorderCounters
 	log      *slog.Logger
 	counters
 
@@ -70,7 +70,7 @@ type Manager struct {
 // they are needed. Start begins their timers.
 func New(cfg Config) (*Manager, error) {
 	m := &Manager{cfg: cfg, pageSize: defaultPageSize, seed: maphash.MakeSeed()}
-	m.yields = disorder.NewCounters(cfg.Metrics)
+	m.yields = metrics.NewDisorderCounters(cfg.Metrics)
 	m.creating = map[message.SessionID]int{}
 	m.evictions.added = make(chan struct{}, 1)
 	m.wills = willKeeper{m: m, publisher: Standalone{}, stored: map[message.SessionID]*Will{}}

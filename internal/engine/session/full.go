@@ -4,7 +4,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/mqadmin/mqadmin/internal/base/shellword"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -44,9 +44,9 @@ func (e *FullError) Explain() string {
 	case e.Session.ClientID == "":
 		return e.Destination + " is full"
 	}
-	purge := "mqadmin queue purge " + shellword.Quote("client-id="+e.Session.ClientID)
+	purge := "mqadmin queue purge " + human.ShellQuote("client-id="+e.Session.ClientID)
 	if e.Session.Mountpoint != "" {
-		purge += " " + shellword.Quote("mountpoint="+e.Session.Mountpoint)
+		purge += " " + human.ShellQuote("mountpoint="+e.Session.Mountpoint)
 	}
 	return e.Destination + " is full; to delete its messages, run: " + purge
 }

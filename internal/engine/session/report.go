@@ -10,7 +10,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
-	"github.com/mqadmin/mqadmin/internal/mqtt/sniff"
 	"github.com/mqadmin/mqadmin/internal/observe/event"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 )
@@ -111,12 +110,12 @@ func (c *conn) reportSilentClose(e *closeReason) {
 
 // explainFirstBytes returns the likely cause if a client has sent something other than MQTT, or "".
 func explainFirstBytes(b []byte) string {
-	switch sniff.Detect(b) {
-	case sniff.TLS:
+	switch packet.DetectProtocol(b) {
+	case packet.ProtocolTLS:
 		return "the client speaks TLS, but this listener expects plain MQTT; use the port of an ssl listener"
-	case sniff.HTTP:
+	case packet.ProtocolHTTP:
 		return "the client speaks HTTP or WebSocket, but this listener expects plain MQTT; use the port of a ws, wss or http listener"
-	case sniff.Proxy:
+	case packet.ProtocolProxy:
 		return "a proxy has sent a PROXY header, but proxy_protocol is off for this listener"
 	default:
 		return ""

@@ -3,7 +3,7 @@ package session
 import (
 	"errors"
 
-	"github.com/mqadmin/mqadmin/internal/base/shellword"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
@@ -66,9 +66,9 @@ func (c *conn) checkLocalReservation() hook.Result {
 
 // refuseOtherUser also tells the client, because the person who looks after a device rarely reads the broker's log.
 func refuseOtherUser(id message.SessionID) hook.Result {
-	command := "mqadmin session hand-over client-id=" + shellword.Quote(id.ClientID)
+	command := "mqadmin session hand-over client-id=" + human.ShellQuote(id.ClientID)
 	if id.Mountpoint != "" {
-		command += " --mountpoint=" + shellword.Quote(id.Mountpoint)
+		command += " --mountpoint=" + human.ShellQuote(id.Mountpoint)
 	}
 	text := ErrReserved.Error() + "; use another client id, or have an operator run: " + command + " user=NAME"
 	return hook.Deny(packet.ClientIdentifierNotValid, text).Because(text)

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/base/serial"
+	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
@@ -40,7 +40,7 @@ const maxReadAhead = 10_000
 // retainedTasks deliver retained messages that do not follow their SUBACK at once.
 type retainedTasks struct {
 	late      sync.WaitGroup // messages that were not available before SUBACK; an UNSUBSCRIBE must not overtake them
-	feeds     serial.Tasks   // messages that wait for room in the queue
+	feeds     latch.Serial   // messages that wait for room in the queue
 	feedBytes atomic.Int64   // see maxFeedBytes
 }
 

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/backoff"
-	"github.com/mqadmin/mqadmin/internal/base/neterr"
+	"github.com/mqadmin/mqadmin/internal/base/platform"
 )
 
 // Syslog says where records go besides the files.
@@ -135,7 +135,7 @@ func (s *syslogger) deliver(ctx context.Context, conn net.Conn, line []byte) net
 			if err = write(conn, line); err == nil {
 				return conn
 			}
-			if errors.Is(err, neterr.MessageTooLong) {
+			if errors.Is(err, platform.ErrMessageTooLong) {
 				s.dropped.Add(1)
 				return conn
 			}
@@ -163,7 +163,7 @@ func write(conn net.Conn, line []byte) error {
 	for {
 		_ = conn.SetWriteDeadline(time.Now().Add(5 * time.Second))
 		_, err := conn.Write(line)
-		if !errors.Is(err, neterr.MessageTooLong) || len(line) <= minSyslogLine {
+		if !errors.Is(err, platform.ErrMessageTooLong) || len(line) <= minSyslogLine {
 			return err
 		}
 		line = bytes.ToValidUTF8(line[:max(len(line)/2, minSyslogLine)], nil)
@@ -179,7 +179,7 @@ func (s *syslogger) flush(conn net.Conn) {
 	for {
 		select {
 		case line := <-s.lines:
-			if _, err := conn.Write(line); err != nil && !errors.Is(err, neterr.MessageTooLong) {
+			if _, err := conn.Write(line); err != nil && !errors.Is(err, platform.ErrMessageTooLong) {
 				return
 			}
 		default:

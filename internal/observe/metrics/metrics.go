@@ -10,8 +10,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-
-	"github.com/mqadmin/mqadmin/internal/base/stripe"
 )
 
 // Kind is the kind of a value.
@@ -39,7 +37,7 @@ type Sample struct {
 }
 
 // Counter counts up. The zero value is ready to use.
-type Counter struct{ v stripe.Counter }
+type Counter struct{ v StripedCounter }
 
 // Inc adds one.
 func (c *Counter) Inc() { c.v.Add(1) }

@@ -12,8 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/base/stripe"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
 const (
@@ -55,7 +55,7 @@ type Tally struct {
 	since time.Time
 	// skipped is the number of messages that are left out for each one in the sample. It is one less than a power of two.
 	skipped atomic.Uint32
-	total   stripe.Counter
+	total   metrics.StripedCounter
 
 	mu          sync.Mutex // guards the fields below
 	byKey       map[Key]*entry

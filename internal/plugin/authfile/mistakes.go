@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mqadmin/mqadmin/internal/base/spelling"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 )
 
 // This file finds entries that are valid, but probably do not have the effect that their author meant.
@@ -29,7 +29,7 @@ func describeRuleFilterMistake(filter string) string {
 			return fmt.Sprintf("%.100q is literal text, because a placeholder must be a whole topic level", level)
 		}
 	}
-	return spelling.DescribeFilterMistake(filter)
+	return human.DescribeFilterMistake(filter)
 }
 
 // findSyntaxMistakes returns the likely mistakes in the notation of a line. user is that of the last user line, and text

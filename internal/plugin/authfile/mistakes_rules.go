@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mqadmin/mqadmin/internal/base/spelling"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
@@ -26,7 +26,7 @@ func AddRuleMistakes(lines []ACLLine) {
 
 // FindRuleMistakes returns the likely mistakes in one rule.
 func (l *ACLLine) FindRuleMistakes() []string {
-	mistakes := []string{describeAccessWordMistake(l.Filter), describeRuleFilterMistake(l.Filter), spelling.DescribeNameMistake(l.User)}
+	mistakes := []string{describeAccessWordMistake(l.Filter), describeRuleFilterMistake(l.Filter), human.DescribeNameMistake(l.User)}
 	if l.Deny && !l.Read && topic.IsShared(topic.ExpandQueue(l.Filter)) {
 		mistakes = append(mistakes,
 			fmt.Sprintf("denying only writing on %.100q has no effect, because clients publish to the topic without the group's prefix", l.Filter))

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/backoff"
-	"github.com/mqadmin/mqadmin/internal/base/clienttls"
+	"github.com/mqadmin/mqadmin/internal/base/outbound"
 	"github.com/mqadmin/mqadmin/internal/base/redact"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
@@ -20,7 +20,7 @@ type Config struct {
 	// Address is that of the remote broker, host:port. Network is tcp, tcp4 or tcp6.
 	Network, Address string
 	// TLS is nil for a connection without it.
-	TLS *clienttls.Options
+	TLS *outbound.TLS
 	// Mountpoint is that of the topics on this side.
 	Mountpoint string
 	// ClientID is the bridge's at the remote broker; empty for one made of the cluster and the

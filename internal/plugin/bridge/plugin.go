@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mqadmin/mqadmin/internal/base/clienttls"
+	"github.com/mqadmin/mqadmin/internal/base/outbound"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/plugin"
@@ -153,10 +153,10 @@ func readQueueLimit(c *config.Config, key string) int {
 }
 
 // readTLS returns the TLS options of an ssl bridge.
-func readTLS(c *config.Config, key string) *clienttls.Options {
-	return &clienttls.Options{
+func readTLS(c *config.Config, key string) *outbound.TLS {
+	return &outbound.TLS{
 		CAFile: c.String(key + ".cafile"), CAPath: c.String(key + ".capath"), CertFile: c.String(key + ".certfile"), KeyFile: c.String(key + ".keyfile"),
-		ServerName: c.String(key + ".sni"), MinVersion: clienttls.ParseVersion(c.Enum(key + ".tls_version")),
+		ServerName: c.String(key + ".sni"), MinVersion: outbound.ParseTLSVersion(c.Enum(key + ".tls_version")),
 		LimitChain: true, MaxIntermediates: c.Int(key + ".depth"), Insecure: c.Flag(key + ".insecure"), ALPN: c.String(key + ".alpn"),
 	}
 }

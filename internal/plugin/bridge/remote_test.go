@@ -15,7 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/base/clienttls"
+	"github.com/mqadmin/mqadmin/internal/base/outbound"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
@@ -275,7 +275,7 @@ func TestTLSHelloHasProtocolAndName(t *testing.T) {
 		}}).Handshake()
 	}))
 	c := testConfig("b", "localhost:"+port)
-	c.TLS = &clienttls.Options{ALPN: "x-amzn-mqtt-ca"}
+	c.TLS = &outbound.TLS{ALPN: "x-amzn-mqtt-ca"}
 	_, _, stop := run(t, c)
 	defer stop()
 	if h := <-hellos; !slices.Equal(h.SupportedProtos, []string{"x-amzn-mqtt-ca"}) || h.ServerName != "localhost" {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/backoff"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
-	"github.com/mqadmin/mqadmin/internal/base/circuit"
+	"github.com/mqadmin/mqadmin/internal/base/outbound"
 )
 
 const (
@@ -39,8 +39,8 @@ type link struct {
 	ctx          context.Context // ends with close
 	end          context.CancelFunc
 	probes       sync.WaitGroup
-	breaker      circuit.Breaker // open while the database is down; changed under mu
-	mu           sync.Mutex      // guards the fields below
+	breaker      outbound.Breaker // open while the database is down; changed under mu
+	mu           sync.Mutex       // guards the fields below
 	probing      bool
 	closed       bool
 	withheld     int       // places that shrinkPool has taken

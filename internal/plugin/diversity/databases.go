@@ -10,7 +10,7 @@ import (
 	"os"
 	"strconv"
 
-	"github.com/mqadmin/mqadmin/internal/base/clienttls"
+	"github.com/mqadmin/mqadmin/internal/base/outbound"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
 	"github.com/mqadmin/mqadmin/internal/plugin/dbpool"
@@ -88,9 +88,9 @@ func usesTLS(c *config.Config, kind string) bool {
 }
 
 // databaseTLSOptions reads the settings for TLS to a database.
-func databaseTLSOptions(c *config.Config, prefix string) clienttls.Options {
+func databaseTLSOptions(c *config.Config, prefix string) outbound.TLS {
 	cert, key := c.String(prefix+"certfile"), c.String(prefix+"keyfile")
-	o := clienttls.Options{
+	o := outbound.TLS{
 		CAFile: c.String(prefix + "cafile"), SystemCAs: c.Flag(prefix + "ssl.use_system_cas"),
 		CertFile: cmp.Or(cert, key), KeyFile: cmp.Or(key, cert), // one file may have both
 		MaxIntermediates: c.Int(prefix + "ssl.depth"), LimitChain: true, Insecure: c.String(prefix+"ssl.verify") == "verify_none",

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/mqadmin/mqadmin/internal/base/clienttls"
+	"github.com/mqadmin/mqadmin/internal/base/outbound"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/plugin"
 	"github.com/mqadmin/mqadmin/internal/plugin/dbpool"
@@ -80,9 +80,9 @@ func newScriptDatabases(env plugin.Env) *luadb.Databases {
 	return luadb.New(luadb.Options{
 		Logger:   env.Logger.With("part", "plugin"),
 		Settings: func(kind string) (dbpool.Settings, error) { return databaseSettings(env.Config(), kind) },
-		TLS: func(kind string) clienttls.Options {
+		TLS: func(kind string) outbound.TLS {
 			if kind == "mysql" || kind == "redis" || kind == "memcached" { // they have no TLS settings
-				return clienttls.Options{SystemCAs: true}
+				return outbound.TLS{SystemCAs: true}
 			}
 			return databaseTLSOptions(env.Config(), "vmq_diversity."+kind+".")
 		},

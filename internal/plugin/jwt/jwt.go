@@ -21,8 +21,8 @@ import (
 
 	jwtlib "github.com/golang-jwt/jwt/v5"
 
-	"github.com/mqadmin/mqadmin/internal/base/clienttls"
 	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/base/outbound"
 	"github.com/mqadmin/mqadmin/internal/base/textfile"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
@@ -168,7 +168,7 @@ func compile(s Settings, readFile func(string) ([]byte, error)) (r *rules, warni
 		}
 		r.keys = append(r.keys, keys...)
 	}
-	if _, err := (clienttls.Options{CAFile: s.Source.CAFile}).Config(); err != nil {
+	if _, err := (outbound.TLS{CAFile: s.Source.CAFile}).Config(); err != nil {
 		errs = append(errs, fmt.Errorf("vmq_jwt.jwks_cafile: %w", err))
 	}
 	if r.publish, err = parseTemplates("vmq_jwt.publish", s.Publish); err != nil {

@@ -13,9 +13,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/base/clienttls"
-	"github.com/mqadmin/mqadmin/internal/base/httpproxy"
 	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/base/outbound"
 	"github.com/mqadmin/mqadmin/internal/base/textfile"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
@@ -221,11 +220,11 @@ func (p *published) fetch(ctx context.Context, s Source) (*keySet, error) {
 		if errors.Is(err, context.DeadlineExceeded) {
 			err = fmt.Errorf("no response within vmq_jwt.jwks_timeout (%v)", s.Timeout)
 		}
-		return nil, httpproxy.FindRoute(client.Transport, failed).Annotate(err)
+		return nil, outbound.FindRoute(client.Transport, failed).Annotate(err)
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		route := httpproxy.FindResponseRoute(client.Transport, resp.Request.URL)
+		route := outbound.FindResponseRoute(client.Transport, resp.Request.URL)
 		return nil, fmt.Errorf("%s responded with %s%s", route.NameResponder("the server"), resp.Status, route.Advice())
 	}
 	data, err := io.ReadAll(io.LimitReader(resp.Body, maxPublished+1))
@@ -241,7 +240,7 @@ func (p *published) fetch(ctx context.Context, s Source) (*keySet, error) {
 // newClient returns a new HTTP client for each request, because requests are minutes apart and the CA file may have
 // changed.
 func (p *published) newClient(s Source) (*http.Client, error) {
-	secured, err := clienttls.Options{CAFile: s.CAFile}.Config()
+	secured, err := outbound.TLS{CAFile: s.CAFile}.Config()
 	if err != nil {
 		return nil, fmt.Errorf("vmq_jwt.jwks_cafile: %w", err)
 	}

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mqadmin/mqadmin/internal/base/clienttls"
+	"github.com/mqadmin/mqadmin/internal/base/outbound"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/plugin/logins"
@@ -37,7 +37,7 @@ func TestSystemTLS(t *testing.T) {
 				put(t, x.kind, plain, hash)
 			}
 			for _, trusted := range []bool{true, false} {
-				var o clienttls.Options
+				var o outbound.TLS
 				if trusted {
 					o.CAFile = authority
 				}

@@ -12,7 +12,7 @@ import (
 
 	gopher "github.com/yuin/gopher-lua"
 
-	"github.com/mqadmin/mqadmin/internal/base/httpproxy"
+	"github.com/mqadmin/mqadmin/internal/base/outbound"
 	"github.com/mqadmin/mqadmin/internal/plugin/lua/value"
 )
 
@@ -53,14 +53,14 @@ func (st *state) request(method string) int {
 	L := st.L
 	request, err := newRequest(L, method)
 	if err != nil {
-		return st.noAnswer(method, httpproxy.Route{}, err)
+		return st.noAnswer(method, outbound.Route{}, err)
 	}
 	var status int
 	var header http.Header
 	var body string
 	st.Wait(func() { status, header, body, err = st.script.engine.fetch(request.WithContext(L.Context())) })
 	if err != nil {
-		return st.noAnswer(method, httpproxy.FindRoute(st.script.engine.http.Transport, request.URL), err)
+		return st.noAnswer(method, outbound.FindRoute(st.script.engine.http.Transport, request.URL), err)
 	}
 	st.Grow(len(body))
 	response := st.object(3)
@@ -133,7 +133,7 @@ func (e *Engine) fetch(r *http.Request) (status int, header http.Header, body st
 
 // noAnswer is false for the script and a line for the operator. An address may hold a
 // password.
-func (st *state) noAnswer(method string, route httpproxy.Route, err error) int {
+func (st *state) noAnswer(method string, route outbound.Route, err error) int {
 	if e, ok := errors.AsType[*url.Error](err); ok {
 		err = e.Err
 	}

@@ -11,7 +11,7 @@ import (
 
 	lua "github.com/yuin/gopher-lua"
 
-	"github.com/mqadmin/mqadmin/internal/base/clienttls"
+	"github.com/mqadmin/mqadmin/internal/base/outbound"
 	"github.com/mqadmin/mqadmin/internal/plugin/dbpool"
 )
 
@@ -22,7 +22,7 @@ type Options struct {
 	// given.
 	Settings func(kind string) (dbpool.Settings, error)
 	// TLS returns the settings for TLS, whether they are in use or not. ensure_pool can turn TLS on and replace them.
-	TLS func(kind string) clienttls.Options
+	TLS func(kind string) outbound.TLS
 	// HashMethod returns the setting password_hash_method.
 	HashMethod func(kind string) string
 }

@@ -8,7 +8,7 @@ import (
 
 	lua "github.com/yuin/gopher-lua"
 
-	"github.com/mqadmin/mqadmin/internal/base/clienttls"
+	"github.com/mqadmin/mqadmin/internal/base/outbound"
 	"github.com/mqadmin/mqadmin/internal/plugin/dbpool"
 	"github.com/mqadmin/mqadmin/internal/plugin/lua/vm"
 	"github.com/mqadmin/mqadmin/internal/plugin/luadb"
@@ -112,7 +112,7 @@ func TestSystemModules(t *testing.T) {
 			d := luadb.New(luadb.Options{
 				Logger:     slog.New(slog.NewTextHandler(t.Output(), nil)),
 				Settings:   func(string) (dbpool.Settings, error) { return s, nil },
-				TLS:        func(string) clienttls.Options { return clienttls.Options{} },
+				TLS:        func(string) outbound.TLS { return outbound.TLS{} },
 				HashMethod: func(kind string) string { return map[string]string{"postgres": "crypt", "mysql2": "sha256"}[kind] },
 			})
 			defer d.Close()

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/plugin/worker"
 )
 
@@ -71,7 +71,7 @@ func measureWrite(a *worker.Attempt) (bytes int) {
 }
 
 func describeWrite(a *worker.Attempt) string {
-	return fmt.Sprintf("a write of %s and %d KB", plural.Count(len(a.Jobs), "job"), (measureWrite(a)+1023)>>10)
+	return fmt.Sprintf("a write of %s and %d KB", human.Count(len(a.Jobs), "job"), (measureWrite(a)+1023)>>10)
 }
 
 func describeSlowWrite(a *worker.Attempt, took time.Duration) string {

@@ -12,8 +12,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/base/clienttls"
-	"github.com/mqadmin/mqadmin/internal/base/httpproxy"
+	"github.com/mqadmin/mqadmin/internal/base/outbound"
 )
 
 // Config are the settings of the plugin, named there as here.
@@ -23,7 +22,7 @@ type Config struct {
 	// IdleTimeout is how long an unused connection is kept.
 	IdleTimeout time.Duration
 	// TLS is for https endpoints.
-	TLS clienttls.Options
+	TLS outbound.TLS
 	// CheckRevoked refuses certificates that their authority has revoked.
 	CheckRevoked bool
 	// MaxResponseSize is the largest answer that is read, in bytes.
@@ -127,7 +126,7 @@ func (c *client) checkStatus(resp *http.Response, e *endpoint) *fault {
 	if code := resp.StatusCode; code == http.StatusOK || !isAsked(e.hook) && code/100 == 2 {
 		return nil
 	}
-	route := httpproxy.FindResponseRoute(c.transport, e.target.url)
+	route := outbound.FindResponseRoute(c.transport, e.target.url)
 	f := explainStatus(resp, route.NameResponder("the endpoint"))
 	f.text += route.Advice()
 	return f
@@ -152,7 +151,7 @@ func explainStatus(resp *http.Response, responder string) *fault {
 func (c *client) explain(ctx context.Context, e *endpoint, err error) *fault {
 	f := explainTransportError(ctx, e, err)
 	if !f.clientLeft {
-		f.text += httpproxy.FindRoute(c.transport, e.target.url).Advice()
+		f.text += outbound.FindRoute(c.transport, e.target.url).Advice()
 	}
 	return f
 }

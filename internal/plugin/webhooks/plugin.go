@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/mqadmin/mqadmin/internal/base/clienttls"
+	"github.com/mqadmin/mqadmin/internal/base/outbound"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/plugin"
 )
@@ -41,9 +41,9 @@ func readConfig(c *config.Config) Config {
 	cert, key := c.String("vmq_webhooks.certfile"), c.String("vmq_webhooks.keyfile") // one file may contain both
 	return Config{
 		MaxConnections: c.Int("vmq_webhooks.pool_max_connections"), IdleTimeout: c.Duration("vmq_webhooks.pool_timeout"),
-		TLS: clienttls.Options{
+		TLS: outbound.TLS{
 			CAFile: c.String("vmq_webhooks.cafile"), CertFile: cmp.Or(cert, key), KeyFile: cmp.Or(key, cert),
-			KeyPassword: c.Secret("vmq_webhooks.keyfile_password"), MinVersion: clienttls.ParseVersion(c.Enum("vmq_webhooks.tls_version")),
+			KeyPassword: c.Secret("vmq_webhooks.keyfile_password"), MinVersion: outbound.ParseTLSVersion(c.Enum("vmq_webhooks.tls_version")),
 			MaxIntermediates: c.Int("vmq_webhooks.depth"), LimitChain: true, Insecure: !c.Flag("vmq_webhooks.verify_peer"),
 		},
 		CheckRevoked: c.Flag("vmq_webhooks.use_crls"), MaxResponseSize: c.Bytes("vmq_webhooks.max_response_size"),

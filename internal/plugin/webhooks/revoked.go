@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/base/httpproxy"
+	"github.com/mqadmin/mqadmin/internal/base/outbound"
 	"github.com/mqadmin/mqadmin/internal/base/textfile"
 )
 
@@ -113,11 +113,11 @@ func (r *revocations) fetch(place string) (*x509.RevocationList, error) {
 	}
 	resp, err := r.client.Do(req)
 	if err != nil {
-		return nil, httpproxy.FindRoute(r.client.Transport, req.URL).Annotate(err)
+		return nil, outbound.FindRoute(r.client.Transport, req.URL).Annotate(err)
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		route := httpproxy.FindResponseRoute(r.client.Transport, resp.Request.URL)
+		route := outbound.FindResponseRoute(r.client.Transport, resp.Request.URL)
 		return nil, fmt.Errorf("could not fetch the revocation list at %s: status %s%s", place, resp.Status, route.Advice())
 	}
 	data, err := io.ReadAll(io.LimitReader(resp.Body, maxCRL))

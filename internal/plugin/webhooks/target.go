@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/base/circuit"
-	"github.com/mqadmin/mqadmin/internal/base/serial"
+	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/base/outbound"
 	"github.com/mqadmin/mqadmin/internal/plugin/vernemq"
 )
 
@@ -25,7 +25,7 @@ type target struct {
 	// shown is the URL for logs and clients' refusals: no credentials, no query.
 	shown string
 	// lanes send the notifications, each those about some clients.
-	lanes [numLanes]serial.Tasks
+	lanes [numLanes]latch.Serial
 	// server is the host and port of url.
 	server string
 	// isDown: notifications have failed for longer than OutageTimeout.
@@ -33,7 +33,7 @@ type target struct {
 	// removed: no hook has it, so nothing waits for it.
 	removed atomic.Bool
 
-	breaker circuit.Breaker
+	breaker outbound.Breaker
 
 	mu     sync.Mutex // guards the fields below
 	last   string     // the failure that was logged last

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/admin/finding"
-	"github.com/mqadmin/mqadmin/internal/base/shellword"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 )
 
 func listRetiredRows() []row {
@@ -60,7 +60,7 @@ func (s *site) apply(manifest, flags string) string {
 	s.t.Helper()
 	path := filepath.Join(s.t.TempDir(), "cluster.yaml")
 	s.check(os.WriteFile(path, []byte(manifest), 0o600))
-	return s.run(strings.TrimSpace("mqadmin apply -f " + shellword.Quote(path) + " " + flags))
+	return s.run(strings.TrimSpace("mqadmin apply -f " + human.ShellQuote(path) + " " + flags))
 }
 
 // expectBacklogs waits until the groups are the given ones, in the form "NAME TOPIC JOBS".

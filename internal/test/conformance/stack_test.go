@@ -15,7 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 	"google.golang.org/grpc"
 
-	"github.com/mqadmin/mqadmin/internal/base/stall"
+	"github.com/mqadmin/mqadmin/internal/base/monotonic"
 	"github.com/mqadmin/mqadmin/internal/cluster"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
@@ -202,7 +202,7 @@ func (s *stack) openEngine() {
 		Self: self, Name: "n", Address: "n:1", Version: "test", Meta: s.meta, Port: s.port, Sessions: s.sessions, Queues: s.queues,
 		Records: s.store, Router: s.router, Listeners: noListeners{}, Bans: &cluster.Bans{Meta: s.meta},
 		JoinTimeout: time.Second, Settings: liveSettings{s}, DownAfter: time.Second,
-		Replicas: noReplica{}, Stalls: new(stall.Detector),
+		Replicas: noReplica{}, Stalls: new(monotonic.StallDetector),
 		Txns: txns, Outboxes: s.outboxes, Groups: s.groups, StandIns: nodetest.NoStandIns{},
 		Metrics: s.registry, Logger: log,
 	})

@@ -175,7 +175,7 @@ func attackAlone() int {
 	return 0
 }
 
-// trimTime is the longest time for which an idle broker keeps its unused memory; see package gctune.
+// trimTime is the longest time for which an idle broker keeps its unused memory; see package tuning.
 const trimTime = 135 * time.Second
 
 // settledRSS returns the lowest resident memory of an idle process within trimTime, in bytes. With a shorter wait, the

@@ -22,7 +22,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/base/stall"
+	"github.com/mqadmin/mqadmin/internal/base/monotonic"
 	"github.com/mqadmin/mqadmin/internal/cluster"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
@@ -162,7 +162,7 @@ func StartAt(t *testing.T, name, cookie string, announced func(listens string) s
 		Settings: settings{n}, Process: process{n}, Bans: &cluster.Bans{Meta: n.Meta}, DownAfter: time.Second,
 		Metrics: reg, Logger: log,
 		Replicas: noReplica{},
-		Stalls:   new(stall.Detector),
+		Stalls:   new(monotonic.StallDetector),
 	})
 	obs.mu.Lock()
 	obs.c = n.Cluster

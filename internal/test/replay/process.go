@@ -7,7 +7,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/mqadmin/mqadmin/internal/base/shellword"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 )
 
 // testVariable also switches the overlay's changes to the runtime on.
@@ -60,9 +60,9 @@ func (p Process) Run() Outcome {
 }
 
 func (p Process) formatCommand() string {
-	command := "make replay TEST=" + shellword.Quote(strings.ReplaceAll(p.Test, "$", "$$"))
+	command := "make replay TEST=" + human.ShellQuote(strings.ReplaceAll(p.Test, "$", "$$"))
 	if len(p.Flags) > 0 {
-		command += " FLAGS=" + shellword.Quote(strings.Join(p.Flags, " "))
+		command += " FLAGS=" + human.ShellQuote(strings.Join(p.Flags, " "))
 	}
 	return command
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mqadmin/mqadmin/internal/base/shellword"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
 
@@ -15,7 +15,7 @@ func (k Key) ValidateNew(maxDepth int) error {
 	if topic.HasQueuePrefix(k.Filter) {
 		name, filter, _ := strings.Cut(k.Filter, "/")
 		return &FieldError{Field: "topic", Rule: fmt.Sprintf("must be the filter without $queue/; for workers that subscribe to %.200q, use name=%s topic=%.200s",
-			k.Filter, shellword.Quote(name), shellword.Quote(filter))}
+			k.Filter, human.ShellQuote(name), human.ShellQuote(filter))}
 	}
 	if topic.ValidateFilter(k.Filter, maxDepth) != nil {
 		return &FieldError{Field: "topic", Rule: fmt.Sprintf("has more than %d levels, so no worker could subscribe; shorten it, or raise topic_max_depth", maxDepth)}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/mqadmin/mqadmin/internal/base/clienttls"
+	"github.com/mqadmin/mqadmin/internal/base/outbound"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/plugin/sink"
 )
@@ -83,14 +83,14 @@ func (d *definition) loadTLS() (*tls.Config, error) {
 	if !d.usesTLS {
 		return nil, nil
 	}
-	config, err := clienttls.Options{CAFile: d.CAFile}.Config()
+	config, err := outbound.TLS{CAFile: d.CAFile}.Config()
 	if err != nil {
 		return nil, sink.ExplainCAFile(err)
 	}
 	if d.ClientCertFile == "" {
 		return config, nil
 	}
-	config, err = clienttls.Options{CAFile: d.CAFile, CertFile: d.ClientCertFile, KeyFile: d.ClientKeyFile}.Config()
+	config, err = outbound.TLS{CAFile: d.CAFile, CertFile: d.ClientCertFile, KeyFile: d.ClientKeyFile}.Config()
 	if err != nil {
 		return nil, sink.ExplainFile("client_cert_file", err)
 	}

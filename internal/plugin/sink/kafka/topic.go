@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 )
 
 // findTopic connects, logs in, and returns the description of the sink's topic. It never asks Kafka to create the topic.
@@ -55,7 +55,7 @@ func (p *producer) testTopic(ctx context.Context, last topicTest) (string, error
 	if err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("The Kafka topic %q has %s, whose leaders answer. %s", p.KafkaTopic, plural.Count(len(topic.Partitions), "partition"), verified), nil
+	return fmt.Sprintf("The Kafka topic %q has %s, whose leaders answer. %s", p.KafkaTopic, human.Count(len(topic.Partitions), "partition"), verified), nil
 }
 
 // reportsPermissions is true from Kafka 2.3 on.

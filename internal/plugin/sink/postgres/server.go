@@ -10,7 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/mqadmin/mqadmin/internal/base/clienttls"
+	"github.com/mqadmin/mqadmin/internal/base/outbound"
 	"github.com/mqadmin/mqadmin/internal/base/redact"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/plugin/pghosts"
@@ -96,7 +96,7 @@ func parseURL(url string) (*pgconn.Config, error) {
 
 // requireAuthority allows only connections to a server whose certificate the authorities in a file have signed.
 func requireAuthority(config *pgconn.Config, caFile string) error {
-	trusted, err := clienttls.Options{CAFile: caFile}.Config()
+	trusted, err := outbound.TLS{CAFile: caFile}.Config()
 	if err != nil {
 		return err
 	}

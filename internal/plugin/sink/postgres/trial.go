@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/plugin/sink"
 )
 
@@ -41,7 +41,7 @@ func (t *target) TestSample(ctx context.Context, job *sink.Job) (text string, sh
 		if err != nil {
 			return "", err
 		}
-		return "The sample affected " + plural.Count(tag.RowsAffected(), "row") + ", and was rolled back.", c.exec(ctx, "SET CONSTRAINTS ALL IMMEDIATE")
+		return "The sample affected " + human.Count(tag.RowsAffected(), "row") + ", and was rolled back.", c.exec(ctx, "SET CONSTRAINTS ALL IMMEDIATE")
 	})
 	return text, shown, err
 }

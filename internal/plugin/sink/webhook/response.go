@@ -12,7 +12,7 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/mqadmin/mqadmin/internal/base/httpproxy"
+	"github.com/mqadmin/mqadmin/internal/base/outbound"
 	"github.com/mqadmin/mqadmin/internal/plugin/sink"
 )
 
@@ -37,7 +37,7 @@ func (t *target) judgeResponse(r *response) sink.Outcome {
 	if r.status/100 == 2 {
 		return sink.Outcome{Verdict: sink.Stored}
 	}
-	route := httpproxy.FindResponseRoute(t.transport, t.url)
+	route := outbound.FindResponseRoute(t.transport, t.url)
 	outcome := judgeFailure(r, route.NameResponder("the service")+" answered "+r.describeStatus()+t.quoteBody(r))
 	outcome.Err = route.Annotate(outcome.Err)
 	return outcome

@@ -12,8 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/base/clienttls"
-	"github.com/mqadmin/mqadmin/internal/base/httpproxy"
+	"github.com/mqadmin/mqadmin/internal/base/outbound"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/plugin/sink"
 	"github.com/mqadmin/mqadmin/internal/plugin/sink/line"
@@ -39,7 +38,7 @@ func New(_ string, d groupinfo.Sink) (sink.Target, error) {
 	if err != nil {
 		return nil, err
 	}
-	secure, err := clienttls.Options{CAFile: d.CAFile}.Config()
+	secure, err := outbound.TLS{CAFile: d.CAFile}.Config()
 	if err != nil {
 		return nil, sink.ExplainCAFile(err)
 	}
@@ -110,7 +109,7 @@ func (t *target) sendRequest(ctx context.Context, method string, header http.Hea
 
 // explainFailure describes a request that got no response.
 func (t *target) explainFailure(ctx context.Context, err error) error {
-	return httpproxy.FindRoute(t.transport, t.url).Annotate(explainTransportError(ctx, err))
+	return outbound.FindRoute(t.transport, t.url).Annotate(explainTransportError(ctx, err))
 }
 
 // Test implements sink.Target. It sends HEAD without a signature, which no service takes for a message. Many services answer
@@ -134,7 +133,7 @@ func (t *target) Test(ctx context.Context) (string, error) {
 			return "", t.judgeResponse(r).Err
 		}
 	}
-	route := httpproxy.FindResponseRoute(t.transport, t.url)
+	route := outbound.FindResponseRoute(t.transport, t.url)
 	return fmt.Sprintf("%s answered a HEAD request with %s. Only a message can show whether it accepts messages%s.",
 		route.NameResponder("The service"), r.describeStatus(), route.Advice()), nil
 }

@@ -1,0 +1,77 @@
+package platform
+
+import (
+	"crypto/rand"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"unsafe"
+
+	"golang.org/x/sys/windows"
+)
+
+// DescribePrivateAccess returns the access list of a private object, in the security descriptor definition language (SDDL).
+// Windows ignores the mode of a new file, and by default lets every user read it. A private file therefore gets an access list
+// with only the system, administrators and the account of this process.
+func DescribePrivateAccess() (string, error) { return describeAccess("") }
+
+func describeAccess(inheritance string) (string, error) {
+	user, err := windows.GetCurrentProcessToken().GetTokenUser()
+	if err != nil {
+		return "", fmt.Errorf("reading the account of this process: %w", err)
+	}
+	return fmt.Sprintf("D:P(A;%[1]s;FA;;;SY)(A;%[1]s;FA;;;BA)(A;%[1]s;FA;;;%[2]s)", inheritance, user.User.Sid), nil
+}
+
+// MkdirPrivate is like os.Mkdir. The files and directories in the new directory inherit its access list.
+func MkdirPrivate(path string, _ fs.FileMode) error {
+	access, err := describeAccess("OICI")
+	if err != nil {
+		return err
+	}
+	return create(path, access, windows.CreateDirectory)
+}
+
+// CreatePrivateTemp is like os.CreateTemp, for a pattern with one asterisk.
+func CreatePrivateTemp(dir, pattern string) (*os.File, error) {
+	access, err := DescribePrivateAccess()
+	if err != nil {
+		return nil, err
+	}
+	return CreatePrivateFile(filepath.Join(dir, strings.Replace(pattern, "*", rand.Text(), 1)), access)
+}
+
+// CreatePrivateFile creates a file with a security descriptor in SDDL. The file must not exist. While it is open, nobody can change or delete it.
+func CreatePrivateFile(path, access string) (*os.File, error) {
+	var h windows.Handle
+	err := create(path, access, func(name *uint16, attributes *windows.SecurityAttributes) (err error) {
+		h, err = windows.CreateFile(name, windows.GENERIC_READ|windows.GENERIC_WRITE, windows.FILE_SHARE_READ, attributes,
+			windows.CREATE_NEW, windows.FILE_ATTRIBUTE_NORMAL, 0)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return os.NewFile(uintptr(h), path), nil
+}
+
+// create passes the access list to the call that creates a file or directory. If the list were set afterwards, another user
+// could open the file first, and would keep that access.
+func create(path, access string, call func(*uint16, *windows.SecurityAttributes) error) error {
+	descriptor, err := windows.SecurityDescriptorFromString(access)
+	if err != nil {
+		return fmt.Errorf("parsing the access list %s: %w", access, err)
+	}
+	attributes := &windows.SecurityAttributes{SecurityDescriptor: descriptor}
+	attributes.Length = uint32(unsafe.Sizeof(*attributes))
+	name, err := windows.UTF16PtrFromString(path)
+	if err == nil {
+		err = call(name, attributes)
+	}
+	if err != nil {
+		return &fs.PathError{Op: "create", Path: path, Err: err}
+	}
+	return nil
+}
