@@ -7,7 +7,6 @@ import (
 	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/local"
@@ -92,7 +91,7 @@ func (l *Leaver) leaveRemote(ctx context.Context, target *state.Member, req *pb.
 	// A removed node closes its cluster port before it can answer, and this node may apply the removal later.
 	ctx, cancel := context.WithTimeout(ctx, l.node.Port.StretchLimit(removalTimeout))
 	defer cancel()
-	if cadence.Await(ctx, removalTimeout/100, func() bool { _, ok := l.node.Meta.Member(target.ID); return !ok }) {
+	if l.node.Meta.Changes().Await(ctx, func() bool { return !l.node.Meta.IsMember(target.ID) }) {
 		return nil
 	}
 	return err

@@ -94,7 +94,7 @@ func (l *Links) IsJoining(node message.NodeID) bool {
 func (l *Links) reportAfterJoin(node message.NodeID) {
 	ctx, cancel := context.WithTimeout(l.node.Context(), l.cfg.JoinTimeout)
 	defer cancel()
-	cadence.Await(ctx, reconnectTime/10, func() bool { return !l.IsJoining(node) })
+	l.node.Meta.Changes().Await(ctx, func() bool { return !l.IsJoining(node) })
 	if !cadence.Pause(l.node.Context(), reconnectTime) {
 		return
 	}

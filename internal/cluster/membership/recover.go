@@ -111,7 +111,7 @@ func (r *Recovery) selectUnapplied(reported []*clusterpb.Member) (members []*sta
 func (r *Recovery) awaitQuorumLost(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, noticeTimeout)
 	defer cancel()
-	return cadence.Await(ctx, electionPoll/10, func() bool { return !r.node.Meta.Status().Quorum })
+	return r.node.Meta.Changes().Await(ctx, func() bool { return !r.node.Meta.Status().Quorum })
 }
 
 // notNeeded is the refusal of a recovery.
@@ -192,7 +192,7 @@ func (r *Recovery) awaitRecovery(ctx context.Context, before message.Generation)
 		_, now := r.node.Meta.View().Cluster()
 		return now.Number > before.Number && r.node.Meta.Status().Quorum
 	}
-	if !cadence.Await(joining, electionPoll, hasJoined) {
+	if !r.node.Meta.Changes().Await(joining, hasJoined) {
 		return false
 	}
 	hasEnded := func() bool { return !hasJoined() || len(r.cfg.Mover.ListUnowned()) == 0 }

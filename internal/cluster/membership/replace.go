@@ -102,7 +102,7 @@ func (r *Replacer) replaceMember(ctx context.Context, rep replacement) (*pb.Repl
 	})
 	if rep.former != nil {
 		rep.report("Waiting until the second copy is passed on")
-		result.Recovering = !cadence.Await(ctx, electionPoll, func() bool { _, isKept := r.node.Meta.Replica(rep.former.ID); return !isKept })
+		result.Recovering = !r.node.Meta.Changes().Await(ctx, func() bool { _, isKept := r.node.Meta.Replica(rep.former.ID); return !isKept })
 	}
 	return result, nil
 }

@@ -168,7 +168,7 @@ func (s *Store) AwaitCaughtUp(ctx context.Context, info JoinInfo) (*state.View, 
 		return nil, fmt.Errorf("could not catch up with the cluster's metadata: %w", err)
 	}
 	// The leader reaches this node; this node must reach the leader too.
-	if !cadence.Await(ctx, time.Millisecond, func() bool { return s.readStatus().Quorum }) {
+	if !s.changes.Await(ctx, func() bool { return s.readStatus().Quorum }) {
 		return nil, fmt.Errorf("could not connect to the cluster's leader: %w", ctx.Err())
 	}
 	return s.committed(), nil
@@ -191,7 +191,7 @@ func (s *Store) CommitJoin(ctx context.Context, info JoinInfo) error {
 	}
 	// The leader must accept this node as a member first. The end of ctx is no error here:
 	// the caller would try to undo a join that is final.
-	cadence.Await(ctx, time.Millisecond, func() bool { return !s.readStatus().Provisional })
+	s.changes.Await(ctx, func() bool { return !s.readStatus().Provisional })
 	return nil
 }
 

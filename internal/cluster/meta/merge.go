@@ -6,11 +6,9 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/membership/stage"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
@@ -19,9 +17,6 @@ import (
 
 // mergeAtOnce is how many commands of a merge are proposed at the same time.
 const mergeAtOnce = 64
-
-// mergePause is how often a call checks whether the merge has ended.
-const mergePause = 5 * time.Millisecond
 
 // PendingMerge returns the state that the last join has left to merge into the cluster, also after
 // a restart. It is nil if there is none.
@@ -104,6 +99,7 @@ func (s *Store) Merge(ctx context.Context) (MergeResult, error) {
 	s.preJoinState = nil
 	s.mu.Unlock()
 	s.advanceStage(stage.FinishMerge)
+	s.changes.Wake() // Status.Merging has changed, even if the node was given up and keeps its stage
 	return out, s.removeFile(joinFile)
 }
 
@@ -169,7 +165,7 @@ func (s *Store) retryAfterMerge(ctx context.Context, id message.SessionID, e mes
 	}
 	wait, cancel := context.WithTimeout(ctx, s.cfg.JoinTimeout)
 	defer cancel()
-	if !cadence.Await(wait, mergePause, func() bool { return !s.readStatus().Merging || s.ctx.Err() != nil }) {
+	if !s.changes.Await(wait, func() bool { return !s.readStatus().Merging || s.ctx.Err() != nil }) {
 		return err
 	}
 	now, ok := s.Session(id)

@@ -11,7 +11,6 @@ import (
 	"github.com/hashicorp/raft"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -36,7 +35,7 @@ func (s *Store) Recover(ctx context.Context, gone []message.NodeID) (message.Gen
 		return g, err
 	}
 	isRecovered := func() bool { st := s.readStatus(); return !st.Provisional && st.Generation == g || s.ctx.Err() != nil }
-	if !cadence.Await(ctx, time.Millisecond, isRecovered) {
+	if !s.changes.Await(ctx, isRecovered) {
 		return g, fmt.Errorf("the recovered metadata did not become available: %w", ctx.Err())
 	}
 	return g, s.ctx.Err()

@@ -216,7 +216,8 @@ func (s *Store) readStatus() Status {
 	return st
 }
 
-// Changes is woken when the view or the Status may have changed. In a busy cluster that happens with every command.
+// Changes is woken when the state that is read, the Stage or the mode may have changed, and when the store closes. In a busy cluster that
+// happens with every log entry, so a condition must be cheap. The lease, the Voters and the loss of a Leader change without it.
 func (s *Store) Changes() *latch.Changes { return &s.changes }
 
 // finishChange releases applyMu.

@@ -213,6 +213,7 @@ func (s *Store) Close() error {
 	}
 	s.writeFinalSnapshot()
 	s.cancel()
+	s.changes.Wake()
 	s.wg.Wait()
 	s.proposer.failAll(ErrClosed)
 	if s.node != nil {
