@@ -116,7 +116,7 @@ func (h *nodeHealth) metadataChecks() readiness.Checks {
 		{
 			Code: "journal_full", Text: "The limit of changes without a quorum is reached",
 			Help:  "Start the nodes that are down, or raise metadata.max_overlay_commands and restart this node.",
-			Fails: h.meta.IsJournalFull,
+			Fails: h.meta.IsOverlayFull,
 		},
 		{
 			Code: "restoring", Text: "The restore of a backup has not finished", Help: "If the restore was interrupted, repeat it or cancel it.",

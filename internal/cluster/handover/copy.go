@@ -36,7 +36,7 @@ func FindReplica(m Metadata, node message.NodeID) (state.Replica, bool) {
 
 // askReplica handles a source that is unreachable. It returns errNoReplica if the caller has to wait for the source itself.
 func (r *Receiver) askReplica(ctx context.Context, id message.SessionID, node message.NodeID) error {
-	s, ok := r.cfg.Metadata.Session(id) // an earlier stay on the same node may have been fetched just now
+	s, ok := r.cfg.Metadata.Session(id) // an earlier tenure on the same node may have been fetched just now
 	if !ok || s.Owner != r.cfg.Self || !s.HasSource(node) {
 		return errNoReplica
 	}
@@ -66,7 +66,7 @@ func (r *Receiver) pullCopy(ctx context.Context, s *state.Session, node, holder 
 	}
 	last, jobs := merged.last, state.NewJobSet(merged.jobs...)
 	q := state.CopiedQueue{Node: node, Store: last.GetStore(), Log: last.GetLog(), Exact: last.GetExact(), Jobs: jobs}
-	if err := r.cfg.Metadata.CopySource(ctx, s.ID, lastStay(s, node).Epoch, q); err != nil {
+	if err := r.cfg.Metadata.CopySource(ctx, s.ID, lastTenure(s, node).Epoch, q); err != nil {
 		return fmt.Errorf("could not record in the metadata that a queue was fetched from its second copy: %w", err)
 	}
 	return nil
@@ -80,7 +80,7 @@ func (r *Receiver) findSilentUntil(s *state.Session, drained []message.NodeID) (
 	return until
 }
 
-// listSilent returns the stays whose nodes may have delivered more than this one knows. The drained sources have handed over their own queues.
+// listSilent returns the tenures whose nodes may have delivered more than this one knows. The drained sources have handed over their own queues.
 func (r *Receiver) listSilent(s *state.Session, drained []message.NodeID) []state.Source {
 	return slices.DeleteFunc(slices.Clone(s.Sources), func(src state.Source) bool {
 		q, _ := s.CopiedFrom(src.Node)

@@ -56,7 +56,7 @@ func (s *EndingSessions) Begin(id message.SessionID, e message.Epoch) (onRecorde
 	}
 }
 
-// Prune deletes the late ends that no owner will ask about, because their stay is no longer a source of the session.
+// Prune deletes the late ends that no owner will ask about, because their tenure is no longer a source of the session.
 func (s *EndingSessions) Prune(find func(message.SessionID) (*state.Session, bool)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -95,12 +95,12 @@ func (s *EndingSessions) Await(ctx context.Context, id message.SessionID) error 
 
 // hasContinuedWithout reports whether a client was given the session while a source did not answer. An end on that source is
 // then too late, because it would delete the messages that were accepted since.
-func (r *Receiver) hasContinuedWithout(id message.SessionID, stay state.Source) bool {
+func (r *Receiver) hasContinuedWithout(id message.SessionID, tenure state.Source) bool {
 	s, ok := r.cfg.Metadata.Session(id)
 	if !ok {
 		return false
 	}
-	return stay.Copied || s.UpperHalf != stay.UpperHalf || s.HasForgotten(stay) // see choosePacketIDs
+	return tenure.Copied || s.UpperHalf != tenure.UpperHalf || s.HasForgotten(tenure) // see choosePacketIDs
 }
 
 // encodeEnded returns a page in which all jobs of an ended session are done, or nil. This node has accounted for them, but a dispatcher

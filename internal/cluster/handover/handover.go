@@ -41,7 +41,7 @@ type Metadata interface {
 	Replicas() []state.Replica
 	Changes() *latch.Changes
 	// CopySource records that the messages of a source were fetched from its replica.
-	CopySource(ctx context.Context, id message.SessionID, stay message.Epoch, q state.CopiedQueue) error
+	CopySource(ctx context.Context, id message.SessionID, tenure message.Epoch, q state.CopiedQueue) error
 	// SetHalf records which half of the packet identifiers the owner uses, and whether the client was
 	// told to discard its messages in flight.
 	SetHalf(ctx context.Context, id message.SessionID, e message.Epoch, upper, forgotten bool) (index uint64, err error)

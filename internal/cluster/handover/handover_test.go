@@ -335,7 +335,7 @@ func TestCancel(t *testing.T) {
 }
 
 // A node that was cut off may find in one step that a session has left it and has returned.
-func TestQueueOfAFormerStayIsNotOpen(t *testing.T) {
+func TestQueueOfAFormerTenureIsNotOpen(t *testing.T) {
 	w := newWorld(t)
 	a, b := w.nodes[1], w.nodes[2]
 	a.connect()
@@ -345,7 +345,7 @@ func TestQueueOfAFormerStayIsNotOpen(t *testing.T) {
 	w.register(b)
 	returned := w.register(a).Session
 	if a.receiver.isOpen(&returned) {
-		t.Error("the queue of the former stay counts as open")
+		t.Error("the queue of the former tenure counts as open")
 	}
 	if err := a.receiver.openOffline(&returned); err != nil || !a.receiver.isOpen(&returned) {
 		t.Errorf("the queue is not open after it was opened again: %v", err)
@@ -440,21 +440,21 @@ func TestTransferFollowsAFailedRegistration(t *testing.T) {
 	})
 }
 
-// Node 1 is down, and the message arrives after its last stay.
+// Node 1 is down, and the message arrives after its last tenure.
 func TestMessageDoesNotWaitForAnEarlierOwner(t *testing.T) {
-	for name, stays := range map[string]struct{ before, after []message.NodeID }{
-		"a later owner is merged":      {before: []message.NodeID{1, 2}, after: []message.NodeID{3}},
-		"its node had an earlier stay": {before: []message.NodeID{2, 1, 2}},
+	for name, tenures := range map[string]struct{ before, after []message.NodeID }{
+		"a later owner is merged":        {before: []message.NodeID{1, 2}, after: []message.NodeID{3}},
+		"its node had an earlier tenure": {before: []message.NodeID{2, 1, 2}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t)
 			w.setDown(w.nodes[1], true)
-			for _, id := range stays.before[:len(stays.before)-1] {
+			for _, id := range tenures.before[:len(tenures.before)-1] {
 				w.register(w.nodes[id])
 			}
 			w.nodes[2].connect()
 			w.nodes[2].deliver("1")
-			for _, id := range stays.after {
+			for _, id := range tenures.after {
 				w.register(w.nodes[id])
 			}
 			owner := w.nodes[4]
@@ -513,8 +513,8 @@ func TestQueueOfAnEndedSessionIsNotResumed(t *testing.T) {
 	}
 }
 
-// Node 1 is down, and the message has arrived on node 2 after that stay. The session then returns to node 2.
-func TestMessageOfAnOwnStayDoesNotWaitForAnEarlierOwner(t *testing.T) {
+// Node 1 is down, and the message has arrived on node 2 after that tenure. The session then returns to node 2.
+func TestMessageOfAnOwnTenureDoesNotWaitForAnEarlierOwner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		owner := w.nodes[2]

@@ -28,7 +28,7 @@ func (r *Receiver) ExpectsInbound(id message.SessionID, trustsMajority bool) boo
 		isRefused := t.lacksReplica[node]
 		r.mu.Unlock()
 		replica, hasReplica := FindReplica(r.cfg.Metadata, node)
-		if hasInbound || lastStay(s, node).Copied {
+		if hasInbound || lastTenure(s, node).Copied {
 			return false
 		}
 		canAskHolder := !isRefused && r.cfg.isReachable(replica.Holder)

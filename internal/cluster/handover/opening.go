@@ -150,10 +150,10 @@ func (r *Receiver) isRegistering(id message.SessionID) bool {
 	return r.registrations[id] > 0
 }
 
-// isOpen reports whether a session of this node has a queue for its present stay.
+// isOpen reports whether a session of this node has a queue for its present tenure.
 func (r *Receiver) isOpen(s *state.Session) bool {
 	q, ok := r.cfg.Queues.Info(s.ID)
-	return ok && q.State != queue.Drain && !(s.HasSource(r.cfg.Self) && isOfFormerStay(q, s))
+	return ok && q.State != queue.Drain && !(s.HasSource(r.cfg.Self) && isOfFormerTenure(q, s))
 }
 
 // openAdopted opens the queue of an offline session that the caller has registered. It returns nil if its client is connecting or has
@@ -259,7 +259,7 @@ func (r *Receiver) openQueue(o queue.OpenRequest, reg state.Registration) (*queu
 		return q, err
 	}
 	if s, ok := r.cfg.Metadata.Session(o.ID); ok && s.HasForgottenNode(r.cfg.Self) {
-		err = q.ResetInFlight() // in flight during the earlier stay on this node
+		err = q.ResetInFlight() // in flight during the earlier tenure on this node
 	}
 	return q, err
 }
@@ -270,10 +270,10 @@ func (r *Receiver) hasEndedQueue(reg state.Registration) bool {
 		return false
 	}
 	q, ok := r.cfg.Queues.Info(reg.ID)
-	return ok && isOfFormerStay(q, &reg.Session)
+	return ok && isOfFormerTenure(q, &reg.Session)
 }
 
-func isOfFormerStay(q queue.Info, s *state.Session) bool {
+func isOfFormerTenure(q queue.Info, s *state.Session) bool {
 	return q.Epoch.Cluster == s.Epoch.Cluster && q.Epoch.Generation == s.Epoch.Generation && q.Epoch.Index < s.Since
 }
 

@@ -32,8 +32,8 @@ const (
 	copied
 )
 
-// lastStay returns the last source entry of a node. A node that owned the session several times has one queue but several entries.
-func lastStay(s *state.Session, node message.NodeID) (last state.Source) {
+// lastTenure returns the last source entry of a node. A node that owned the session several times has one queue but several entries.
+func lastTenure(s *state.Session, node message.NodeID) (last state.Source) {
 	for _, src := range s.Sources {
 		if src.Node == node {
 			last = src
@@ -42,7 +42,7 @@ func lastStay(s *state.Session, node message.NodeID) (last state.Source) {
 	return last
 }
 
-// listSources returns the sources other than self, each once, in the order of their first stays.
+// listSources returns the sources other than self, each once, in the order of their first tenures.
 func listSources(s *state.Session, self message.NodeID) (nodes []message.NodeID) {
 	for _, src := range s.Sources {
 		if src.Node != self && !slices.Contains(nodes, src.Node) {
@@ -82,7 +82,7 @@ func (t *transfer) pullQueue(ctx context.Context, s *state.Session, node message
 	switch {
 	case err != nil:
 		return missing, err
-	case q.last.GetEnded() && !r.hasContinuedWithout(s.ID, lastStay(s, node)):
+	case q.last.GetEnded() && !r.hasContinuedWithout(s.ID, lastTenure(s, node)):
 		r.mergeEnded(ctx, s.ID, q.last.GetPage())
 		return ended, nil
 	}
@@ -227,7 +227,7 @@ func (p *pull) mergePage(ctx context.Context, page queue.Page) error {
 	return nil
 }
 
-// removeSource removes the stays of a node from the session. It is no error if the session has ended or has another registration.
+// removeSource removes the tenures of a node from the session. It is no error if the session has ended or has another registration.
 func (r *Receiver) removeSource(ctx context.Context, s *state.Session, node message.NodeID) error {
 	for _, src := range s.Sources {
 		if src.Node != node {

@@ -41,7 +41,7 @@ func (t *transfer) askSources(ctx context.Context, s *state.Session, first bool)
 	}
 	a.missing = t.listMissing()
 	t.updateMissing()
-	if err := t.removeOwnStays(ctx); err != nil {
+	if err := t.removeOwnTenures(ctx); err != nil {
 		complete, a.onlyRemoved = false, false
 	}
 	return a, complete
@@ -87,8 +87,8 @@ func (t *transfer) listDrained() []message.NodeID {
 	return slices.Clone(t.drained)
 }
 
-// removeOwnStays removes the earlier stays of this node from the sources, because their messages are here.
-func (t *transfer) removeOwnStays(ctx context.Context) error {
+// removeOwnTenures removes the earlier tenures of this node from the sources, because their messages are here.
+func (t *transfer) removeOwnTenures(ctx context.Context) error {
 	s, ok := t.findKnownSession()
 	if !ok || !s.HasSource(t.r.cfg.Self) {
 		return nil
@@ -108,13 +108,13 @@ func (t *transfer) findKnownSession() (*state.Session, bool) {
 	return s, ok && s.HasEpoch(t.epoch) && !t.r.cfg.Failover.MayHaveSources()
 }
 
-// listUnmerged returns the stays for which neither the node nor its replica has handed over all messages.
+// listUnmerged returns the tenures for which neither the node nor its replica has handed over all messages.
 func (t *transfer) listUnmerged(s *state.Session) []state.Source {
 	undrained := t.undrained(s)
 	return slices.DeleteFunc(slices.Clone(s.Sources), func(src state.Source) bool { return src.Copied || !slices.Contains(undrained, src.Node) })
 }
 
-// listAwaited returns the missing stays on members, and on removed nodes with a replica.
+// listAwaited returns the missing tenures on members, and on removed nodes with a replica.
 func (t *transfer) listAwaited(s *state.Session) []state.Source {
 	return slices.DeleteFunc(t.listUnmerged(s), t.r.isGivenUp)
 }

@@ -8,8 +8,8 @@ import (
 )
 
 // A session has had a split brain if some owner may have served the client without the complete state of another. The metadata shows
-// that only as long as it lists their stays, so the owner records it in the queue before it merges a page, serves the client or
-// removes a stay. A page from a replica that may be outdated says so itself.
+// that only as long as it lists their tenures, so the owner records it in the queue before it merges a page, serves the client or
+// removes a tenure. A page from a replica that may be outdated says so itself.
 
 // recordSplitBrain reports whether the metadata shows a split brain, and if so records it in the queue.
 func (r *Receiver) recordSplitBrain(id message.SessionID) bool {
@@ -17,7 +17,7 @@ func (r *Receiver) recordSplitBrain(id message.SessionID) bool {
 	if !ok {
 		return false
 	}
-	isBroken := func(stay state.Source) bool { return !isContinued(s, stay) }
+	isBroken := func(tenure state.Source) bool { return !isContinued(s, tenure) }
 	if !slices.ContainsFunc(s.Sources, isBroken) && !r.cfg.Failover.HadSplitBrain(id) {
 		return false
 	}
@@ -25,9 +25,9 @@ func (r *Receiver) recordSplitBrain(id message.SessionID) bool {
 	return true
 }
 
-// isContinued reports whether the later owners of a session have known of a stay, and have waited for its queue or its replica.
-func isContinued(s *state.Session, stay state.Source) bool {
-	isInLog := stay.Epoch.Cluster == s.Epoch.Cluster && (stay.Since != 0 || stay.Until != 0)
-	wasSkipped := !stay.Copied && stay.UpperHalf != s.UpperHalf // see choosePacketIDs
+// isContinued reports whether the later owners of a session have known of a tenure, and have waited for its queue or its replica.
+func isContinued(s *state.Session, tenure state.Source) bool {
+	isInLog := tenure.Epoch.Cluster == s.Epoch.Cluster && (tenure.Since != 0 || tenure.Until != 0)
+	wasSkipped := !tenure.Copied && tenure.UpperHalf != s.UpperHalf // see choosePacketIDs
 	return isInLog && !wasSkipped
 }

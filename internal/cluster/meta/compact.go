@@ -21,14 +21,14 @@ const (
 	compactPausePerCommand = time.Millisecond
 )
 
-// IsJournalFull reports whether changes are refused because the journal has Config.MaxOverlay commands that are still needed.
-func (s *Store) IsJournalFull() bool {
+// IsOverlayFull reports whether changes are refused because the journal has Config.MaxOverlay commands that are still needed.
+func (s *Store) IsOverlayFull() bool {
 	s.proposer.mu.Lock()
 	defer s.proposer.mu.Unlock()
 	return s.proposer.isFull()
 }
 
-// isFull is IsJournalFull for a caller that holds mu.
+// isFull is IsOverlayFull for a caller that holds mu.
 func (p *proposer) isFull() bool { return p.cutOff && p.neededCount >= p.maxOverlay }
 
 // compactQuietJournal is compactJournal for a journal that gets no new commands, perhaps because it is full.

@@ -12,8 +12,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/quarantine"
 )
 
-// CheckJournal removes the damaged frames from the journal, which Open would take for its end. No other member has the journal.
-func (r *Repair) CheckJournal() error {
+// CheckOverlay removes the damaged frames from the journal, which Open would take for its end. No other member has the journal.
+func (r *Repair) CheckOverlay() error {
 	disk, path := r.Disk.FS(), filepath.Join(r.Dir, journalFile)
 	b, err := atomicfile.Read(disk, path)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -50,7 +50,7 @@ func (s *Store) FenceReplica(ctx context.Context, r state.Replica) error {
 	return err
 }
 
-// AddSource makes a node a source of a session, if state.View.LacksStay is true. It needs a quorum.
+// AddSource makes a node a source of a session, if state.View.LacksTenure is true. It needs a quorum.
 func (s *Store) AddSource(ctx context.Context, id message.SessionID, node message.NodeID, e message.Epoch) error {
 	_, err := s.propose(ctx, &metapb.AddSource{Mountpoint: id.Mountpoint, Client: id.ClientID, Node: uint64(node), Epoch: state.EpochToPB(e)}, Options{})
 	return err
@@ -68,9 +68,9 @@ func (s *Store) ReturnReplica(ctx context.Context, r state.Replica) error {
 	return err
 }
 
-// CopySource records that the messages of a source, up to its stay with the given epoch, were fetched from its replica.
-func (s *Store) CopySource(ctx context.Context, id message.SessionID, stay message.Epoch, q state.CopiedQueue) error {
-	_, err := s.propose(ctx, state.NewCopySource(id, stay, q), Options{WithoutQuorum: true})
+// CopySource records that the messages of a source, up to its tenure with the given epoch, were fetched from its replica.
+func (s *Store) CopySource(ctx context.Context, id message.SessionID, tenure message.Epoch, q state.CopiedQueue) error {
+	_, err := s.propose(ctx, state.NewCopySource(id, tenure, q), Options{WithoutQuorum: true})
 	return err
 }
 

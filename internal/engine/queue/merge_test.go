@@ -257,7 +257,7 @@ func TestExportAndMergeFailUntilTheyAreDurable(t *testing.T) {
 
 // The missing node has owned the session until the registration with the stamp 20.
 func TestEntriesInDoubtWaitForTheMissingSource(t *testing.T) {
-	stay := func(stamp uint64) OpenRequest { return OpenRequest{SourcesUntil: 20, Stamp: stamp, WillFetch: true} }
+	tenure := func(stamp uint64) OpenRequest { return OpenRequest{SourcesUntil: 20, Stamp: stamp, WillFetch: true} }
 	offerInDoubt := func(r *rig) {
 		for n := range 2 {
 			d := offerOf(n + 1)
@@ -266,10 +266,10 @@ func TestEntriesInDoubtWaitForTheMissingSource(t *testing.T) {
 		}
 	}
 	for name, prepare := range map[string]func(*rig){
-		"offered to a former owner": func(r *rig) { r.reopen(stay(20)); offerInDoubt(r) },
-		"offered after a restart":   func(r *rig) { r.reopen(stay(20)); r.restart(); offerInDoubt(r) },
-		"offered before a restart":  func(r *rig) { r.reopen(stay(20)); offerInDoubt(r); r.restart() },
-		"left from an earlier stay": func(r *rig) { r.reopen(OpenRequest{Stamp: 5}); r.offer(1, 2) },
+		"offered to a former owner":   func(r *rig) { r.reopen(tenure(20)); offerInDoubt(r) },
+		"offered after a restart":     func(r *rig) { r.reopen(tenure(20)); r.restart(); offerInDoubt(r) },
+		"offered before a restart":    func(r *rig) { r.reopen(tenure(20)); offerInDoubt(r); r.restart() },
+		"left from an earlier tenure": func(r *rig) { r.reopen(OpenRequest{Stamp: 5}); r.offer(1, 2) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			withTwoNodes(t, func(_ *testing.T, missing, owner *rig) {
@@ -277,9 +277,9 @@ func TestEntriesInDoubtWaitForTheMissingSource(t *testing.T) {
 				missing.offer(1)
 				missing.expect(a, "1")
 				prepare(owner)
-				owner.reopen(stay(30))
+				owner.reopen(tenure(30))
 				owner.offer(3)
-				a = owner.connect(stay(40))
+				a = owner.connect(tenure(40))
 				owner.expect(a, "3")
 				owner.mergeFrom(missing)
 				owner.m.SetMissing(sid, 0, alwaysTheirs)
@@ -290,7 +290,7 @@ func TestEntriesInDoubtWaitForTheMissingSource(t *testing.T) {
 }
 
 // An entry carries its stamp, so neither a restart nor a move puts it in doubt.
-func TestEntryOfALaterStayIsNeverInDoubt(t *testing.T) {
+func TestEntryOfALaterTenureIsNeverInDoubt(t *testing.T) {
 	withTwoNodes(t, func(_ *testing.T, one, two *rig) {
 		one.reopen(OpenRequest{Stamp: 5})
 		one.offer(1)
@@ -655,8 +655,8 @@ func TestPurgedVersionReleasesTheIdentifier(t *testing.T) {
 				one.offer(1)
 				client.take(one, a, 1)
 
-				stay := OpenRequest{SourcesUntil: 20, Stamp: 20}
-				two.reopen(stay)
+				tenure := OpenRequest{SourcesUntil: 20, Stamp: 20}
+				two.reopen(tenure)
 				two.offer(1)
 				_, err := two.m.Purge(t.Context(), sid)
 				two.must(err)
@@ -667,9 +667,9 @@ func TestPurgedVersionReleasesTheIdentifier(t *testing.T) {
 				if then == "return" {
 					owner, source = one, two
 				}
-				owner.reopen(stay)
+				owner.reopen(tenure)
 				owner.mergeFrom(source)
-				if client.take(owner, owner.connect(stay), 99); len(client.ids) > 0 {
+				if client.take(owner, owner.connect(tenure), 99); len(client.ids) > 0 {
 					t.Errorf("the client has %+v", client)
 				}
 			})

@@ -161,7 +161,7 @@ func (q *Queue) reopen(r OpenRequest) error {
 		q.m.wills.delete(q.id, w)
 	}
 	q.saveRecord()
-	if r.IsReturning { // a node that cannot write could not merge the later stays
+	if r.IsReturning { // a node that cannot write could not merge the later tenures
 		return q.flush(context.Background())
 	}
 	return q.m.cfg.Txns.ConfirmStore(context.Background())

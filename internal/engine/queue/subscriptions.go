@@ -56,7 +56,7 @@ const maxUnawaited = 1024
 func (m *Manager) OutdateSubscriptions() { m.subscriptionsEdition.Add(1) }
 
 // updateSubscriptions makes the stored copy equal to the current subscriptions if it may differ:
-// after the start of this process, after a stay of the session on another node, and after
+// after the start of this process, after a tenure of the session on another node, and after
 // OutdateSubscriptions.
 func (q *Queue) updateSubscriptions(list func() []message.Subscription) {
 	if !q.stored || list == nil {

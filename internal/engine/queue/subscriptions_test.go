@@ -97,7 +97,7 @@ func TestStoredSubscriptions(t *testing.T) {
 	s.now["missed"] = message.Subscription{Filter: "missed"}
 	delete(s.now, "old")
 	s.connect(true)
-	s.check(t, "after a stay on another node")
+	s.check(t, "after a tenure on another node")
 	s.now["merged"] = message.Subscription{Filter: "merged"}
 	s.m.OutdateSubscriptions()
 	s.connect(false)

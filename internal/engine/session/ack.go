@@ -197,7 +197,7 @@ func (s *ackSlot) onRouted(res PublishResult) {
 	s.finishReceipt()
 	s.setResult(reason, explainRefusal(res.Err), silent, res.Waker)
 	if silent && errors.Is(res.Err, ErrRetainTooLarge) {
-		c.m.journal.troubles.add(Trouble{Kind: Loops, Session: c.client.ID, Cause: res.Err.Error()})
+		c.m.clientLog.troubles.add(Trouble{Kind: Loops, Session: c.client.ID, Cause: res.Err.Error()})
 	}
 	c.closeIfUnanswered(silent && !isFull) // publishDelayed first lets the client acknowledge its own messages
 }

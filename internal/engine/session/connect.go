@@ -27,7 +27,7 @@ func (c *conn) onConnect(p *packet.Connect) bool {
 	c.client.ID = message.SessionID{Mountpoint: c.listener.Mountpoint, ClientID: p.ClientID}
 	c.client.Username = cmp.Or(c.listener.Identity, p.Username)
 	if c.listener.isFull {
-		c.m.journal.write(c.newIncident(clientRefused, noRoom))
+		c.m.clientLog.write(c.newIncident(clientRefused, noRoom))
 		return c.refuse(deny(packet.ConnectionRateExceeded, noRoom))
 	}
 	assigned, res := c.identifyClient(p)
@@ -324,7 +324,7 @@ func (c *conn) finishConnect(p *packet.Connect, r *hook.Register, assigned strin
 	}
 	i := c.newIncident(clientConnected, "")
 	i.routine, i.detail = true, slog.Int("protocol", c.protocolLevel())
-	c.m.journal.write(i)
+	c.m.clientLog.write(i)
 	c.announceConnect(r.CleanStart)
 	r.Connack = ack
 	c.listener.Chain.OnRegister(r)

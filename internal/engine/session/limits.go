@@ -129,6 +129,6 @@ func (c *conn) pauseFrequentClient() bool {
 		return true
 	}
 	c.m.count.slowed.Inc()
-	c.m.journal.write(c.newIncident(clientSlowed, "the client connected more than max_connect_rate times in one minute"))
+	c.m.clientLog.write(c.newIncident(clientSlowed, "the client connected more than max_connect_rate times in one minute"))
 	return cadence.Pause(c.ctx, c.settings.ConnectPause)
 }

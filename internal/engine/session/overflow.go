@@ -221,7 +221,7 @@ func (m *Manager) routeAtReadersPace(ctx context.Context, id message.SessionID, 
 			return
 		}
 		if !full.IsBehind || !cadence.Pause(ctx, pause) {
-			m.journal.troubles.addFull(full)
+			m.clientLog.troubles.addFull(full)
 			o.Full = nil
 		}
 	}

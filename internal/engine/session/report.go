@@ -14,7 +14,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 )
 
-// This file creates the journal's incidents for connections.
+// This file creates the client log's incidents for connections.
 
 // Reasons that several functions use.
 const (
@@ -62,11 +62,11 @@ func (c *conn) reportClose(e *closeReason) {
 	}
 	switch {
 	case isTooSlow:
-		c.m.journal.troubles.add(Trouble{Kind: FellBehind, Session: i.id})
+		c.m.clientLog.troubles.add(Trouble{Kind: FellBehind, Session: i.id})
 	case i.event == clientClosed && e.isAboutPacket():
-		c.m.journal.troubles.add(Trouble{Kind: Loops, Session: i.id, Cause: i.reason})
+		c.m.clientLog.troubles.add(Trouble{Kind: Loops, Session: i.id, Cause: i.reason})
 	}
-	c.m.journal.write(i)
+	c.m.clientLog.write(i)
 }
 
 // isAboutPacket reports whether the broker has refused a packet that it would refuse again.
@@ -86,11 +86,11 @@ func (c *conn) reportFull(full *FullError) {
 	if full.IsBehind {
 		return
 	}
-	c.m.journal.troubles.addFull(full)
+	c.m.clientLog.troubles.addFull(full)
 	i := c.newIncident(clientSlowed, full.Explain())
 	i.level = slog.LevelWarn
-	if !c.m.journal.countRepeat(&i) {
-		c.m.journal.write(i)
+	if !c.m.clientLog.countRepeat(&i) {
+		c.m.clientLog.write(i)
 	}
 }
 
@@ -154,7 +154,7 @@ func (c *conn) reportDeniedPublish(topic, cause string) {
 func (m *Manager) reportDeniedPublish(i incident, topic string) {
 	m.cfg.Losses.Add(loss.Loss{Reason: loss.PublishDenied, Client: i.id, Topic: topic})
 	i.detail = slog.String("topic", topic)
-	m.journal.write(i)
+	m.clientLog.write(i)
 }
 
 // reportDeniedFilters reports the refused filters of SUBSCRIBEs.
@@ -166,7 +166,7 @@ func (c *conn) reportDeniedFilters(filters []requestedFilter) {
 		if f.reason.Failed() {
 			i := c.newIncident(subscribeDenied, cmp.Or(f.cause, f.reason.String()))
 			i.detail = slog.String("filter", f.Filter)
-			c.m.journal.write(i)
+			c.m.clientLog.write(i)
 		}
 	}
 }
@@ -178,7 +178,7 @@ func (m *Manager) OnMessageDropped(id message.SessionID, reason string) {
 		return
 	}
 	i := incident{event: messagesDropped, level: slog.LevelWarn, id: id, reason: "queue is full"}
-	if m.journal.countRepeat(&i) {
+	if m.clientLog.countRepeat(&i) {
 		return
 	}
 	i.detail = slog.String("setting", "max_offline_messages, max_offline_bytes")
@@ -189,5 +189,5 @@ func (m *Manager) OnMessageDropped(id message.SessionID, reason string) {
 			i.detail = slog.String("setting", "max_online_messages, max_online_bytes, memory_budget")
 		}
 	}
-	m.journal.write(i)
+	m.clientLog.write(i)
 }

@@ -41,7 +41,7 @@ var (
 func (m *Manager) PublishRequest(ctx context.Context, r Request) (Receipt, error) {
 	client, settings := &r.Register.Client, m.cfg.Settings()
 	if res := m.admitRequestClient(ctx, r, settings); !res.Allowed() {
-		m.journal.write(newRequestIncident(clientRefused, client, cmp.Or(res.Cause, res.Reason.String())))
+		m.clientLog.write(newRequestIncident(clientRefused, client, cmp.Or(res.Cause, res.Reason.String())))
 		return Receipt{}, ErrLoginRefused
 	}
 	settings = settings.withModifiers(r.Register.Modifiers)

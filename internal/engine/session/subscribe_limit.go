@@ -80,6 +80,6 @@ func (c *conn) refuseSkippedFilters(n int) []packet.Reason {
 	c.m.count.subscriptionsRefused[c.versionIndex()].Add(n)
 	i := c.newIncident(subscribeDenied, noMemoryForFilters)
 	i.detail = slog.Int("filters", n)
-	c.m.journal.write(i)
+	c.m.clientLog.write(i)
 	return slices.Repeat([]packet.Reason{packet.QuotaExceeded}, n)
 }

@@ -80,7 +80,7 @@ func (t *troubles) dropOld(k TroubleKind) []Trouble {
 
 // Troubles returns the recent problems of clients, the most frequent first.
 func (m *Manager) Troubles() (list []Trouble) {
-	t := &m.journal.troubles
+	t := &m.clientLog.troubles
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for k := range troubleKinds {

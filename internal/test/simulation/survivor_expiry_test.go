@@ -132,7 +132,7 @@ func TestExpiryEmptiesAFullJournalAfterARestart(t *testing.T) {
 	t.Parallel()
 	bubble(t, pairWith("metadata.max_overlay_commands", "60", "message_store.reassign_after", "20s"), func(c *simulation.Cluster) {
 		survivor := killFirst(c)
-		for i := 0; !survivor.Parts().Meta.IsJournalFull(); i++ {
+		for i := 0; !survivor.Parts().Meta.IsOverlayFull(); i++ {
 			visitor := c.Client(fmt.Sprint("visitor", i), 5, true)
 			visitor.Expiry = 30
 			if _, err := visitor.Connect(survivor); err == nil {

@@ -298,15 +298,15 @@ func (s *State) copySource(c *metapb.Command, r *metapb.CopySource) Result {
 	n := *cur
 	n.Copied, n.Sources = append(withoutNode(cur.Copied, q.Node), q), slices.Clone(cur.Sources)
 	last := slices.IndexFunc(n.Sources, func(src Source) bool { return src.Node == q.Node && src.Epoch == epochFromPB(r.GetEpoch()) })
-	for i := range last + 1 { // a node has one queue for all its stays
+	for i := range last + 1 { // a node has one queue for all its tenures
 		n.Sources[i].Copied = n.Sources[i].Copied || n.Sources[i].Node == q.Node
 	}
 	s.putSession(cur, &n)
 	return Result{}
 }
 
-// LacksStay reports whether a session has had a registration on a node, and the record of it was lost with that node.
-func (v *View) LacksStay(id message.SessionID, node message.NodeID, e message.Epoch) bool {
+// LacksTenure reports whether a session has had a registration on a node, and the record of it was lost with that node.
+func (v *View) LacksTenure(id message.SessionID, node message.NodeID, e message.Epoch) bool {
 	s, ok := v.Session(id)
 	if !ok || !s.Durable || s.Owner == node || s.HasSource(node) {
 		return false
@@ -316,7 +316,7 @@ func (v *View) LacksStay(id message.SessionID, node message.NodeID, e message.Ep
 
 func (s *State) addSource(r *metapb.AddSource) {
 	id, node, epoch := message.SessionID{Mountpoint: r.GetMountpoint(), ClientID: r.GetClient()}, message.NodeID(r.GetNode()), epochFromPB(r.GetEpoch())
-	if cur, _ := s.sessions.Get(id.Key()); s.LacksStay(id, node, epoch) {
+	if cur, _ := s.sessions.Get(id.Key()); s.LacksTenure(id, node, epoch) {
 		n := *cur
 		n.prependSource(node, epoch, cur.Stamp.Time)
 		s.putSession(cur, &n)
@@ -340,9 +340,9 @@ func replicaFromPB(p *metapb.Replica) Replica {
 	}
 }
 
-// NewCopySource returns the operation that records q for the stay of a session that had the given epoch.
-func NewCopySource(id message.SessionID, stay message.Epoch, q CopiedQueue) *metapb.CopySource {
-	return &metapb.CopySource{Mountpoint: id.Mountpoint, Client: id.ClientID, Epoch: EpochToPB(stay), Queue: copiedToPB(q)}
+// NewCopySource returns the operation that records q for the tenure of a session that had the given epoch.
+func NewCopySource(id message.SessionID, tenure message.Epoch, q CopiedQueue) *metapb.CopySource {
+	return &metapb.CopySource{Mountpoint: id.Mountpoint, Client: id.ClientID, Epoch: EpochToPB(tenure), Queue: copiedToPB(q)}
 }
 
 func copiedToPB(q CopiedQueue) *metapb.CopiedQueue {

@@ -70,19 +70,19 @@ func TestCopiedSourceLastsUntilItsNodeHasHandedOver(t *testing.T) {
 	apply(1, register)
 	apply(1, &metapb.PutReplica{Replica: ReplicaToPB(replica)})
 	s := apply(2, register)
-	stay := s.Sources[0]
+	tenure := s.Sources[0]
 	if got, _ := m.state.Replica(1); got != replica || !s.NeedsReplica(replica) {
 		t.Fatalf("the record is %+v", got)
 	}
-	apply(2, NewCopySource(id, stay.Epoch, CopiedQueue{Node: 1, Store: 3, Log: 4, Position: 9, Spools: []CopiedSpool{{2, 20}}}))
-	s = apply(2, NewCopySource(id, stay.Epoch, CopiedQueue{Node: 1, Store: 3, Log: 4, Position: 8})) // from a stand-in that could read no spool
+	apply(2, NewCopySource(id, tenure.Epoch, CopiedQueue{Node: 1, Store: 3, Log: 4, Position: 9, Spools: []CopiedSpool{{2, 20}}}))
+	s = apply(2, NewCopySource(id, tenure.Epoch, CopiedQueue{Node: 1, Store: 3, Log: 4, Position: 8})) // from a stand-in that could read no spool
 	if q, _ := s.CopiedFrom(1); s.AwaitsNode(1) || s.NeedsReplica(replica) || q.Position != 9 || !q.Covers(2, 20) || q.Covers(2, 21) {
 		t.Errorf("after the copy the session has %+v and %+v", s.Sources, s.Copied)
 	}
 	if replica.Log++; !s.NeedsReplica(replica) {
 		t.Error("a later log of the node is not asked")
 	}
-	if s = apply(2, &metapb.StrikeSource{Client: id.ClientID, Source: SourceToPB(stay)}); s.Sources != nil || s.Copied != nil {
+	if s = apply(2, &metapb.StrikeSource{Client: id.ClientID, Source: SourceToPB(tenure)}); s.Sources != nil || s.Copied != nil {
 		t.Errorf("after the hand-over the session has %+v and %+v", s.Sources, s.Copied)
 	}
 }

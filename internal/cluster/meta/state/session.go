@@ -160,7 +160,7 @@ func (s *State) addLosingSource(c *metapb.Command, r *metapb.Register, cur *Sess
 // prependSource records a registration that has lost against the present one. It returns false if that was done before.
 func (s *Session) prependSource(node message.NodeID, epoch message.Epoch, stamp uint64) bool {
 	src := Source{Node: node, Epoch: epoch, UntilStamp: min(stamp+1, s.Stamp.Time)}
-	if slices.ContainsFunc(s.Sources, func(known Source) bool { return known.isSameStay(src) && !known.Copied }) {
+	if slices.ContainsFunc(s.Sources, func(known Source) bool { return known.isSameTenure(src) && !known.Copied }) {
 		return false
 	}
 	s.Sources = append([]Source{src}, s.Sources...)
@@ -248,7 +248,7 @@ func (s *State) removeSource(r *metapb.StrikeSource) Result {
 		return Result{Err: ErrNoSession}
 	}
 	removed := sourceFromPB(r.GetSource())
-	i := slices.IndexFunc(cur.Sources, removed.isSameStay)
+	i := slices.IndexFunc(cur.Sources, removed.isSameTenure)
 	if i < 0 {
 		return Result{} // removed before
 	}

@@ -49,7 +49,7 @@ type Source struct {
 	// Since and Until limit the indexes at which the node owned the session: at Since or later, and
 	// before Until. Messages matched there are for this source to deliver or to hand over.
 	Since, Until uint64
-	// UntilStamp is the stamp of the registration that ended the stay. The node cannot have a message that was first
+	// UntilStamp is the stamp of the registration that ended the tenure. The node cannot have a message that was first
 	// queued for that registration or a later one. Unlike indexes, stamps also exist without a quorum.
 	UntilStamp uint64
 	// UpperHalf: the source used packet identifiers of the upper half.
@@ -59,8 +59,8 @@ type Source struct {
 	Copied bool
 }
 
-// isSameStay ignores the fields that may differ between the proposer of a command and the state.
-func (s Source) isSameStay(other Source) bool {
+// isSameTenure ignores the fields that may differ between the proposer of a command and the state.
+func (s Source) isSameTenure(other Source) bool {
 	s.Copied, s.UntilStamp = other.Copied, other.UntilStamp
 	return s == other
 }
@@ -155,7 +155,7 @@ func (s *Session) HasSource(node message.NodeID) bool {
 // They are then sent as new messages.
 func (s *Session) HasForgotten(src Source) bool { return src.Until > 0 && src.Until <= s.Forgotten }
 
-// HasForgottenNode is HasForgotten for all stays on a node. One without a quorum may have come last, although it is the first source.
+// HasForgottenNode is HasForgotten for all tenures on a node. One without a quorum may have come last, although it is the first source.
 func (s *Session) HasForgottenNode(node message.NodeID) bool {
 	return s.HasSource(node) && !slices.ContainsFunc(s.Sources, func(src Source) bool { return src.Node == node && !s.HasForgotten(src) })
 }

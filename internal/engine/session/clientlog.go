@@ -15,7 +15,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
-// Events of the journal, which are also the texts of its log lines.
+// Events of the client log, which are also the texts of its log lines.
 const (
 	clientConnected    = "client connected"
 	clientDisconnected = "client disconnected"
@@ -35,8 +35,8 @@ var eventTypes = map[string]event.Type{
 }
 
 const (
-	// journalPeriod is the time in which repeated lines are counted instead of logged.
-	journalPeriod = time.Minute
+	// clientLogPeriod is the time in which repeated lines are counted instead of logged.
+	clientLogPeriod = time.Minute
 	// maxRepeats limits the lines of a client about the same event and reason in a period, which
 	// may differ in their topic.
 	maxRepeats = 8
@@ -78,10 +78,10 @@ type loggedLines struct {
 	repetition *incident // the first one of these
 }
 
-// journal logs why clients were refused, disconnected or denied something. All lines have the same
+// clientLog logs why clients were refused, disconnected or denied something. All lines have the same
 // keys, so that a search for the client id finds them. Repetitions are counted, and the count is
 // logged at the end of the period. log.clients.limit limits the lines of all clients together.
-type journal struct {
+type clientLog struct {
 	log      *slog.Logger
 	events   *event.Log
 	settings func() *Settings
@@ -98,8 +98,8 @@ type journal struct {
 	timer         *time.Timer // ends the period; nil until the first line
 }
 
-func newJournal(log *slog.Logger, events *event.Log, settings func() *Settings, r *metrics.Registry) *journal {
-	return &journal{
+func newClientLog(log *slog.Logger, events *event.Log, settings func() *Settings, r *metrics.Registry) *clientLog {
+	return &clientLog{
 		log: log, events: events, settings: settings, seed: maphash.MakeSeed(), lines: map[uint64]*loggedLines{},
 		omitted: r.Counter("client_log_omitted", "Log lines about clients that were suppressed, either because the same line was "+
 			"repeated within a minute or because log.clients.limit was reached."),
@@ -107,13 +107,13 @@ func newJournal(log *slog.Logger, events *event.Log, settings func() *Settings, 
 }
 
 // write adds an incident to the events, and logs it unless it is a repetition or exceeds the limit.
-func (j *journal) write(i incident) {
+func (cl *clientLog) write(i incident) {
 	if i.isUnlogged {
 		return
 	}
 	id := i.id
-	s := j.settings()
-	logged := j.log.Enabled(context.Background(), i.level) && (!i.routine || s.LogConnections)
+	s := cl.settings()
+	logged := cl.log.Enabled(context.Background(), i.level) && (!i.routine || s.LogConnections)
 	i.id.ClientID = shorten(i.id.ClientID)
 	i.user = shorten(i.user)
 	i.reason = shorten(i.reason)
@@ -124,17 +124,17 @@ func (j *journal) write(i incident) {
 		id = i.id
 	}
 	isDenial := i.event == publishDenied || i.event == subscribeDenied // possible with each packet, so an event only if countLine accepts it
-	isCounted := (logged || isDenial) && j.countLine(&i, s.LogClientsLimit)
+	isCounted := (logged || isDenial) && cl.countLine(&i, s.LogClientsLimit)
 	if isCounted || !isDenial {
-		j.addEvent(id, &i)
+		cl.addEvent(id, &i)
 	}
 	if isCounted && logged {
-		j.log.LogAttrs(context.Background(), i.level, i.event, i.attrs()...)
+		cl.log.LogAttrs(context.Background(), i.level, i.event, i.attrs()...)
 	}
 }
 
 // addEvent adds an incident to the events.
-func (j *journal) addEvent(id message.SessionID, i *incident) {
+func (cl *clientLog) addEvent(id message.SessionID, i *incident) {
 	e := event.Event{Type: eventTypes[i.event], Client: id, User: i.user, Peer: i.peer, Reason: i.reason}
 	if i.takeover && e.Type == event.ClientDisconnected {
 		e.Type = event.SessionTakenOver
@@ -143,63 +143,63 @@ func (j *journal) addEvent(id message.SessionID, i *incident) {
 		e.Topic = i.detail.Value.String()
 	}
 	if i.isOfStranger {
-		j.events.AddFailure(e)
+		cl.events.AddFailure(e)
 		return
 	}
-	j.events.Add(e)
+	cl.events.Add(e)
 }
 
 // countLine reports whether to log an incident. It counts the incident as logged or as omitted.
-func (j *journal) countLine(i *incident, limit int) bool {
+func (cl *clientLog) countLine(i *incident, limit int) bool {
 	class := 0
 	if i.routine {
 		class = 1
 	}
 	detail := i.detail.Value.String()
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	if j.timer == nil {
-		j.timer = time.AfterFunc(journalPeriod, j.flush)
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	if cl.timer == nil {
+		cl.timer = time.AfterFunc(clientLogPeriod, cl.flush)
 	}
-	key := j.hash(i)
-	w := j.lines[key]
+	key := cl.hash(i)
+	w := cl.lines[key]
 	switch {
 	case w != nil && w.isRepeatedBy(i, detail):
-		j.omit(w, i)
+		cl.omit(w, i)
 		return false
-	case limit > 0 && j.count[class] >= limit:
-		j.excess[class]++
-		j.omitted.Inc()
+	case limit > 0 && cl.count[class] >= limit:
+		cl.excess[class]++
+		cl.omitted.Inc()
 		return false
 	case w == nil:
 		w = &loggedLines{}
-		j.lines[key] = w
+		cl.lines[key] = w
 	}
 	w.count++
 	if !i.routine {
 		w.details = append(w.details, detail)
 	}
-	j.count[class]++
+	cl.count[class]++
 	return true
 }
 
 // countRepeat reports whether an incident was already logged in this period, and then counts the
 // repetition. It is a quick test for incidents that may come with each message.
-func (j *journal) countRepeat(i *incident) bool {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	w := j.lines[j.hash(i)]
+func (cl *clientLog) countRepeat(i *incident) bool {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	w := cl.lines[cl.hash(i)]
 	if w == nil {
 		return false
 	}
-	j.omit(w, i)
+	cl.omit(w, i)
 	return true
 }
 
-// omit counts a repetition that is not logged. The caller has locked j.mu.
-func (j *journal) omit(w *loggedLines, i *incident) {
+// omit counts a repetition that is not logged. The caller has locked cl.mu.
+func (cl *clientLog) omit(w *loggedLines, i *incident) {
 	w.omitted++
-	j.omitted.Inc()
+	cl.omitted.Inc()
 	if w.repetition == nil {
 		w.repetition = new(*i)
 	}
@@ -211,33 +211,33 @@ func (w *loggedLines) isRepeatedBy(i *incident, detail string) bool {
 }
 
 // flush ends the period and logs the number of omitted lines.
-func (j *journal) flush() {
-	j.mu.Lock()
-	lines, excess := j.lines, j.excess
-	if j.timer != nil {
-		j.timer.Stop()
+func (cl *clientLog) flush() {
+	cl.mu.Lock()
+	lines, excess := cl.lines, cl.excess
+	if cl.timer != nil {
+		cl.timer.Stop()
 	}
-	j.timer = nil
-	j.lines = map[uint64]*loggedLines{}
-	j.count, j.excess = [2]int{}, [2]int{}
-	j.mu.Unlock()
+	cl.timer = nil
+	cl.lines = map[uint64]*loggedLines{}
+	cl.count, cl.excess = [2]int{}, [2]int{}
+	cl.mu.Unlock()
 	for _, w := range lines {
 		if i := w.repetition; i != nil {
 			i.detail = slog.Int("left_out", w.omitted)
-			j.log.LogAttrs(context.Background(), i.level, i.event, i.attrs()...)
+			cl.log.LogAttrs(context.Background(), i.level, i.event, i.attrs()...)
 		}
 	}
 	if n := excess[0] + excess[1]; n > 0 {
-		j.log.Warn("log lines about clients were suppressed because their number exceeded log.clients.limit in one minute", "left_out", n)
+		cl.log.Warn("log lines about clients were suppressed because their number exceeded log.clients.limit in one minute", "left_out", n)
 	}
 }
 
-func (j *journal) hash(i *incident) uint64 {
+func (cl *clientLog) hash(i *incident) uint64 {
 	k := incidentKey{id: i.id, event: i.event, reason: i.reason}
 	if i.id.ClientID == "" {
 		k.address = i.peer.Addr()
 	}
-	return maphash.Comparable(j.seed, k)
+	return maphash.Comparable(cl.seed, k)
 }
 
 func (i *incident) attrs() []slog.Attr {

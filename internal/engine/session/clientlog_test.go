@@ -89,9 +89,9 @@ func refusing(n *node) {
 	n.set.AllowAnonymous = false
 }
 
-// TestJournalNamesReason: every refusal and every disconnect by the broker is in the log, with the
+// TestClientLogNamesReason: every refusal and every disconnect by the broker is in the log, with the
 // client id.
-func TestJournalNamesReason(t *testing.T) {
+func TestClientLogNamesReason(t *testing.T) {
 	var l logLines
 	n := newNode(t, logged(&l), refusing, with(func(s *Settings) {
 		s.MaxClientIDSize, s.MaxSubscriptions, s.MaxOnline, s.LogConnections = 20, 1, 2, true
@@ -176,8 +176,8 @@ func TestJournalNamesReason(t *testing.T) {
 	}
 }
 
-// TestJournalOfSilentClient: a keep-alive timeout and a full queue are logged as warnings.
-func TestJournalOfSilentClient(t *testing.T) {
+// TestClientLogOfSilentClient: a keep-alive timeout and a full queue are logged as warnings.
+func TestClientLogOfSilentClient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var l logLines
 		n := prepareNode(t, logged(&l), with(func(s *Settings) { s.KeepAliveAsWarning = true }))
@@ -227,12 +227,12 @@ func TestSessionKnowsWhyItIsOffline(t *testing.T) {
 	}
 }
 
-// TestJournalLimits: neither one client nor many can fill the disk, and the log has the number of
+// TestClientLogLimits: neither one client nor many can fill the disk, and the log has the number of
 // omitted lines.
-func TestJournalLimits(t *testing.T) {
+func TestClientLogLimits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := logLines{more: make(chan struct{}, 1)}
-		j := newJournal(slog.New(slog.NewJSONHandler(&l, nil)), nil, func() *Settings { return &Settings{LogClientsLimit: 20} }, metrics.New())
+		j := newClientLog(slog.New(slog.NewJSONHandler(&l, nil)), nil, func() *Settings { return &Settings{LogClientsLimit: 20} }, metrics.New())
 		line := incident{event: clientRefused, id: message.SessionID{ClientID: "one"}, reason: "wrong password"}
 		for range 1000 {
 			j.write(line)
@@ -244,7 +244,7 @@ func TestJournalLimits(t *testing.T) {
 		if got := len(l.all(t)); got != 20 {
 			t.Errorf("%d lines, want 20", got)
 		}
-		time.Sleep(journalPeriod)
+		time.Sleep(clientLogPeriod)
 		synctest.Wait()
 		left := 0
 		for _, line := range l.all(t) {
