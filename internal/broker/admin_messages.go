@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"fmt"
 	"net"
-	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -49,7 +48,7 @@ func (a adminMessages) Watch(ctx context.Context, mountpoint, filter string, fn 
 		Name: "sub", Type: admin.WatchListener, Mountpoint: mountpoint, AllowedVersions: []byte{packet.V5},
 		Traits: session.Traits{IsTrusted: true, IsObserver: true, IsUnlogged: strings.HasPrefix(filter, admin.ProbePrefix)},
 	}, func() {})
-	c := &localClient{conn: near, decoder: packet.Decoder{Version: packet.V5, Client: true}}
+	c := newLocalClient(near)
 	defer near.Close()
 	id := message.SessionID{Mountpoint: mountpoint, ClientID: adminClientID + "/" + rand.Text()}
 	var isSending atomic.Bool
@@ -73,39 +72,36 @@ func (a adminMessages) Watch(ctx context.Context, mountpoint, filter string, fn 
 	if !stop() {
 		skipped = max(skipped, <-skippedAtEnd)
 	}
-	_ = c.send(&packet.Disconnect{}) // the connection ends either way
+	_ = c.Send(&packet.Disconnect{}) // the connection ends either way
 	return skipped, cmp.Or(ctx.Err(), err)
 }
 
-// localClient is a minimal MQTT 5 subscriber.
-type localClient struct {
-	conn    net.Conn
-	decoder packet.Decoder
-	unread  []byte
+// localClient is the connection of a subscriber within the process.
+type localClient struct{ *packet.ClientConn }
+
+func newLocalClient(nc net.Conn) localClient {
+	return localClient{packet.NewClientConn(nc, packet.V5, 32<<10)}
 }
 
-func (c *localClient) send(p packet.Packet) error {
-	_, err := c.conn.Write(packet.Append(nil, packet.V5, p))
-	return err
-}
-
-// receive returns the next packet. It never overwrites the bytes of earlier packets.
-func (c *localClient) receive() (packet.Packet, error) {
-	const readSize = 32 << 10
-	for {
-		p, n, err := c.decoder.Decode(c.unread)
-		if err != nil || p != nil {
-			c.unread = c.unread[n:]
-			return p, err
-		}
-		if len(c.unread) == cap(c.unread) {
-			c.unread = slices.Grow(c.unread, readSize)
-		}
-		if n, err = c.conn.Read(c.unread[len(c.unread):cap(c.unread)]); err != nil {
-			return nil, newSubscriptionError("closed", err.Error())
-		}
-		c.unread = c.unread[:len(c.unread)+n]
+// receive returns the next packet. The end of the connection and every refusal by the node are errors.
+func (c localClient) receive() (packet.Packet, error) {
+	p, err := c.Receive()
+	if err != nil {
+		return nil, newSubscriptionError("closed", err.Error())
 	}
+	switch p := p.(type) {
+	case *packet.Connack:
+		if p.Reason.Failed() {
+			return nil, newSubscriptionError("refused", cmp.Or(p.ReasonString, p.Reason.String()))
+		}
+	case *packet.Suback:
+		if p.Reasons[0].Failed() {
+			return nil, newSubscriptionError("refused", cmp.Or(p.ReasonString, p.Reasons[0].String()))
+		}
+	case *packet.Disconnect:
+		return nil, newSubscriptionError("closed", cmp.Or(p.ReasonString, p.Reason.String()))
+	}
+	return p, nil
 }
 
 func newSubscriptionError(action, reason string) error {
@@ -113,8 +109,8 @@ func newSubscriptionError(action, reason string) error {
 }
 
 // subscribe runs the client until fn or the connection fails.
-func (c *localClient) subscribe(clientID, filter string, fn func(*packet.Publish) error) error {
-	err := c.send(&packet.Connect{Version: packet.V5, ClientID: clientID, CleanStart: true})
+func (c localClient) subscribe(clientID, filter string, fn func(*packet.Publish) error) error {
+	err := c.Send(&packet.Connect{Version: packet.V5, ClientID: clientID, CleanStart: true})
 	for err == nil {
 		var p packet.Packet
 		if p, err = c.receive(); err != nil {
@@ -122,21 +118,13 @@ func (c *localClient) subscribe(clientID, filter string, fn func(*packet.Publish
 		}
 		switch p := p.(type) {
 		case *packet.Connack:
-			if p.Reason.Failed() {
-				return newSubscriptionError("refused", cmp.Or(p.ReasonString, p.Reason.String()))
-			}
-			err = c.send(&packet.Subscribe{PacketID: 1, Subscriptions: []message.Subscription{{Filter: filter, QoS: 1}}})
+			err = c.Send(&packet.Subscribe{PacketID: 1, Subscriptions: []message.Subscription{{Filter: filter, QoS: 1}}})
 		case *packet.Suback:
-			if p.Reasons[0].Failed() {
-				return newSubscriptionError("refused", cmp.Or(p.ReasonString, p.Reasons[0].String()))
-			}
 			err = fn(nil)
 		case *packet.Publish:
 			if err = fn(p); err == nil && p.QoS > 0 {
-				err = c.send(&packet.Ack{Kind: packet.TypePuback, PacketID: p.PacketID})
+				err = c.Send(&packet.Ack{Kind: packet.TypePuback, PacketID: p.PacketID})
 			}
-		case *packet.Disconnect:
-			return newSubscriptionError("closed", cmp.Or(p.ReasonString, p.Reason.String()))
 		}
 	}
 	return err

@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -18,7 +17,7 @@ var errPostponed = errors.New("the program cannot take the next message at the m
 // inlineClient is one connection of an InlineSession.
 type inlineClient struct {
 	InlineSession
-	*localClient
+	localClient
 	in        *Inline
 	close     func()
 	isResumed bool
@@ -75,7 +74,7 @@ func (in *Inline) connect(ctx context.Context, s InlineSession, window uint16, s
 	}, func() {})
 	stop := context.AfterFunc(ctx, func() { near.Close() })
 	c.close = func() { stop(); near.Close() }
-	c.localClient = &localClient{conn: near, decoder: packet.Decoder{Version: packet.V5, Client: true}}
+	c.localClient = newLocalClient(near)
 	if err := c.greet(window); err != nil {
 		c.close()
 		return nil, err
@@ -84,7 +83,7 @@ func (in *Inline) connect(ctx context.Context, s InlineSession, window uint16, s
 }
 
 func (c *inlineClient) greet(window uint16) error {
-	err := c.send(&packet.Connect{
+	err := c.Send(&packet.Connect{
 		Version: packet.V5, ClientID: c.in.nameSession(c.Name).ClientID, SessionExpiry: message.NeverExpires, HasSessionExpiry: true,
 		ReceiveMaximum: window, RequestProblem: true,
 	})
@@ -95,11 +94,7 @@ func (c *inlineClient) greet(window uint16) error {
 	if err != nil {
 		return err
 	}
-	ack := p.(*packet.Connack) // the first packet of every connection
-	if ack.Reason.Failed() {
-		return newSubscriptionError("refused", cmp.Or(ack.ReasonString, ack.Reason.String()))
-	}
-	c.isResumed = ack.SessionPresent
+	c.isResumed = p.(*packet.Connack).SessionPresent // the first packet of every connection
 	return nil
 }
 
@@ -135,15 +130,10 @@ func (c *inlineClient) handlePackets() error {
 		}
 		switch p := p.(type) {
 		case *packet.Suback:
-			if p.Reasons[0].Failed() {
-				return newSubscriptionError("refused", cmp.Or(p.ReasonString, p.Reasons[0].String()))
-			}
 			c.onSubscribed()
 		case *packet.Publish:
 			c.handlePublish(InlineMessage{Packet: p, Original: c.originals.first()})
 			c.originals.dropFirst()
-		case *packet.Disconnect:
-			return newSubscriptionError("closed", cmp.Or(p.ReasonString, p.Reason.String()))
 		}
 	}
 }
@@ -159,7 +149,7 @@ func (c *inlineClient) handlePublish(m InlineMessage) {
 	case InlinePostponed:
 		c.isPostponed = true
 		c.isLeaving.Store(true)
-		_ = c.send(&packet.Disconnect{}) // receive reports the end of the connection
+		_ = c.Send(&packet.Disconnect{}) // receive reports the end of the connection
 		return
 	case InlineRefused:
 		ack.Reason = packet.ImplementationSpecificError
@@ -169,7 +159,7 @@ func (c *inlineClient) handlePublish(m InlineMessage) {
 	case InlineHandled:
 	}
 	if m.Packet.QoS > 0 {
-		_ = c.send(ack) // as above
+		_ = c.Send(ack) // as above
 	}
 }
 
@@ -178,5 +168,5 @@ func (c *inlineClient) leave() bool {
 	c.isLeaving.Store(true)
 	c.handling.Lock()
 	defer c.handling.Unlock()
-	return c.send(&packet.Disconnect{HasSessionExpiry: c.isSpent()}) == nil
+	return c.Send(&packet.Disconnect{HasSessionExpiry: c.isSpent()}) == nil
 }

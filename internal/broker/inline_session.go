@@ -82,7 +82,7 @@ func (in *Inline) Run(ctx context.Context, s InlineSubscription) error {
 	c.onSubscribed, c.isMember = s.OnSubscribed, topic.IsShared(s.Filter)
 	if c.isResumed && !s.IsNew && len(in.ListSubscriptions(s.Name)) > 0 {
 		s.OnSubscribed()
-	} else if err := c.send(&packet.Subscribe{PacketID: 1, Subscriptions: []message.Subscription{newInlineSubscription(s.Filter, 0)}}); err != nil {
+	} else if err := c.Send(&packet.Subscribe{PacketID: 1, Subscriptions: []message.Subscription{newInlineSubscription(s.Filter, 0)}}); err != nil {
 		return err
 	}
 	c.isSpent = func() bool { return isClosed(s.Ending) }

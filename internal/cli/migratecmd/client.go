@@ -1,7 +1,6 @@
 package migratecmd
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"crypto/rand"
@@ -12,7 +11,6 @@ import (
 	"net"
 	"slices"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -24,18 +22,13 @@ var errClosed = errors.New("the connection was closed")
 
 // client is an MQTT connection to the old broker. Either its own reader receives retained messages, or a relay reads a queue.
 type client struct {
-	version  byte
-	nc       net.Conn
-	in       *bufio.Reader
-	decoder  packet.Decoder
+	*packet.ClientConn
 	onValue  func(*packet.Publish) // called for each message
 	clientID string
 	// maxPacket is the limit that VerneMQ has announced, 0 without one.
 	maxPacket  int
 	hasSession bool   // the session present flag of CONNACK
 	id         uint16 // of the last SUBSCRIBE or UNSUBSCRIBE
-
-	mu sync.Mutex // serializes writes: the reader sends acknowledgements
 
 	acks chan []packet.Reason // reason codes of SUBACK and UNSUBACK
 	gone chan struct{}        // closed when the connection has ended, with err
@@ -50,7 +43,7 @@ func (s *source) connect(ctx context.Context, onValue func(*packet.Publish)) (*c
 		return nil, err
 	}
 	c.onValue, c.clientID = onValue, id
-	go c.read() // ends with the connection; close waits for it
+	go c.read() // ends with the connection; disconnect waits for it
 	return c, nil
 }
 
@@ -85,24 +78,16 @@ func (s *source) login(ctx context.Context, p packet.Connect) (*client, packet.R
 		cfg.ServerName, _, _ = net.SplitHostPort(address)
 		nc = tls.Client(nc, cfg)
 	}
-	c := &client{
-		version: p.Version, nc: nc, in: bufio.NewReaderSize(nc, 64<<10), decoder: packet.Decoder{Version: p.Version, Client: true},
-		acks: make(chan []packet.Reason, 1), gone: make(chan struct{}),
-	}
+	c := &client{ClientConn: packet.NewClientConn(nc, p.Version, 64<<10), acks: make(chan []packet.Reason, 1), gone: make(chan struct{})}
 	_ = nc.SetDeadline(time.Now().Add(dialTimeout)) // the read fails if this does
-	var answer packet.Packet
 	p.RequestProblem = true
 	p.Username, p.HasUsername = s.username, s.username != ""
 	p.Password, p.HasPassword = []byte(s.password), s.password != ""
-	err = c.send(&p)
-	if err == nil {
-		answer, err = readPacket(c.in, &c.decoder)
-	}
-	connack, ok := answer.(*packet.Connack)
+	connack, err := c.Connect(&p)
 	switch {
-	case err != nil || !ok:
+	case err != nil:
 		nc.Close()
-		return nil, 0, cmp.Or(err, errors.New("the server did not answer with an MQTT CONNACK"))
+		return nil, 0, err
 	case connack.Reason.Failed():
 		nc.Close()
 		return nil, connack.Reason, nil
@@ -112,23 +97,12 @@ func (s *source) login(ctx context.Context, p packet.Connect) (*client, packet.R
 	return c, packet.Success, nil
 }
 
-func (c *client) send(packets ...packet.Packet) error {
-	var b []byte
-	for _, p := range packets {
-		b = packet.Append(b, c.version, p)
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	_, err := c.nc.Write(b)
-	return err
-}
-
 // read handles packets until the connection ends.
 func (c *client) read() {
 	defer close(c.gone)
 	for c.err == nil {
 		var next packet.Packet
-		if next, c.err = readPacket(c.in, &c.decoder); c.err != nil {
+		if next, c.err = c.Receive(); c.err != nil {
 			return
 		}
 		switch p := next.(type) {
@@ -141,14 +115,14 @@ func (c *client) read() {
 		case *packet.Publish:
 			switch p.QoS {
 			case 1:
-				c.err = c.send(&packet.Ack{Kind: packet.TypePuback, PacketID: p.PacketID})
+				c.err = c.Send(&packet.Ack{Kind: packet.TypePuback, PacketID: p.PacketID})
 			case 2:
-				c.err = c.send(&packet.Ack{Kind: packet.TypePubrec, PacketID: p.PacketID})
+				c.err = c.Send(&packet.Ack{Kind: packet.TypePubrec, PacketID: p.PacketID})
 			}
 			c.onValue(p)
 		case *packet.Ack:
 			if p.Kind == packet.TypePubrel {
-				c.err = c.send(&packet.Ack{Kind: packet.TypePubcomp, PacketID: p.PacketID})
+				c.err = c.Send(&packet.Ack{Kind: packet.TypePubcomp, PacketID: p.PacketID})
 			}
 		}
 	}
@@ -161,8 +135,8 @@ func (c *client) nextID() uint16 {
 
 // request sends a packet and waits for its acknowledgement.
 func (c *client) request(ctx context.Context, p packet.Packet) ([]packet.Reason, error) {
-	if err := c.send(p); err != nil {
-		c.nc.Close() // ends the reader, which may know the reason
+	if err := c.Send(p); err != nil {
+		c.Close() // ends the reader, which may know the reason
 	}
 	select {
 	case reasons := <-c.acks:
@@ -221,8 +195,8 @@ func (c *client) unsubscribe(ctx context.Context, filters []string) error {
 	return err
 }
 
-func (c *client) close() {
-	_ = c.send(&packet.Disconnect{}) // the connection is closed in any case
-	c.nc.Close()
+func (c *client) disconnect() {
+	_ = c.Send(&packet.Disconnect{}) // the connection is closed in any case
+	c.Close()
 	<-c.gone
 }

@@ -45,12 +45,12 @@ func (s *source) withLastingSockets(onFailure func(error)) *source {
 
 // sendDisconnect makes the old broker close the connection.
 func (c *client) sendDisconnect() {
-	c.nc.SetDeadline(time.Now().Add(dialTimeout))
-	_ = c.send(&packet.Disconnect{}) // the connection may have ended
+	c.SetDeadline(time.Now().Add(dialTimeout))
+	_ = c.Send(&packet.Disconnect{}) // the connection may have ended
 }
 
 // awaitClose discards packets, which stay unacknowledged, until the old broker has closed the connection.
 func (c *client) awaitClose() {
-	c.nc.SetReadDeadline(time.Now().Add(patience))
-	_, _ = io.Copy(io.Discard, c.in) // a reset is as good as an orderly end
+	c.SetReadDeadline(time.Now().Add(patience))
+	_, _ = io.Copy(io.Discard, c.Conn) // a reset is as good as an orderly end
 }

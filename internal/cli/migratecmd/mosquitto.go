@@ -20,7 +20,7 @@ func (s *source) findForbidden(ctx context.Context, list []*session) (map[string
 	if err != nil {
 		return nil, err
 	}
-	defer c.close()
+	defer c.disconnect()
 	const noRetained = 2
 	forbidden := map[string]bool{}
 	for _, one := range list {
@@ -30,7 +30,7 @@ func (s *source) findForbidden(ctx context.Context, list []*session) (map[string
 			}
 			_, filter, _ := topic.SplitShare(sub.Filter) // a member of the group would take jobs
 			probe := message.Subscription{Filter: s.o.stripPrefix + filter}
-			if c.version == packet.V5 {
+			if c.Version == packet.V5 {
 				probe.RetainHandling = noRetained
 			}
 			reasons, err := c.request(ctx, &packet.Subscribe{PacketID: c.nextID(), Subscriptions: []message.Subscription{probe}})

@@ -163,14 +163,14 @@ func (m *queueMove) runRelay(ctx context.Context, r *relay) error {
 	if err != nil {
 		return err
 	}
-	defer c.nc.Close()
+	defer c.Close()
 	defer context.AfterFunc(ctx, c.sendDisconnect)()
 	if !c.hasSession && !isVerneMQ {
-		_ = c.send(&packet.Disconnect{HasSessionExpiry: true}) // deletes the session that CONNECT has created
+		_ = c.Send(&packet.Disconnect{HasSessionExpiry: true}) // deletes the session that CONNECT has created
 		return errors.New("mosquitto has no session with this client ID; check the file of --clients, and mosquitto's " +
 			"persistence_location and persistence_file")
 	}
-	if c.version != packet.V5 {
+	if c.Version != packet.V5 {
 		m.noteVersion.Do(func() {
 			m.in.addNote("note: queues such as that of %q could be read only with MQTT 3.1.1, so their messages have no MQTT 5 properties", m.session.id.ClientID)
 		})

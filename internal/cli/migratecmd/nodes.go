@@ -44,7 +44,7 @@ func (s *source) probeNode(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	defer c.close()
+	defer c.disconnect()
 	var own *sessionRow
 	err = table(ctx, s, "session/show", []string{"node", "mountpoint", "is_online", "client_id=" + c.clientID}, func(r *sessionRow) {
 		if r.Online == "true" {

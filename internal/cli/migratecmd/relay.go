@@ -69,8 +69,8 @@ func (r *relay) runRound() (isIdle bool, _ error) {
 		return false, err
 	}
 	for isIdle = true; ; {
-		r.client.nc.SetReadDeadline(time.Now().Add(patience))
-		next, err := readPacket(r.client.in, &r.client.decoder)
+		r.client.SetReadDeadline(time.Now().Add(patience))
+		next, err := r.client.Receive()
 		if err != nil {
 			return false, fmt.Errorf("%w by the old broker: %w", errClosed, err)
 		}
@@ -150,8 +150,8 @@ func (r *relay) flushBatch() error {
 }
 
 func (r *relay) send(packets ...packet.Packet) error {
-	r.client.nc.SetWriteDeadline(time.Now().Add(patience))
-	if err := r.client.send(packets...); err != nil {
+	r.client.SetWriteDeadline(time.Now().Add(patience))
+	if err := r.client.Send(packets...); err != nil {
 		return fmt.Errorf("%w by the old broker: %w", errClosed, err)
 	}
 	return nil
@@ -159,7 +159,6 @@ func (r *relay) send(packets ...packet.Packet) error {
 
 // awaitInput reports whether a packet or the end of the connection arrives in time.
 func (r *relay) awaitInput(wait time.Duration) bool {
-	r.client.nc.SetReadDeadline(time.Now().Add(wait))
-	_, err := r.client.in.Peek(1)
-	return !errors.Is(err, os.ErrDeadlineExceeded)
+	r.client.SetReadDeadline(time.Now().Add(wait))
+	return !errors.Is(r.client.AwaitInput(), os.ErrDeadlineExceeded)
 }

@@ -140,7 +140,7 @@ func (r *retainedReader) connect(ctx context.Context) (err error) {
 
 func (r *retainedReader) disconnect() {
 	if r.client != nil {
-		r.client.close()
+		r.client.disconnect()
 		r.client = nil
 	}
 }

@@ -75,7 +75,7 @@ func (s *source) readStatistics(ctx context.Context) (result statistics, _ error
 	if err != nil {
 		return result, err
 	}
-	defer c.close()
+	defer c.disconnect()
 	ctx, cancel := context.WithTimeout(ctx, (maxUpdates+1)*countPatience)
 	defer cancel()
 	awaitRest := func() error { return c.unsubscribe(ctx, []string{sysPrefix + "none"}) } // mosquitto answers after what it has queued

@@ -140,7 +140,7 @@ func (s *source) countInMosquitto(ctx context.Context) (count int, ok bool) {
 	if _, err = c.subscribe(ctx, filter, 0); err == nil {
 		err = c.unsubscribe(ctx, filter) // mosquitto answers after the retained messages
 	}
-	c.close()
+	c.disconnect()
 	if err != nil || !strings.HasPrefix(values["$SYS/broker/version"], "mosquitto") {
 		return 0, false
 	}

@@ -16,36 +16,30 @@ import (
 var ErrTakenBack = errors.New("the broker has taken the jobs back")
 
 // connection is the MQTT side of a member. It carries only a few small packets, so no write has to wait.
-type connection struct {
-	nc      net.Conn
-	decoder packet.Decoder
-	unread  []byte
-}
+type connection struct{ *packet.ClientConn }
 
-func newConnection(nc net.Conn) *connection {
-	return &connection{nc: nc, decoder: packet.Decoder{Version: packet.V5, Client: true}}
+func newConnection(nc net.Conn) connection {
+	return connection{packet.NewClientConn(nc, packet.V5, 256)}
 }
 
 // send ignores errors, because receive reports the end of the connection with its reason.
-func (c *connection) send(p packet.Packet) { _, _ = c.nc.Write(packet.Append(nil, packet.V5, p)) }
+func (c connection) send(p packet.Packet) { _ = c.Send(p) }
 
 // receive returns the next packet, or an error if the connection has ended.
-func (c *connection) receive() (packet.Packet, error) {
-	for {
-		p, n, err := c.decoder.Decode(c.unread)
-		c.unread = c.unread[n:]
-		if d, ok := p.(*packet.Disconnect); ok {
-			return nil, explainDisconnect(d)
-		}
-		if err != nil || p != nil {
-			return p, err
-		}
-		var part [256]byte
-		if n, err = c.nc.Read(part[:]); err != nil {
-			return nil, errors.New("the node has ended the membership")
-		}
-		c.unread = append(c.unread, part[:n]...)
+func (c connection) receive() (packet.Packet, error) {
+	p, err := c.Receive()
+	if d, isEnd := p.(*packet.Disconnect); isEnd {
+		return nil, explainDisconnect(d)
 	}
+	return p, replaceReadError(err, "the node has ended the membership")
+}
+
+// replaceReadError gives the end of a connection a text, because the error of the pipe says nothing. It keeps errors of decoding.
+func replaceReadError(err error, text string) error {
+	if _, isMalformed := errors.AsType[*packet.Error](err); err == nil || isMalformed {
+		return err
+	}
+	return errors.New(text)
 }
 
 func explainDisconnect(d *packet.Disconnect) error {
@@ -57,7 +51,7 @@ func explainDisconnect(d *packet.Disconnect) error {
 }
 
 // subscribe opens a clean session with one subscription.
-func (c *connection) subscribe(clientID, filter string, window uint16) error {
+func (c connection) subscribe(clientID, filter string, window uint16) error {
 	c.send(&packet.Connect{Version: packet.V5, ClientID: clientID, CleanStart: true, ReceiveMaximum: window, RequestProblem: true})
 	for {
 		p, err := c.receive()
@@ -86,12 +80,12 @@ func explainSuback(p *packet.Suback) error {
 	return nil
 }
 
-func (c *connection) unsubscribe(filter string) {
+func (c connection) unsubscribe(filter string) {
 	c.send(&packet.Unsubscribe{PacketID: 2, Filters: []string{filter}})
 }
 
 // disconnect ends the session without a failed attempt.
-func (c *connection) disconnect() {
+func (c connection) disconnect() {
 	c.send(&packet.Disconnect{})
-	c.nc.Close()
+	c.Close()
 }

@@ -30,7 +30,7 @@ type Member struct {
 	clientID, filter string
 	parallel         int  // see queue.Attachment.AllowPrefetch
 	keepsOrder       bool // see Options.KeepsOrder
-	conn             *connection
+	conn             connection
 	closed           latch.Latch // the node has deleted the session
 	done             latch.Latch
 
@@ -187,7 +187,7 @@ func (m *Member) Leave() {
 // Abort is Leave for a worker that has crashed. The oldest job is charged a failed attempt, because it may be the cause.
 func (m *Member) Abort() {
 	m.recordEnd(ErrLeft)
-	m.conn.nc.Close()
+	m.conn.Close()
 	<-m.done.Done()
 }
 

@@ -8,8 +8,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"net"
-	"slices"
 	"sync"
 	"time"
 
@@ -22,6 +20,8 @@ import (
 // producerExpiry is the time in seconds for which the session of a producer outlasts its connection.
 const producerExpiry = 3600
 
+const producerEnded = "the node has ended the connection of the producer"
+
 // Producer is a connection of a durable MQTT session within the process, which publishes at QoS 2. Its caller keeps the state of the
 // exchanges, so failover treats it like any other publisher. One goroutine may write while another one reads.
 type Producer struct {
@@ -30,14 +30,11 @@ type Producer struct {
 	IsResumed bool
 
 	secret []byte
-	nc     net.Conn
+	conn   *packet.ClientConn
 	closed latch.Latch
 
 	unwritten []byte
 	checker   packet.Decoder
-
-	unread  []byte
-	decoder packet.Decoder
 
 	mu       sync.Mutex // guards the map receipts
 	receipts map[uint16]*session.Receipt
@@ -51,38 +48,28 @@ func (h *Host) OpenProducer(ctx context.Context, mountpoint, username string, se
 	name := sha256.Sum256(secret) // others can see the client id, and must not continue the session
 	p := &Producer{
 		ClientID: message.ProducerPrefix + hex.EncodeToString(name[:12]), secret: secret, receipts: map[uint16]*session.Receipt{},
-		checker: packet.Decoder{Version: packet.V5}, decoder: packet.Decoder{Version: packet.V5, Client: true},
+		checker: packet.Decoder{Version: packet.V5},
 	}
-	p.nc = h.Dial(&session.Listener{
+	nc := h.Dial(&session.Listener{
 		Name: "producer", Type: "worker", Mountpoint: mountpoint, AllowedVersions: []byte{packet.V5},
 		Traits: session.Traits{IsTrusted: true, IsMovable: true, AcksOutOfOrder: true, FindReceipt: p.findReceipt},
 	}, p.closed.Close)
-	defer context.AfterFunc(ctx, func() { p.nc.Close() })()
-	p.add(&packet.Connect{
+	p.conn = packet.NewClientConn(nc, packet.V5, 16<<10)
+	defer context.AfterFunc(ctx, func() { p.conn.Close() })()
+	ack, err := p.conn.Connect(&packet.Connect{
 		Version: packet.V5, ClientID: p.ClientID, Username: username, HasUsername: true,
 		SessionExpiry: producerExpiry, HasSessionExpiry: true, ReceiveMaximum: 1, RequestProblem: true,
 	})
-	if err := cmp.Or(p.Flush(), p.awaitConnack()); err != nil {
+	err = replaceReadError(err, producerEnded)
+	if err == nil && ack.Reason.Failed() {
+		err = fmt.Errorf("the node refused the session: %s", cmp.Or(ack.ReasonString, ack.Reason.String()))
+	}
+	if err != nil {
 		p.Abort()
 		return nil, cmp.Or(ctx.Err(), err)
 	}
-	return p, nil
-}
-
-func (p *Producer) awaitConnack() error {
-	packets, err := p.Receive()
-	if len(packets) == 0 {
-		return err
-	}
-	ack, isConnack := packets[0].(*packet.Connack)
-	switch {
-	case !isConnack:
-		return errors.New("the node has not opened the session")
-	case ack.Reason.Failed():
-		return fmt.Errorf("the node refused the session: %s", cmp.Or(ack.ReasonString, ack.Reason.String()))
-	}
 	p.IsResumed = ack.SessionPresent
-	return err
+	return p, nil
 }
 
 func (p *Producer) add(next packet.Packet) { p.unwritten = packet.Append(p.unwritten, packet.V5, next) }
@@ -115,7 +102,7 @@ func (p *Producer) Release(packetID uint16) {
 // Flush waits while the session reads nothing, for example because a group is full.
 func (p *Producer) Flush() error {
 	const maxKept = 2 << 20
-	_, err := p.nc.Write(p.unwritten)
+	_, err := p.conn.Write(p.unwritten)
 	p.unwritten = p.unwritten[:0]
 	if cap(p.unwritten) > maxKept {
 		p.unwritten = nil
@@ -145,28 +132,14 @@ func (p *Producer) TakeReceipt(packetID uint16) (receipt session.Receipt) {
 
 // Receive waits for packets, and returns all that have arrived. They are valid after an error too.
 func (p *Producer) Receive() (packets []packet.Packet, err error) {
-	for len(packets) == 0 {
-		p.unread = slices.Grow(p.unread, 16<<10)
-		n, err := p.nc.Read(p.unread[len(p.unread):cap(p.unread)])
-		if err != nil {
-			return nil, errors.New("the node has ended the connection of the producer")
+	next, err := p.conn.Receive()
+	for ; next != nil; next, err = p.conn.ReceiveBuffered() {
+		if d, isEnd := next.(*packet.Disconnect); isEnd {
+			return packets, fmt.Errorf("%s: %s", producerEnded, cmp.Or(d.ReasonString, d.Reason.String()))
 		}
-		rest := p.unread[:len(p.unread)+n]
-		for {
-			next, size, err := p.decoder.Decode(rest)
-			if d, isEnd := next.(*packet.Disconnect); isEnd {
-				err = fmt.Errorf("the node has ended the connection of the producer: %s", cmp.Or(d.ReasonString, d.Reason.String()))
-			}
-			if err != nil {
-				return packets, err
-			} else if next == nil {
-				break
-			}
-			packets, rest = append(packets, next), rest[size:]
-		}
-		p.unread = append(p.unread[:0], rest...)
+		packets = append(packets, next)
 	}
-	return packets, nil
+	return packets, replaceReadError(err, producerEnded)
 }
 
 // EndSession asks the node to delete the session, and to close the connection.
@@ -177,6 +150,6 @@ func (p *Producer) EndSession() error {
 
 // Abort closes the connection, and waits for its end. The caller of OpenProducer has to call it.
 func (p *Producer) Abort() {
-	p.nc.Close()
+	p.conn.Close()
 	<-p.closed.Done()
 }
