@@ -197,7 +197,7 @@ func (a *acceptance) commit() error {
 		a.p.addDestination()
 		if a.o.Receipt != nil {
 			a.acceptWithReceipt(tx, a.groups[i])
-		} else if a.r.groups.Accept(tx, a.arrivalAt(a.groups[i])) {
+		} else if a.r.groups.Accept(tx, a.arrivalAt(a.groups[i])) != group.Unmatched {
 			a.p.matched++
 		}
 	}

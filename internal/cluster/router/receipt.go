@@ -1,6 +1,7 @@
 package router
 
 import (
+	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -15,21 +16,21 @@ func (a *acceptance) needsReceiptTime() bool {
 
 // acceptWithReceipt adds the job to a group. A group that drops the job at once still counts as a match, but has not taken it.
 func (a *acceptance) acceptWithReceipt(tx *txn.Tx, g *roster) {
-	droppedBefore, arrival := a.r.groups.CountDropped(tx, g.key), a.arrivalAt(g)
+	arrival := a.arrivalAt(g)
 	arrival.KeyResult = &a.o.Receipt.Key
 	if a.o.Receipt.Groups == 0 {
 		*arrival.KeyResult = message.KeyResult{} // a producer presets it for a job that it has sent before
 	}
-	if !a.r.groups.Accept(tx, arrival) {
-		return
-	}
-	a.p.matched++
-	if a.r.groups.CountDropped(tx, g.key) > droppedBefore {
+	switch a.r.groups.Accept(tx, arrival) {
+	case group.Taken:
+		a.p.matched++
+		a.o.Receipt.Groups++
+		a.o.Receipt.JobID = a.m.FindJobID(int64(a.receivedAt))
+	case group.Dropped:
+		a.p.matched++
 		a.droppedJobs++
-		return
+	case group.Unmatched:
 	}
-	a.o.Receipt.Groups++
-	a.o.Receipt.JobID = a.m.FindJobID(int64(a.receivedAt))
 }
 
 // noteDiscard completes a receipt after the message has gone to all destinations. matched includes those that have not taken it.

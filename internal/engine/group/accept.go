@@ -62,8 +62,20 @@ func (p *partition) needsDisk() bool {
 	return p.declared != nil || p.pool.Durable > 0 || p.hasStoredJobs()
 }
 
-// Accept adds a job to a group, after Check in the same transaction. It returns false if the group has no member for the job.
-func (m *Manager) Accept(tx *txn.Tx, a *Arrival) bool {
+// Admission says what Accept has done with a new job. It says nothing about the older jobs that were dropped to make room.
+type Admission int
+
+const (
+	// Taken: the job is in the partition, or on its way to a member.
+	Taken Admission = iota
+	// Dropped: the group has no room for the job, and has counted its loss. The message has still matched a subscription.
+	Dropped
+	// Unmatched: the group is not declared and has no member for the job, so the message counts as matching no subscription.
+	Unmatched
+)
+
+// Accept adds a job to a group. It must follow a successful Check in the same transaction. Arrival.Done is called whatever the result is.
+func (m *Manager) Accept(tx *txn.Tx, a *Arrival) Admission {
 	p := m.findPartition(a.Key)
 	p.count(tx).Accepted++
 	p.hasFreshRoster = p.pool.All > 0 // an empty roster may have been replaced since the match
@@ -77,15 +89,15 @@ func (m *Manager) Accept(tx *txn.Tx, a *Arrival) bool {
 	}
 	if a.Message.QoS == 0 && p.needsDisk() && m.cfg.Txns.Admit() != nil { // a refusal would reach nobody, and fail all other subscribers
 		p.drop(tx, &it, loss.PublishFailed)
-		return true
+		return Dropped
 	}
 	if a.Message.QoS == 0 && p.lacksDiskRoom(tx, a) {
 		p.drop(tx, &it, loss.QueueFull)
-		return true
+		return Dropped
 	}
 	if p.declared == nil && p.lacksMember(a) {
 		p.drop(tx, &it, loss.NoMember)
-		return false
+		return Unmatched
 	}
 	m.cfg.Queues.CountJobIn()
 	it.Entry.Job.IsUnchecked = p.needsKeyCheck(a.Message)
@@ -103,13 +115,14 @@ func (m *Manager) Accept(tx *txn.Tx, a *Arrival) bool {
 		p.addUnchecked(tx, new(it), a.KeyResult)
 	case !p.makeRoom(tx, a):
 		p.drop(tx, &it, loss.QueueFull)
+		return Dropped
 	case isUnchecked:
 		p.addUnchecked(tx, new(it), a.KeyResult)
 	default:
 		it.IsStored = it.IsStored || p.pool.Online == 0 || p.hasBacklog(tx)
 		p.add(tx, classNew, new(it))
 	}
-	return true
+	return Taken
 }
 
 // dispatchAtOnce dispatches a job that is in no segment, if no other one waits and a member has room. It reports whether it did.

@@ -21,7 +21,7 @@ func TestJobsWaitLongerInMemoryForCleanMembers(t *testing.T) {
 				began, done := time.Now(), make(chan error, 1)
 				a := &Arrival{Key: jobsKey, Roster: r.cluster, Message: newMessage("job"), Done: func(err error, _ wake.Waker) { done <- err }}
 				r.cfg.Txns.Do(func(tx *txn.Tx) {
-					if err := r.Check(tx, a); err != nil || !r.Accept(tx, a) {
+					if err := r.Check(tx, a); err != nil || r.Accept(tx, a) == Unmatched {
 						r.t.Errorf("the group has not accepted the job: %v", err)
 					}
 				})
