@@ -22,7 +22,7 @@ var jobCounts = []count{
 	{"Journal bytes", "message_store_written_bytes", 1}, // of one copy
 	{diskCount, "", 0},
 	{"Allocations", "go_gc_heap_allocs_objects", 1},
-	{"Syncs", "message_store_groups", 2}, // the store and its copy each sync a group once
+	{"Syncs", "message_store_groups", 2}, // the store and its copy each sync a commit once
 }
 
 // readCounts returns the sums over Spec.Counted, by the title of the count. It leaves out counts that the build lacks.

@@ -580,10 +580,10 @@ type HoldRequest struct {
 	Copied uint64 `protobuf:"varint,2,opt,name=copied,proto3" json:"copied,omitempty"`
 	// The log that the caller will send. With 0 the call only compares.
 	Log uint64 `protobuf:"fixed64,3,opt,name=log,proto3" json:"log,omitempty"`
-	// If the log begins after the last group of the caller's previous process, the position of that group.
+	// If the log begins after the last commit of the caller's previous process, the position of that commit.
 	Seal uint64 `protobuf:"varint,9,opt,name=seal,proto3" json:"seal,omitempty"`
 	// The position of the store when the caller's process began, and the last log that this process has kept current.
-	// They show whether the store may lack the last group of a fenced replica.
+	// They show whether the store may lack the last commit of a fenced replica.
 	FirstPosition uint64 `protobuf:"varint,11,opt,name=first_position,json=firstPosition,proto3" json:"first_position,omitempty"`
 	SentLog       uint64 `protobuf:"fixed64,12,opt,name=sent_log,json=sentLog,proto3" json:"sent_log,omitempty"`
 	// The log of the last takeover that the caller has checked.

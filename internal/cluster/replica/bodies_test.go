@@ -20,7 +20,7 @@ func makeJob(seq uint64) *message.Message {
 	return &message.Message{ID: message.ID{Origin: 2, Sequence: seq}, Topic: "jobs", Payload: bytes.Repeat([]byte{byte(seq)}, bodyBytes)}
 }
 
-// makeChanges returns a group of a journal that enqueues some messages.
+// makeChanges returns a commit of a journal that enqueues some messages.
 func makeChanges(list ...*message.Message) msgstore.Changes {
 	b := young.NewBuilder(young.NewState())
 	q := b.AddQueue(1, message.SessionID{ClientID: "worker"})

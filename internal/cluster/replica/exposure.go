@@ -33,7 +33,7 @@ const (
 	unexposed
 )
 
-// exposedFile has the position of the last exposed group, and the holder of that time. A missing file exposes everything, so a full
+// exposedFile has the position of the last exposed commit, and the holder of that time. A missing file exposes everything, so a full
 // disk can always record a takeover by deleting it.
 const (
 	exposedFile  = "exposed"

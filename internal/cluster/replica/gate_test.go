@@ -33,31 +33,31 @@ func runLoanTest(t *testing.T, test func(loanTest)) {
 	})
 }
 
-func TestCommitterSendsAGroupAndReadsTheAnswer(t *testing.T) {
+func TestCommitterSendsACommitAndReadsTheAnswer(t *testing.T) {
 	runLoanTest(t, func(l loanTest) {
 		r := new(recorder)
 		go serveFrames(l.holder, r, restorer{})
-		l.Append(groupAt(2, 100))
+		l.Append(commitAt(2, 100))
 		if err := l.Await(20, func() { panic("stalled") }); err != nil || len(r.requests) != 1 || len(l.stream.appended) != 0 {
 			t.Errorf("error %v after %d requests and %d signals for the stream", err, len(r.requests), len(l.stream.appended))
 		}
 		if !l.stream.log.hasAtMost(0) {
-			t.Error("the log keeps the group")
+			t.Error("the log keeps the commit")
 		}
 	})
 }
 
-func TestCommitterLeavesOtherGroupsToTheStream(t *testing.T) {
-	for name, appendGroup := range map[string]func(loanTest){
-		"large group": func(l loanTest) { l.Append(groupAt(2, maxLoanBytes+1)) },
+func TestCommitterLeavesOtherCommitsToTheStream(t *testing.T) {
+	for name, appendCommit := range map[string]func(loanTest){
+		"large commit": func(l loanTest) { l.Append(commitAt(2, maxLoanBytes+1)) },
 		"open gate": func(l loanTest) {
 			l.open()
-			l.Append(groupAt(2, 100))
+			l.Append(commitAt(2, 100))
 		},
 	} {
 		runLoanTest(t, func(l loanTest) {
 			began := time.Now()
-			appendGroup(l)
+			appendCommit(l)
 			if err := l.reclaim(); err != nil || time.Since(began) != 0 || len(l.stream.appended) != 1 {
 				t.Errorf("%s: error %v after %v, and %d signals for the stream", name, err, time.Since(began), len(l.stream.appended))
 			}
@@ -72,7 +72,7 @@ func TestSilentHolderIsLateAfterTheTimeout(t *testing.T) {
 				go io.Copy(io.Discard, l.holder)
 			}
 			began, wasLate := time.Now(), false
-			l.Append(groupAt(2, 100))
+			l.Append(commitAt(2, 100))
 			err := l.Await(20, func() {
 				wasLate = l.state().isLate
 				l.open()
@@ -92,7 +92,7 @@ func TestOpeningGateInterruptsTheReadAndKeepsTheAnswer(t *testing.T) {
 		go io.Copy(io.Discard, l.holder)
 		time.AfterFunc(testTimeout/4, l.open)
 		began := time.Now()
-		l.Append(groupAt(2, 100))
+		l.Append(commitAt(2, 100))
 		if err := l.Await(20, func() { panic("stalled") }); err != nil || time.Since(began) != testTimeout/4 {
 			t.Errorf("error %v after %v", err, time.Since(began))
 		}

@@ -207,7 +207,7 @@ func (s service) Hold(ctx context.Context, req *clusterpb.HoldRequest) (*cluster
 	if err != nil {
 		return nil, err
 	}
-	// A starting store that was in step may lack the last groups, even if nobody has used the replica.
+	// A starting store that was in step may lack the last commits, even if nobody has used the replica.
 	if req.GetInStepAt() != 0 && answer.Required == 0 && answer.Takeover.Log == 0 {
 		answer.Takeover = replica.offerTail(msgstore.Position(req.GetInStepAt()))
 	}

@@ -19,7 +19,7 @@ const (
 	maxRequestBytes   = 4 << 20
 )
 
-// changeLog has the groups that the holder has not accepted. It does not outlive the process: the store has all changes, so a snapshot
+// changeLog has the commits that the holder has not accepted. It does not outlive the process: the store has all changes, so a snapshot
 // replaces any entry that is missing here.
 type changeLog struct {
 	fs       vfs.FS
@@ -28,7 +28,7 @@ type changeLog struct {
 	logger   *slog.Logger
 
 	mu sync.Mutex // guards the fields below
-	// start is the end of the last group that the log no longer has. The entries follow it without gaps, and it never moves back.
+	// start is the end of the last commit that the log no longer has. The entries follow it without gaps, and it never moves back.
 	start   mark
 	entries []logEntry
 	// isKeeping: entries are kept. That is of use only after a snapshot that all of them follow. While it is false, entries is empty.
@@ -62,7 +62,7 @@ type logEntry struct {
 	offset int64
 }
 
-// append adds a group.
+// append adds a commit.
 func (l *changeLog) append(c msgstore.Changes) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -140,7 +140,7 @@ func (l *changeLog) restart() mark {
 	return l.start
 }
 
-// trim deletes the entries up to index, which the holder has accepted. It reports whether the holder has all groups now.
+// trim deletes the entries up to index, which the holder has accepted. It reports whether the holder has all commits now.
 func (l *changeLog) trim(index uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -11,8 +11,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// groupAt returns a group of the given size whose position is ten times its index.
-func groupAt(index uint64, size int) msgstore.Changes {
+// commitAt returns a commit of the given size whose position is ten times its index.
+func commitAt(index uint64, size int) msgstore.Changes {
 	const trailer = 24
 	c := bytes.Repeat([]byte{byte(index)}, size)
 	binary.BigEndian.PutUint64(c[size-trailer:], 10*index)
@@ -23,36 +23,36 @@ func newTestLog(maxBytes int64) *changeLog {
 	return &changeLog{fs: vfs.NewMem(), path: "log", maxBytes: func() int64 { return maxBytes }, logger: slog.New(slog.DiscardHandler), start: mark{index: 1}}
 }
 
-func appendGroups(l *changeLog, from, to uint64, size int) {
+func appendCommits(l *changeLog, from, to uint64, size int) {
 	for i := from; i <= to; i++ {
-		l.append(groupAt(i, size))
+		l.append(commitAt(i, size))
 	}
 }
 
 func TestLogKeepsEntriesInAFileUpToItsLimit(t *testing.T) {
 	const size = maxMemoryBytes / 2
 	l := newTestLog(3 * maxMemoryBytes)
-	appendGroups(l, 2, 3, size)
+	appendCommits(l, 2, 3, size)
 	if _, _, ok := l.read(); ok {
 		t.Error("the log has entries before the first snapshot")
 	}
 	if end := l.restart(); end != (mark{3, 30}) {
 		t.Errorf("the snapshot ends at %+v", end)
 	}
-	appendGroups(l, 4, 9, size)
+	appendCommits(l, 4, 9, size)
 	if l.memoryBytes > maxMemoryBytes {
 		t.Errorf("%d bytes are in memory", l.memoryBytes)
 	}
 	for i := uint64(4); i <= 9; i++ {
 		after, list, ok := l.read()
-		if !ok || after != (mark{i - 1, msgstore.Position(10 * (i - 1))}) || len(list) != 1 || !bytes.Equal(list[0], groupAt(i, size)) {
+		if !ok || after != (mark{i - 1, msgstore.Position(10 * (i - 1))}) || len(list) != 1 || !bytes.Equal(list[0], commitAt(i, size)) {
 			t.Fatalf("entry %d: %d entries follow %+v", i, len(list), after)
 		}
 		if hasAll := l.trim(i); hasAll != (i == 9) {
 			t.Errorf("after entry %d, trim returns %v", i, hasAll)
 		}
 	}
-	appendGroups(l, 10, 16, size)
+	appendCommits(l, 10, 16, size)
 	names, _ := l.fs.List("")
 	if _, _, ok := l.read(); ok || len(names) > 0 {
 		t.Errorf("beyond its limit the log has kept entries, or the files %v", names)
@@ -69,7 +69,7 @@ func TestRequestIsLimited(t *testing.T) {
 	for size, want := range map[int]int{maxRequestBytes / 2: 2, 100: maxRequestEntries} {
 		l := newTestLog(1 << 30)
 		l.restart()
-		appendGroups(l, 2, maxRequestEntries+3, size)
+		appendCommits(l, 2, maxRequestEntries+3, size)
 		if _, list, _ := l.read(); len(list) != want {
 			t.Errorf("a request has %d entries of %d bytes, want %d", len(list), size, want)
 		}

@@ -231,7 +231,7 @@ type follower struct {
 	turn *semaphore.Weighted
 	// last is the index of the last entry in the replica, or 0 if the replica is of another log.
 	last atomic.Uint64
-	// deferred is the group that follows the last entry and is only in memory, or nil.
+	// deferred is the commit that follows the last entry and is only in memory, or nil.
 	deferred atomic.Pointer[msgstore.Changes]
 }
 

@@ -51,10 +51,10 @@ type stream struct {
 	// needsSnapshot: the next attempt replaces the replica, even if the log could continue it. Only run uses it.
 	needsSnapshot bool
 
-	// accepted is the last group that the holder has confirmed in this log. It never falls. gate.mu guards it.
+	// accepted is the last commit that the holder has confirmed in this log. It never falls. gate.mu guards it.
 	accepted msgstore.Position
 
-	// last is the position of the last changes, or seal before the first. A group that does not follow it ends the log, so a log has no
+	// last is the position of the last changes, or seal before the first. A commit that does not follow it ends the log, so a log has no
 	// gaps. Only the committer uses it.
 	last msgstore.Position
 	// begun is closed with the first changes. No snapshot is taken before, because the store may not have a position.
@@ -89,7 +89,7 @@ func (p *Primary) startStream(a protocol.StartLog) {
 	p.stream = s
 	p.gate.update(func() {
 		p.gate.stream = s
-		if g := &p.gate; !g.isOpen && g.accepted < g.appended { // no other group follows until a snapshot has confirmed this one
+		if g := &p.gate; !g.isOpen && g.accepted < g.appended { // no other commit follows until a snapshot has confirmed this one
 			s.log.start = mark{2, g.appended}
 			s.begun.Close()
 		}
@@ -113,7 +113,7 @@ func (s *stream) close() {
 	s.log.restart() // deletes the file
 }
 
-// appendBoth adds a group, and the deferred one before it. That may be nil.
+// appendBoth adds a commit, and the deferred one before it. That may be nil.
 func (s *stream) appendBoth(deferred, c msgstore.Changes) {
 	if deferred != nil && deferred.Position() == c.Previous() { // otherwise the store has failed since
 		s.append(deferred)
@@ -121,7 +121,7 @@ func (s *stream) appendBoth(deferred, c msgstore.Changes) {
 	s.append(c)
 }
 
-// append adds the changes of a group to the log. The caller has them sent.
+// append adds the changes of a commit to the log. The caller has them sent.
 func (s *stream) append(c msgstore.Changes) {
 	if s.last != 0 && c.Previous() != s.last { // the store was opened again after an error
 		s.end()
@@ -203,7 +203,7 @@ func (s *stream) askToFollow(ctx context.Context) (bool, error) {
 	return false, nil
 }
 
-// sendLog sends each group as soon as the holder has the earlier ones, until a request fails or ctx ends.
+// sendLog sends each commit as soon as the holder has the earlier ones, until a request fails or ctx ends.
 func (s *stream) sendLog(ctx context.Context) error {
 	to, err := s.connect(ctx)
 	if err != nil {
@@ -214,7 +214,7 @@ func (s *stream) sendLog(ctx context.Context) error {
 	defer probe.Stop()
 	for {
 		select {
-		case <-s.appended: // read returns these groups too
+		case <-s.appended: // read returns these commits too
 		default:
 		}
 		// An empty list is sent too. Its answer shows that the holder still follows, and has all earlier entries.
@@ -240,7 +240,7 @@ func (s *stream) sendLog(ctx context.Context) error {
 		if !hasAll {
 			continue
 		}
-		// The holder has caught up, so the committer sends the next groups itself until it signals, or a probe is due.
+		// The holder has caught up, so the committer sends the next commits itself until it signals, or a probe is due.
 		reclaim := s.lend(to)
 		select {
 		case <-s.appended:
@@ -263,7 +263,7 @@ func (s *stream) sendSnapshot(ctx context.Context, to *frameSender) error {
 	if space != nil && planForHolder(space, cfg.Store.Database().TableBytes()) == planWait {
 		return errNoRoom // without the cost of a checkpoint
 	}
-	// The log keeps entries before the checkpoint is taken, so no group falls between the two.
+	// The log keeps entries before the checkpoint is taken, so no commit falls between the two.
 	end, dir := s.log.restart(), temporaryPath(cfg, "checkpoint")
 	defer func() { _ = cfg.FS.RemoveAll(dir) }() // the next start deletes what is left
 	err := cfg.Store.Checkpoint(dir)             // creates Config.Dir too
@@ -292,7 +292,7 @@ func (s *stream) sendSnapshot(ctx context.Context, to *frameSender) error {
 	return nil
 }
 
-// recordAccepted records that the holder follows the log, and has the groups up to a position.
+// recordAccepted records that the holder follows the log, and has the commits up to a position.
 func (s *stream) recordAccepted(position msgstore.Position) {
 	s.pause = 0
 	s.primary.gate.accept(s, position)

@@ -117,7 +117,7 @@ func (r *storedReplica) freeze(request protocol.HolderEvent) (Frozen, error) {
 	return frozen, err
 }
 
-// mirrorTakeover commits a takeover to the metadata, however slow the majority is.
+// mirrorTakeover writes a takeover to the metadata, however slow the majority is.
 func (r *storedReplica) mirrorTakeover(t Takeover) error {
 	hasMajority := func() bool { return r.cfg.Metadata.Status().Quorum }
 	err := runWhile(context.Background(), callTimeout, hasMajority, func(ctx context.Context) error {

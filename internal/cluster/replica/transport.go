@@ -26,7 +26,7 @@ const requestTimeout = 10 * time.Second
 type receiver interface {
 	// applyEntries returns nil if the replica has the entries that follow an index, and all before them. It does not keep the list.
 	applyEntries(after uint64, list []msgstore.Changes) error
-	// keepDeferred keeps a deferred group in memory.
+	// keepDeferred keeps a deferred commit in memory.
 	keepDeferred(c msgstore.Changes)
 	// installSnapshot replaces the replica with an archive that has the entries up to index.
 	installSnapshot(index uint64, archive *io.LimitedReader) error
@@ -94,7 +94,7 @@ func (c boundConn) Close() error {
 //
 //	kindEntries       the index that the entries follow, the size of the body; then each entry after its size
 //	kindSnapshot      the index of the last entry in the archive, the size of the body; then the archive
-//	kindDeferred      0, the size of the body; then a deferred group. It is answered only if it fails
+//	kindDeferred      0, the size of the body; then a deferred commit. It is answered only if it fails
 //	kindShortEntries  like kindEntries, for entries that may lack bodies; see bodies.go
 //
 // An answer is one byte, so a read that is interrupted leaves no part of it. After answerFailed, the holder
@@ -176,7 +176,7 @@ func (s *frameSender) writeShortEntries(after uint64, list []msgstore.Changes) e
 		for _, part := range e.parts {
 			_, _ = s.w.Write(part)
 		}
-		clear(e.parts) // they would keep the memory of the group
+		clear(e.parts) // they would keep the memory of the commit
 	}
 	return s.w.Flush()
 }

@@ -55,7 +55,7 @@ func withSender(t *testing.T, test func(*testing.T, *frameSender, *recorder)) {
 	})
 }
 
-func TestDeferredGroupHasNoAnswer(t *testing.T) {
+func TestDeferredCommitHasNoAnswer(t *testing.T) {
 	primary, holder := net.Pipe()
 	to, r := newFrameSender(primary), &recorder{result: errGap}
 	defer to.close()

@@ -24,7 +24,7 @@ const (
 	// longBytes is the minimum size of a long queue.
 	longBytes = 84 << 20
 	// flatBytes is the permitted growth of memory meanwhile. Depending on the timing of its flushes, Pebble keeps up to
-	// four memory tables of 8 MiB. The rest is for the cache, the young messages and the last group of batches.
+	// four memory tables of 8 MiB. The rest is for the cache, the young messages and the last commit.
 	flatBytes = 56 << 20
 	// drainBytes is the same while a long queue is emptied, when tables are
 	// rewritten as well; it shows with queues that are longer than that.

@@ -33,7 +33,7 @@ func (s *Store) finish(batches []Batch, err error, errs []error) {
 			continue
 		}
 		s.n.batches.Inc()
-		s.n.commit.Observe(now.Sub(b.at).Microseconds())
+		s.n.latency.Observe(now.Sub(b.at).Microseconds())
 		s.n.operations.Add(len(b.ops))
 	}
 	s.pending.release(batches)
@@ -53,7 +53,7 @@ func (s *Store) runCallbacks(answers []answer) {
 }
 
 // AfterCallbacks lets the callbacks of Submit share their work. Called from one of them, it runs fn after those that follow
-// in the same group, and before any later callback of Commit. Otherwise it runs fn at once.
+// in the same commit, and before any later callback of Commit. Otherwise it runs fn at once.
 func (s *Store) AfterCallbacks(fn func()) {
 	if !s.followUps.add(fn) {
 		fn()

@@ -8,8 +8,8 @@ import (
 // maxWriteBytes limits the batches that become one write, by Batch.Bytes. A larger batch is written alone.
 const maxWriteBytes = 4 << 20
 
-// applyGroup writes the batches of a group, and stores their results in errs. If sync is set, the last write may wait for the disk.
-func (in *instance) applyGroup(batches []Batch, errs []error, sync bool) {
+// applyCommit writes the batches of a commit, and stores their results in errs. If sync is set, the last write may wait for the disk.
+func (in *instance) applyCommit(batches []Batch, errs []error, sync bool) {
 	for len(batches) > 0 {
 		n, size := 1, batches[0].bytes
 		for ; n < len(batches) && size+batches[n].bytes <= maxWriteBytes; n++ {

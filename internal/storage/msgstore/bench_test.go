@@ -35,7 +35,7 @@ func BenchmarkEnqueueDequeue(b *testing.B) {
 			}
 			left.Wait()
 			b.StopTimer()
-			b.ReportMetric(float64(s.n.groups.Value())/float64(b.N), "groups/op")
+			b.ReportMetric(float64(s.n.commits.Value())/float64(b.N), "commits/op")
 			closeStore(b, s)
 		})
 	}
@@ -53,7 +53,7 @@ func BenchmarkFanOut(b *testing.B) {
 			s.Commit(x, nil)
 		}
 	}
-	commit(b, s, func(x *Batch) { x.PutMeta("k", nil) })
+	mustCommit(b, s, func(x *Batch) { x.PutMeta("k", nil) })
 	b.StopTimer()
 	closeStore(b, s)
 }

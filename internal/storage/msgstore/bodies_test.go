@@ -11,10 +11,10 @@ import (
 func TestMovedMessageIsWrittenAgainOnlyIfItHasChanged(t *testing.T) {
 	const size = 10_000
 	s, m := openMem(t), msg(1, size)
-	commit(t, s, func(b *Batch) { b.Enqueue(sid("a"), 1, m, Entry{}) })
+	mustCommit(t, s, func(b *Batch) { b.Enqueue(sid("a"), 1, m, Entry{}) })
 	move := func(from, to string) (written uint64) {
 		before := s.n.written.Value()
-		commit(t, s, func(b *Batch) {
+		mustCommit(t, s, func(b *Batch) {
 			b.Dequeue(sid(from), 1)
 			b.Enqueue(sid(to), 1, m, Entry{})
 		})
@@ -36,7 +36,7 @@ func TestMovedMessageIsWrittenAgainOnlyIfItHasChanged(t *testing.T) {
 func TestBodiesOfThePreviousProcessAreCounted(t *testing.T) {
 	c := testConfig(vfs.NewMem())
 	s := open(t, c)
-	commit(t, s, func(b *Batch) {
+	mustCommit(t, s, func(b *Batch) {
 		b.Enqueue(sid("a"), 1, msg(7, 500), Entry{})
 		b.Enqueue(sid("a"), 2, msg(3, 500), Entry{})
 	})
@@ -44,8 +44,8 @@ func TestBodiesOfThePreviousProcessAreCounted(t *testing.T) {
 	s = open(t, c)
 	defer closeStore(t, s)
 	for _, id := range []uint64{9, 7, 5, 3} {
-		commit(t, s, func(b *Batch) { b.Enqueue(sid("b"), 1, msg(id, 500), Entry{}) })
-		commit(t, s, func(b *Batch) { b.Dequeue(sid("b"), 1) })
+		mustCommit(t, s, func(b *Batch) { b.Enqueue(sid("b"), 1, msg(id, 500), Entry{}) })
+		mustCommit(t, s, func(b *Batch) { b.Dequeue(sid("b"), 1) })
 		mustAudit(t, s)
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/young"
 )
 
-// Position numbers the groups of a store that has a replica. Positions grow, also across restarts, and have gaps.
+// Position numbers the commits of a store that has a replica. Positions grow, also across restarts, and have gaps.
 // Records that were written before the store first had a Log have position 0.
 type Position uint64
 
@@ -21,7 +21,7 @@ type StoreID uint64
 // Lineage identifies the content of a store.
 type Lineage struct {
 	Store StoreID
-	// Position is that of the last group.
+	// Position is that of the last commit.
 	Position Position
 	// Copied is the last position that a replica is known to have had. Unlike Position it does not advance while the
 	// store is written alone, so it reveals a store that was restored from an old image.
@@ -60,7 +60,7 @@ func decodeLineage(v []byte) Lineage {
 	return Lineage{StoreID(numberAt(v, 0)), Position(numberAt(v, 1)), Position(numberAt(v, 2))}
 }
 
-// Changes are all writes of one group:
+// Changes are all writes of one commit:
 //
 //	journalKind | young.Writes | the number of the next write | Lineage.Copied | the three numbers that the methods return
 //
@@ -99,31 +99,31 @@ func (c Changes) EachBody(fn func(offset int, encoded []byte)) {
 
 func (c Changes) number(i int) Position { return Position(numberAt(c[len(c)-changesTrailer:], i)) }
 
-// Position returns the position of the group.
+// Position returns the position of the commit.
 func (c Changes) Position() Position { return c.number(0) }
 
-// Previous returns the position of the group before it. It is 0 if other writes may have happened in between.
+// Previous returns the position of the commit before it. It is 0 if other writes may have happened in between.
 func (c Changes) Previous() Position { return c.number(1) }
 
-// copied returns Lineage.Copied as it was on the disk of the original before the group.
+// copied returns Lineage.Copied as it was on the disk of the original before the commit.
 func (c Changes) copied() Position { return c.number(2) }
 
 // ErrNoCopy is the error of a batch that adds messages while no second disk can store them.
 var ErrNoCopy = fmt.Errorf("%w: no other node can keep a second copy (message_store.without_copy = refuse)", ErrUnavailable)
 
-// Log carries the changes of a store to its replica. The committer calls it in this order for each group. Admit calls Begin too.
+// Log carries the changes of a store to its replica. The committer calls it in this order for each commit. Admit calls Begin too.
 type Log interface {
 	// Begin returns the last position that the replica has, and whether batches that add messages are refused.
 	Begin() (copied Position, refuses bool)
 	// Append receives the changes before they are on the local disk. It must not wait for an answer of another node.
 	Append(c Changes)
-	// Await returns when the group, which is on the local disk now, may be answered. ErrNoCopy fails the batches
+	// Await returns when the commit, which is on the local disk now, may be answered. ErrNoCopy fails the batches
 	// that add messages, and any other error fails all. Await calls onStalled if it has to wait for more than the replica.
 	// Commit then stops blocking, because whatever ends the wait may need a lock that a caller of Commit holds.
 	Await(p Position, onStalled func()) error
 }
 
-// SetLog passes the changes of all later groups to l. With nil it stops doing so.
+// SetLog passes the changes of all later commits to l. With nil it stops doing so.
 func (s *Store) SetLog(l Log) { s.changeLog.Store(&l) }
 
 // Lineage returns the lineage on the disk. A store that has never had a Log has an id, but no positions.
@@ -131,10 +131,10 @@ func (s *Store) Lineage() Lineage { return *s.lineage.Load() }
 
 // copying is the committer's state for a Log.
 type copying struct {
-	position Position // of the group that is being written; 0 if the store has never had a Log
+	position Position // of the commit that is being written; 0 if the store has never had a Log
 	previous Position // see Changes.Previous
 	refuses  bool     // see Log.Begin
-	deferred int      // the number of waiting batches that a deferred group has written already
+	deferred int      // the number of waiting batches that a deferred commit has written already
 	// isCollecting: the writePath keeps the writes since previous.
 	isCollecting bool
 }
@@ -143,7 +143,7 @@ type copying struct {
 func (s *Store) isAwaitingLog() bool { return s.c.ContinuesLog && s.changeLog.Load() == nil }
 
 // resumeCopying chooses a position above all that a replica or a record may have. It begins to collect the changes of a store whose
-// last write was the end of a group.
+// last write was the end of a commit.
 func (in *instance) resumeCopying(stored summary) {
 	l := stored.lineage
 	if l.Store != 0 {
@@ -165,12 +165,12 @@ func (in *instance) stopCollecting() {
 	in.path.dropUnsent()
 }
 
-// firstPosition skips a deferred group and the one after it, which only the replica may have. The clock keeps a store
+// firstPosition skips a deferred commit and the one after it, which only the replica may have. The clock keeps a store
 // that was restored from an old image from using positions again.
 func firstPosition(stored Position) Position { return max(stored+3, Position(time.Now().UnixMicro())) }
 
-// beginGroup returns the Log of the next group, or nil, and the position that its replica has.
-func (in *instance) beginGroup() (log Log, copied Position) {
+// beginCommit returns the Log of the next commit, or nil, and the position that its replica has.
+func (in *instance) beginCommit() (log Log, copied Position) {
 	l := in.s.changeLog.Load()
 	if l == nil { // the changes since the opening are kept for the first Log
 		return nil, 0
@@ -188,11 +188,11 @@ func (in *instance) beginGroup() (log Log, copied Position) {
 	return log, copied
 }
 
-// copyGroup ends a group whose batches are applied. It writes to the local disk while the replica does the same.
+// copyCommit ends a commit whose batches are applied. It writes to the local disk while the replica does the same.
 //
-// A deferred group leaves Store.Lineage as it is, because that describes the disk. It does not raise Lineage.Copied either. The next
-// group has to raise it, or the holder could not tell that a restored store lacks that group.
-func (in *instance) copyGroup(log Log, copied Position, mayDefer bool) (isDeferred bool, err error) {
+// A deferred commit leaves Store.Lineage as it is, because that describes the disk. It does not raise Lineage.Copied either. The next
+// commit has to raise it, or the holder could not tell that a restored store lacks that commit.
+func (in *instance) copyCommit(log Log, copied Position, mayDefer bool) (isDeferred bool, err error) {
 	deferring, canDefer := log.(DeferringLog)
 	mayDefer = mayDefer && canDefer
 	stored := in.s.Lineage()
@@ -200,7 +200,7 @@ func (in *instance) copyGroup(log Log, copied Position, mayDefer bool) (isDeferr
 	if !mayDefer {
 		next.Copied = max(copied, stored.Copied)
 	}
-	changes, err := in.path.endGroup(next, mayDefer)
+	changes, err := in.path.endCommit(next, mayDefer)
 	if err != nil {
 		in.db.Fail(err)
 		return false, err
@@ -220,7 +220,7 @@ func (in *instance) copyGroup(log Log, copied Position, mayDefer bool) (isDeferr
 	return false, log.Await(next.Position, func() { in.s.pending.setStalled(true) })
 }
 
-// refuseUncopied applies the result of copyGroup to the results of the batches.
+// refuseUncopied applies the result of copyCommit to the results of the batches.
 func refuseUncopied(batches []Batch, errs []error, result error) {
 	for i := range batches {
 		if errs[i] == nil && (batches[i].grows || !errors.Is(result, ErrNoCopy)) {
@@ -230,7 +230,7 @@ func refuseUncopied(batches []Batch, errs []error, result error) {
 }
 
 // Checkpoint writes the present content to dir, which must not exist, and must be on the same file system. The large
-// files are hard links. The content may include the first batches of the group after its Lineage.Position.
+// files are hard links. The content may include the first batches of the commit after its Lineage.Position.
 func (s *Store) Checkpoint(dir string) error {
 	var in *instance
 	err := s.read("taking a checkpoint of the message store", func(pebbledb.Reader) error {

@@ -216,7 +216,7 @@ func runToCrash(t *testing.T, seed uint64, mode SyncMode) crashRun {
 			_, _ = s.ReadQueue(sid("c0"), 0, 10)
 		}
 		if rng.IntN(4) == 0 {
-			commit(t, s, func(b *Batch) { b.PutMeta("k", nil) }) // let the disk catch up
+			mustCommit(t, s, func(b *Batch) { b.PutMeta("k", nil) }) // let the disk catch up
 		}
 		if evictsCounts && rng.IntN(16) == 0 { // the references of a body are then partly in Pebble, and partly in memory
 			pauseStore(t, s).Close()

@@ -89,7 +89,7 @@ func (s *Store) Verify(pace pebbledb.Pace) error {
 	return err
 }
 
-// journalRepairTime limits the wait for the group of repairJournal. The group may be waiting for the very checkpoint that has failed.
+// journalRepairTime limits the wait for the commit of repairJournal. The commit may be waiting for the very checkpoint that has failed.
 const journalRepairTime = 30 * time.Second
 
 // repairJournal runs a step that reads the journal. If that is damaged, it writes the content from memory to the tables, and

@@ -35,7 +35,7 @@ func fillForDamage(t *testing.T) *vfs.MemFS {
 	for part := range uint64(3) {
 		s := open(t, testConfig(fs))
 		for seq := part * 100; seq < part*100+100; seq++ {
-			commit(t, s, func(b *Batch) {
+			mustCommit(t, s, func(b *Batch) {
 				if b.Enqueue(sid("a"), seq, randomMessage(seq), Entry{QoS: 2}); seq/10 == 10 {
 					b.Dequeue(sid("a"), seq-100)
 				}
@@ -165,7 +165,7 @@ func TestRepairSurvivesPowerFailure(t *testing.T) {
 func TestDamagedLogIsRepairedFromMemory(t *testing.T) {
 	fs := vfs.NewMem()
 	s := open(t, testConfig(fs))
-	commit(t, s, func(b *Batch) { b.Enqueue(sid("a"), 1, randomMessage(1), Entry{QoS: 2}) })
+	mustCommit(t, s, func(b *Batch) { b.Enqueue(sid("a"), 1, randomMessage(1), Entry{QoS: 2}) })
 	flipPayload(t, fs, ".log", 1)
 	damage := s.Verify(pebbledb.Unpaced)
 	if !IsDamaged(damage) || !errors.Is(damage, ErrRepaired) {

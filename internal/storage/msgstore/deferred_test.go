@@ -11,7 +11,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
 )
 
-// deferringLog defers every group that it is offered.
+// deferringLog defers every commit that it is offered.
 type deferringLog struct{ recordingLog }
 
 func (l *deferringLog) Defer(c Changes) bool {
@@ -19,7 +19,7 @@ func (l *deferringLog) Defer(c Changes) bool {
 	return true
 }
 
-// deferral is a store whose last group is deferred, and has deleted the first of two messages.
+// deferral is a store whose last commit is deferred, and has deleted the first of two messages.
 type deferral struct {
 	*Store
 	fs       *vfs.MemFS
@@ -42,7 +42,7 @@ func runDeferral(t *testing.T, name string, test func(*testing.T, *deferral)) {
 			d.Store = open(t, testConfig(d.fs))
 			defer func() { closeStore(t, d.Store) }()
 			d.SetLog(&deferringLog{})
-			commit(t, d.Store, func(b *Batch) {
+			mustCommit(t, d.Store, func(b *Batch) {
 				b.Enqueue(sid("a"), 1, msg(1, 10), Entry{QoS: 1})
 				b.Enqueue(sid("a"), 2, msg(2, 10), Entry{QoS: 1})
 			})
@@ -70,13 +70,13 @@ func (d *deferral) reopen(t *testing.T) {
 	d.Store = open(t, testConfig(d.fs))
 }
 
-func TestDeferredGroup(t *testing.T) {
+func TestDeferredCommit(t *testing.T) {
 	runDeferral(t, "outlives the process without an fsync", func(t *testing.T, d *deferral) {
 		d.expectAfterCrash(t, 100, 2)
 		d.expectAfterCrash(t, 0, 1, 2)
 	})
 	for name, end := range map[string]func(*testing.T, *deferral){
-		"the next batch":      func(t *testing.T, d *deferral) { commit(t, d.Store, func(*Batch) {}) },
+		"the next batch":      func(t *testing.T, d *deferral) { mustCommit(t, d.Store, func(*Batch) {}) },
 		"the next lazy batch": func(_ *testing.T, d *deferral) { d.dequeueLazily(3) },
 		"its time":            func(*testing.T, *deferral) { time.Sleep(maxDeferral) },
 		"Close":               func(t *testing.T, d *deferral) { d.reopen(t) },
@@ -94,9 +94,9 @@ func TestDeferredGroup(t *testing.T) {
 			mustAudit(t, d.Store)
 		})
 	}
-	runDeferral(t, "is dropped together with the next group", func(t *testing.T, d *deferral) {
+	runDeferral(t, "is dropped together with the next commit", func(t *testing.T, d *deferral) {
 		synced := d.Lineage().Position
-		commit(t, d.Store, func(b *Batch) { b.Enqueue(sid("a"), 3, msg(3, 10), Entry{QoS: 1}) })
+		mustCommit(t, d.Store, func(b *Batch) { b.Enqueue(sid("a"), 3, msg(3, 10), Entry{QoS: 1}) })
 		if err := d.DropTail(synced); err != nil {
 			t.Fatal(err)
 		}

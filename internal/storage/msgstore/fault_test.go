@@ -230,7 +230,7 @@ func TestLowSpace(t *testing.T) {
 	if err := put(); !errors.Is(err, ErrUnavailable) || !errors.Is(s.Err(), ErrUnavailable) {
 		t.Errorf("%v", err)
 	}
-	commit(t, s, func(b *Batch) { b.Dequeue(sid("c"), 1) })
+	mustCommit(t, s, func(b *Batch) { b.Dequeue(sid("c"), 1) })
 	fs.free.Store(1 << 40)
 	if err := <-changed; err != nil {
 		t.Errorf("%v", err)
@@ -289,15 +289,15 @@ func (f slowFile) Sync() error     { f.wait(); return f.File.Sync() }
 
 var _ io.Writer = slowFile{}
 
-// Batches that wait during one fsync are one group. Callbacks run in order. A callback may commit
+// Batches that wait during one fsync are one commit. Callbacks run in order. A callback may call Commit
 // although the line is full, without a deadlock.
-func TestGroupCommit(t *testing.T) {
+func TestBatchesShareACommit(t *testing.T) {
 	fs := &slowFS{FS: vfs.NewMem(), gate: make(chan struct{})}
 	c := testConfig(fs)
 	c.PendingBytes = 150 * opCost
 	s := open(t, c)
-	commit(t, s, func(b *Batch) { b.PutMeta("k", nil) })
-	before := s.n.groups.Value()
+	mustCommit(t, s, func(b *Batch) { b.PutMeta("k", nil) })
+	before := s.n.commits.Value()
 	fs.hold.Store(true)
 	var order []int
 	extra := make(chan error, 100)
@@ -326,8 +326,8 @@ func TestGroupCommit(t *testing.T) {
 		}
 	}
 	// The first commit had the waiting batches, the second all others.
-	if n := s.n.groups.Value() - before; n > 2+100 {
-		t.Errorf("%d groups", n)
+	if n := s.n.commits.Value() - before; n > 2+100 {
+		t.Errorf("%d commits", n)
 	}
 	closeStore(t, s)
 }

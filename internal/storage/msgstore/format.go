@@ -38,8 +38,8 @@ type writePath interface {
 	flush()
 	// requestFlush makes the next write give Pebble what it needs to free space.
 	requestFlush()
-	// endGroup records the end of a group, and returns its Changes without their last three numbers.
-	endGroup(l Lineage, mayDefer bool) ([]byte, error)
+	// endCommit records the end of a commit, and returns its Changes without their last three numbers.
+	endCommit(l Lineage, mayDefer bool) ([]byte, error)
 	// countUnsent returns the size of the writes that were collected for the next Changes, and dropUnsent forgets them.
 	countUnsent() int
 	dropUnsent()
@@ -79,7 +79,7 @@ func (in *instance) openPath() (path writePath, s summary, err error) {
 		return nil, s, err
 	}
 	if in.format != 0 && in.format != formatJournal {
-		if in.changedAtOpening, _, err = readGroupEnd(pebbledb.Direct{Reader: in.db}, storeChanged); err != nil {
+		if in.changedAtOpening, _, err = readCommitEnd(pebbledb.Direct{Reader: in.db}, storeChanged); err != nil {
 			return nil, s, err
 		}
 		return in.openFormerPath()
@@ -104,7 +104,7 @@ func (in *instance) setPath(path writePath) {
 	in.reset()
 }
 
-// updateFormat runs before each group. It flushes the format, because other versions read it before any redo record.
+// updateFormat runs before each commit. It flushes the format, because other versions read it before any redo record.
 func (in *instance) updateFormat() {
 	if in.format >= formatTickets {
 		return

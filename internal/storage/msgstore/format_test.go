@@ -11,7 +11,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
 )
 
-func TestFailedBatchLeavesItsGroupIntact(t *testing.T) {
+func TestFailedBatchLeavesItsCommitIntact(t *testing.T) {
 	s := openMem(t)
 	pause, err := s.Pause(t.Context(), time.Minute)
 	if err != nil {
@@ -51,7 +51,7 @@ func TestLazyBatch(t *testing.T) {
 			t.Errorf("alone it took %v", d)
 		}
 		took := commitLazily()
-		commit(t, s, func(*Batch) {})
+		mustCommit(t, s, func(*Batch) {})
 		if d := <-took; d != 0 {
 			t.Errorf("with another batch it took %v", d)
 		}
@@ -83,9 +83,9 @@ func TestFirstBatchRaisesTheFormat(t *testing.T) {
 	for old := byte(1); old < formatTickets; old++ {
 		commitUnbuffered(t, s, func(b *Batch) { b.PutRecord(key, []byte{old}) })
 		expect(old, true)
-		commit(t, s, func(*Batch) {})
+		mustCommit(t, s, func(*Batch) {})
 		expect(formatTickets, true)
-		commit(t, s, (*Batch).FinishUpgrade)
+		mustCommit(t, s, (*Batch).FinishUpgrade)
 		expect(formatTickets, false)
 	}
 }

@@ -20,20 +20,20 @@ type formerPath struct {
 	in *instance
 	// changes are the writes for the next Changes.
 	changes *pebble.Batch
-	// isMarked: storeChanged names lastGroup.
-	isMarked  bool
-	lastGroup groupEnd
+	// isMarked: storeChanged names lastCommit.
+	isMarked   bool
+	lastCommit commitEnd
 }
 
 // openFormerPath reads the redo records. It changes no record, so the store stays equal to its replica.
 func (in *instance) openFormerPath() (*formerPath, summary, error) {
 	p := &formerPath{Buffer: writebuf.New(in.db.DB, keyRedo), in: in, changes: new(pebble.Batch)}
 	s, err := readFormerSummary(in.db)
-	_, exists, changedErr := readGroupEnd(pebbledb.Direct{Reader: in.db}, storeChanged)
+	_, exists, changedErr := readCommitEnd(pebbledb.Direct{Reader: in.db}, storeChanged)
 	if err = firstError(err, changedErr, p.Load()); err != nil {
 		return nil, s, err
 	}
-	p.lastGroup, p.isMarked = groupEnd{s.lineage.Position, p.LastRedo()}, exists && !s.isComplete
+	p.lastCommit, p.isMarked = commitEnd{s.lineage.Position, p.LastRedo()}, exists && !s.isComplete
 	return p, s, nil
 }
 
@@ -43,7 +43,7 @@ func readFormerSummary(stored *pebbledb.DB) (s summary, err error) {
 	if s.lineage, err = readLineage(db); err != nil {
 		return s, err
 	}
-	after, exists, err := readGroupEnd(db, storeChanged)
+	after, exists, err := readCommitEnd(db, storeChanged)
 	s.isComplete = exists && after.position != s.lineage.Position
 	progress, progressErr := value(db, appendName(nil, keyStore, storeProgress))
 	if len(progress) == progressSize {
@@ -63,11 +63,11 @@ func (p *formerPath) dropUnsent()             { p.changes = new(pebble.Batch) }
 const emptyBatchBytes = 12
 
 func (p *formerPath) write(sync bool) {
-	commit := p.Commit
+	write := p.Commit
 	if p.in.format < formatTickets {
-		commit = p.Flush
+		write = p.Flush
 	}
-	if commit(func(pb *pebble.Batch) error { return p.writeBatch(pb, sync) }) == nil {
+	if write(func(pb *pebble.Batch) error { return p.writeBatch(pb, sync) }) == nil {
 		p.in.finishWrite()
 	}
 }
@@ -89,39 +89,39 @@ func (p *formerPath) writeBatch(pb *pebble.Batch, sync bool) error {
 	return in.db.Write(pb, &pebble.WriteOptions{Sync: sync})
 }
 
-// markChanged adds storeChanged to the first write after a group.
+// markChanged adds storeChanged to the first write after a commit.
 func (p *formerPath) markChanged(pb *pebble.Batch) error {
 	if p.isMarked || p.in.position == 0 {
 		return nil
 	}
 	p.isMarked = true
-	return setGroupEnd(pb, storeChanged, p.lastGroup)
+	return setCommitEnd(pb, storeChanged, p.lastCommit)
 }
 
-// collectChanges leaves room after a large write, because appending the end of the group would otherwise copy all changes again.
+// collectChanges leaves room after a large write, because appending the end of the commit would otherwise copy all changes again.
 func (p *formerPath) collectChanges(pb *pebble.Batch) error {
-	const groupEndBytes = 256
+	const commitEndBytes = 256
 	if !p.in.isCollecting {
 		return nil
 	}
-	if pb.Len() > groupEndBytes {
-		if err := p.changes.SetRepr(slices.Grow(p.changes.Repr(), pb.Len()+groupEndBytes)); err != nil {
+	if pb.Len() > commitEndBytes {
+		if err := p.changes.SetRepr(slices.Grow(p.changes.Repr(), pb.Len()+commitEndBytes)); err != nil {
 			return err
 		}
 	}
 	return p.changes.Apply(pb, nil)
 }
 
-func (p *formerPath) endGroup(l Lineage, mayDefer bool) ([]byte, error) {
+func (p *formerPath) endCommit(l Lineage, mayDefer bool) ([]byte, error) {
 	defer p.dropUnsent()
 	pb := p.in.db.NewBatch()
 	defer func() { _ = pb.Close() }()
 	err := pb.Set(appendName(nil, keyStore, storeLineage), l.appendBinary(nil), nil)
 	if mayDefer {
-		err = firstError(err, setGroupEnd(pb, storeDeferred, p.lastGroup))
+		err = firstError(err, setCommitEnd(pb, storeDeferred, p.lastCommit))
 	}
 	err = firstError(err, p.writeBatch(pb, false))
-	p.lastGroup, p.isMarked = groupEnd{l.Position, p.LastRedo()}, false
+	p.lastCommit, p.isMarked = commitEnd{l.Position, p.LastRedo()}, false
 	return p.changes.Repr(), err
 }
 
@@ -157,5 +157,5 @@ func (r *Replica) markFormerComplete() error {
 	pb := r.db.NewBatch()
 	defer func() { _ = pb.Close() }()
 	err := pb.Delete(appendName(nil, keyStore, storeProgress), nil)
-	return firstError(err, setGroupEnd(pb, storeChanged, groupEnd{}), r.db.Write(pb, pebble.Sync))
+	return firstError(err, setCommitEnd(pb, storeChanged, commitEnd{}), r.db.Write(pb, pebble.Sync))
 }

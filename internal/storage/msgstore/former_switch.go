@@ -7,7 +7,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/writebuf"
 )
 
-// This file changes between the two write paths. That changes no record, so each copy does it by itself: the store between two groups,
+// This file changes between the two write paths. That changes no record, so each copy does it by itself: the store between two commits,
 // and the replica before the first Changes of a journal.
 
 // pathRequest is the last argument of UseJournal.
@@ -20,7 +20,7 @@ const (
 )
 
 // UseJournal chooses between the journal and the write path of the previous release. A store keeps its path until then, and a new one
-// has a journal. No group after a call with false uses the journal, and the replica then needs a snapshot. That is for a node that joins a
+// has a journal. No commit after a call with false uses the journal, and the replica then needs a snapshot. That is for a node that joins a
 // cluster which is not finalized.
 func (s *Store) UseJournal(on bool) {
 	request := requestFormer
@@ -62,7 +62,7 @@ func (r *Replica) beginJournalAfter(former []Changes) error {
 	return err
 }
 
-// beginJournalIfRequested follows a group that has been answered. It waits for a later one while there are unsent writes, because one
+// beginJournalIfRequested follows a commit that has been answered. It waits for a later one while there are unsent writes, because one
 // Changes cannot have both kinds.
 func (in *instance) beginJournalIfRequested() {
 	isRequested := pathRequest(in.s.pathRequest.Load()) == requestJournal && in.journal == nil
@@ -78,7 +78,7 @@ func (in *instance) beginJournalIfRequested() {
 	in.setPath(newJournalPath(in, d))
 }
 
-// endJournalIfRequested precedes a group.
+// endJournalIfRequested precedes a commit.
 func (in *instance) endJournalIfRequested() {
 	if pathRequest(in.s.pathRequest.Load()) != requestFormer || in.journal == nil {
 		return
@@ -99,7 +99,7 @@ func (in *instance) endJournal() error {
 	err := firstError(pb.Set(appendName(nil, keyStore, storeFormat), []byte{formatTickets}, nil), pb.Delete([]byte(journalMarkKey), nil))
 	if l.Store != 0 {
 		err = firstError(err, pb.Set(appendName(nil, keyStore, storeLineage), l.appendBinary(nil), nil),
-			setGroupEnd(pb, storeChanged, groupEnd{position: l.Position}))
+			setCommitEnd(pb, storeChanged, commitEnd{position: l.Position}))
 	}
 	if err = firstError(err, in.db.Write(pb, pebble.Sync), in.db.SyncLogs(), in.db.RemoveJournal()); err != nil {
 		return err

@@ -13,33 +13,33 @@ import (
 // that base, and a Pebble batch with the redo records and the lineage.
 
 const (
-	// storeChanged is written with the first write after a group, and has the position of that group. While this is the last
-	// position, the store has writes that no position describes, such as the first half of a group.
+	// storeChanged is written with the first write after a commit, and has the position of that commit. While this is the last
+	// position, the store has writes that no position describes, such as the first half of a commit.
 	storeChanged = "changed"
-	// storeDeferred has the groupEnd that precedes the last deferred group. The next group overwrites that in storeChanged, although
-	// the replica may lack both groups.
+	// storeDeferred has the commitEnd that precedes the last deferred commit. The next commit overwrites that in storeChanged, although
+	// the replica may lack both commits.
 	storeDeferred = "deferred"
 )
 
-// groupEnd is the value of storeChanged: the position of a group, and the number of the last redo record up to it.
-type groupEnd struct {
+// commitEnd is the value of storeChanged: the position of a commit, and the number of the last redo record up to it.
+type commitEnd struct {
 	position Position
 	lastRedo uint64
 }
 
-const groupEndSize = 16
+const commitEndSize = 16
 
-func setGroupEnd(pb *pebble.Batch, name string, after groupEnd) error {
+func setCommitEnd(pb *pebble.Batch, name string, after commitEnd) error {
 	return pb.Set(appendName(nil, keyStore, name), appendNumbers(nil, uint64(after.position), after.lastRedo), nil)
 }
 
-// readGroupEnd returns false for a store that only older versions have written.
-func readGroupEnd(db pebbledb.Reader, name string) (after groupEnd, exists bool, err error) {
+// readCommitEnd returns false for a store that only older versions have written.
+func readCommitEnd(db pebbledb.Reader, name string) (after commitEnd, exists bool, err error) {
 	v, err := value(db, appendName(nil, keyStore, name))
-	if len(v) != groupEndSize {
-		return groupEnd{}, false, err
+	if len(v) != commitEndSize {
+		return commitEnd{}, false, err
 	}
-	return groupEnd{Position(numberAt(v, 0)), numberAt(v, 1)}, true, err
+	return commitEnd{Position(numberAt(v, 0)), numberAt(v, 1)}, true, err
 }
 
 func checkFormerTail(db pebbledb.Reader, t Tail) error {
@@ -52,7 +52,7 @@ func checkFormerTail(db pebbledb.Reader, t Tail) error {
 
 // newFormerTail completes a batch that changes the redo records.
 func newFormerTail(pb *pebble.Batch, base writebuf.Base, l Lineage) (Tail, error) {
-	err := firstError(pb.Set(appendName(nil, keyStore, storeLineage), l.appendBinary(nil), nil), setGroupEnd(pb, storeChanged, groupEnd{}))
+	err := firstError(pb.Set(appendName(nil, keyStore, storeLineage), l.appendBinary(nil), nil), setCommitEnd(pb, storeChanged, commitEnd{}))
 	return newTail(uint64(base), pb.Repr()), err
 }
 
@@ -70,11 +70,11 @@ func (r *Replica) readFormerTail() (Tail, error) {
 }
 
 // makeOwnFormerTail returns nil unless the position is that before the last write of this process or of the previous one, or before
-// the last deferred group.
+// the last deferred commit.
 func (in *instance) makeOwnFormerTail(db pebbledb.Reader, after Position) (Tail, error) {
-	end, _, err := readGroupEnd(db, storeChanged)
+	end, _, err := readCommitEnd(db, storeChanged)
 	if end.position != after && err == nil {
-		end, _, err = readGroupEnd(db, storeDeferred)
+		end, _, err = readCommitEnd(db, storeDeferred)
 	}
 	if end.position != after {
 		end = in.changedAtOpening

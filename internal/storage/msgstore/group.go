@@ -2,51 +2,51 @@ package msgstore
 
 import "sync"
 
-// group has the batches of one fsync. It copies their operations into two arrays, so that writers reuse a batch while it is
+// commit has the batches of one fsync. It copies their operations into two arrays, so that writers reuse a batch while it is
 // in the processor's cache, and the committer reads memory in order.
-type group struct {
+type commit struct {
 	batches []Batch
 	ops     []op
 	entries []Entry
 }
 
-var unusedGroups = sync.Pool{New: func() any { return new(group) }}
+var unusedCommits = sync.Pool{New: func() any { return new(commit) }}
 
-func newGroup() *group { return unusedGroups.Get().(*group) }
+func newCommit() *commit { return unusedCommits.Get().(*commit) }
 
 // add appends a copy of b.
-func (g *group) add(b *Batch) {
-	first := len(g.ops)
-	g.ops = append(g.ops, b.ops...)
-	g.batches = append(g.batches, *b)
-	added := &g.batches[len(g.batches)-1]
-	added.ops, added.entries = g.ops[first:], nil
+func (c *commit) add(b *Batch) {
+	first := len(c.ops)
+	c.ops = append(c.ops, b.ops...)
+	c.batches = append(c.batches, *b)
+	added := &c.batches[len(c.batches)-1]
+	added.ops, added.entries = c.ops[first:], nil
 	for i := range added.ops {
 		if o := &added.ops[i]; o.entry != nil {
-			g.entries = append(g.entries, *o.entry)
-			o.entry = &g.entries[len(g.entries)-1]
+			c.entries = append(c.entries, *o.entry)
+			o.entry = &c.entries[len(c.entries)-1]
 		}
 	}
 }
 
-// maxGroupOps limits the memory that an unused group keeps.
-const maxGroupOps = 8192
+// maxCommitOps limits the memory that an unused commit keeps.
+const maxCommitOps = 8192
 
-// free lets newGroup return the group again.
-func (g *group) free() {
-	if cap(g.ops) > maxGroupOps {
+// free lets newCommit return the commit again.
+func (c *commit) free() {
+	if cap(c.ops) > maxCommitOps {
 		return
 	}
-	clear(g.batches)
-	clear(g.ops)
-	clear(g.entries)
-	*g = group{g.batches[:0], g.ops[:0], g.entries[:0]}
-	unusedGroups.Put(g)
+	clear(c.batches)
+	clear(c.ops)
+	clear(c.entries)
+	*c = commit{c.batches[:0], c.ops[:0], c.entries[:0]}
+	unusedCommits.Put(c)
 }
 
-func (g *group) countUrgent() (n int) {
-	for i := range g.batches {
-		if !g.batches[i].isLazy {
+func (c *commit) countUrgent() (n int) {
+	for i := range c.batches {
+		if !c.batches[i].isLazy {
 			n++
 		}
 	}

@@ -47,8 +47,8 @@ func closeStore(t testing.TB, s *Store) {
 	}
 }
 
-// commit fills a batch, commits it and waits.
-func commit(t testing.TB, s *Store, fill func(b *Batch)) {
+// mustCommit fills a batch, passes it to the store, and waits for its commit.
+func mustCommit(t testing.TB, s *Store, fill func(b *Batch)) {
 	t.Helper()
 	if err := commitErr(s, fill); err != nil {
 		t.Fatal(err)
@@ -216,7 +216,7 @@ func mustAudit(t testing.TB, s *Store) {
 func waitPurged(t testing.TB, s *Store) {
 	t.Helper()
 	for {
-		commit(t, s, func(b *Batch) { b.PutMeta("tick", []byte{1}) })
+		mustCommit(t, s, func(b *Batch) { b.PutMeta("tick", []byte{1}) })
 		left := false
 		err := s.scan("test", []byte{keyPurge}, func([]byte, []byte) (bool, error) {
 			left = true
@@ -226,7 +226,7 @@ func waitPurged(t testing.TB, s *Store) {
 			t.Fatal(err)
 		}
 		if !left {
-			commit(t, s, func(*Batch) {}) // the committer counts the last records after it has written them
+			mustCommit(t, s, func(*Batch) {}) // the committer counts the last records after it has written them
 			return
 		}
 	}
@@ -242,7 +242,7 @@ func equal[T comparable](t testing.TB, got []T, want ...T) {
 // commitUnbuffered is commit, after which a test can change the records directly in Pebble.
 func commitUnbuffered(t *testing.T, s *Store, fill func(b *Batch)) {
 	t.Helper()
-	commit(t, s, fill)
+	mustCommit(t, s, fill)
 	pauseStore(t, s).Close()
 }
 
@@ -259,7 +259,7 @@ func flushToTables(t testing.TB, s *Store) {
 func usePath(t testing.TB, s *Store, hasJournal bool) {
 	t.Helper()
 	s.UseJournal(hasJournal)
-	if commit(t, s, func(*Batch) {}); s.HasJournal() != hasJournal {
+	if mustCommit(t, s, func(*Batch) {}); s.HasJournal() != hasJournal {
 		t.Fatalf("HasJournal is %v after the opposite was requested", !hasJournal)
 	}
 }

@@ -55,7 +55,7 @@ func (s *Store) InspectQueue(sid message.SessionID, from uint64, how Inspection,
 			}
 			from = keySeq(records[len(records)-1].key) + 1
 		}
-		n, size := how.nextGroup(records)
+		n, size := how.nextChunk(records)
 		if n == 0 {
 			return fmt.Errorf("%w: it has %d bytes", ErrMessageTooLarge, records[0].size)
 		}
@@ -64,11 +64,11 @@ func (s *Store) InspectQueue(sid message.SessionID, from uint64, how Inspection,
 				return err
 			}
 		}
-		group, err := s.inspectRecords(records[:n], how.MaxPayload)
+		chunk, err := s.inspectRecords(records[:n], how.MaxPayload)
 		if err != nil {
 			return err
 		}
-		for _, m := range group {
+		for _, m := range chunk {
 			if !fn(m) {
 				return nil
 			}
@@ -77,9 +77,9 @@ func (s *Store) InspectQueue(sid message.SessionID, from uint64, how Inspection,
 	}
 }
 
-// nextGroup returns the number and total size of the messages that are read together: those that fit into
+// nextChunk returns the number and total size of the messages that are read together: those that fit into
 // PageBytes, or one larger message. The number is 0 if the first message exceeds MaxMessage.
-func (how Inspection) nextGroup(records []listedRecord) (n, size int) {
+func (how Inspection) nextChunk(records []listedRecord) (n, size int) {
 	for _, r := range records {
 		if how.MaxMessage > 0 && r.size > how.MaxMessage || n > 0 && size+r.size > PageBytes {
 			break

@@ -13,7 +13,7 @@ func storeOnDisk(t *testing.T, sizes []int) *Store {
 	c := testConfig(vfs.NewMem())
 	c.CacheBytes = 1 << 30
 	s := open(t, c)
-	commit(t, s, func(b *Batch) {
+	mustCommit(t, s, func(b *Batch) {
 		for i, size := range sizes {
 			b.Enqueue(sid("c"), uint64(i+1), msg(uint64(i), size), Entry{QoS: 1})
 		}

@@ -14,7 +14,7 @@ import (
 // memTableBytes is how much is written before it goes into tables.
 const memTableBytes = 8 << 20
 
-// extendLog shortens the fsync of a small group; see pebbledb.Options.ExtendLog.
+// extendLog shortens the fsync of a small commit; see pebbledb.Options.ExtendLog.
 const extendLog = 256 << 10
 
 // closingFlushTime limits the wait of flushBeforeClose.
@@ -29,7 +29,7 @@ type instance struct {
 	exited chan struct{} // the committer has returned
 	wg     sync.WaitGroup
 
-	changedAtOpening groupEnd // see storeChanged
+	changedAtOpening commitEnd // see storeChanged
 	// reader is that of state.path, and Store.mu guards it.
 	reader pebbledb.Reader
 	// journaled is that of state.journal.
@@ -37,7 +37,7 @@ type instance struct {
 
 	// mu guards current, disowned and snapshots.
 	mu        sync.Mutex
-	current   []Batch // being committed
+	current   []Batch // of the commit that is being written
 	disowned  bool
 	snapshots []*Snapshot // that are open
 
@@ -109,7 +109,7 @@ func (in *instance) syncLogs(ctx context.Context) {
 	}
 }
 
-// run is the committer. Batches that arrive while a group is written to disk are the next group.
+// run is the committer. Batches that arrive while a commit is written to disk are the next commit.
 func (in *instance) run() {
 	defer close(in.exited)
 	defer func() {
@@ -126,12 +126,12 @@ func (in *instance) run() {
 		case <-in.db.Failed():
 			return
 		case <-in.s.pending.wake:
-			g, more := in.takeGroup()
+			c, more := in.takeCommit()
 			if !more {
 				return
 			}
-			urgent := g.countUrgent()
-			in.commit(g)
+			urgent := c.countUrgent()
+			in.writeAndAnswer(c)
 			if len(in.purges) == 0 {
 				in.s.pending.gather(urgent, in.syncTime)
 			}
@@ -145,23 +145,23 @@ func (in *instance) run() {
 	}
 }
 
-// takeGroup is pending.take, except that an instance that was given up leaves the batches to its successor.
-func (in *instance) takeGroup() (g *group, more bool) {
+// takeCommit is pending.take, except that an instance that was given up leaves the batches to its successor.
+func (in *instance) takeCommit() (c *commit, more bool) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if in.disowned {
 		latch.Signal(in.s.pending.wake)
 		return nil, false
 	}
-	g, more = in.s.pending.take()
-	in.current = g.batches
-	return g, more
+	c, more = in.s.pending.take()
+	in.current = c.batches
+	return c, more
 }
 
-// commit writes a group, and answers its batches unless the group is deferred or the keeper has answered them.
-func (in *instance) commit(g *group) {
-	errs := make([]error, len(g.batches))
-	isDeferred, err := in.writeGroup(g.batches, errs)
+// writeAndAnswer writes a commit, and answers its batches unless the commit is deferred or the keeper has answered them.
+func (in *instance) writeAndAnswer(c *commit) {
+	errs := make([]error, len(c.batches))
+	isDeferred, err := in.writeCommit(c.batches, errs)
 	in.mu.Lock() // until the answers are in line, or the keeper could answer later batches first
 	defer in.mu.Unlock()
 	if in.disowned {
@@ -169,19 +169,19 @@ func (in *instance) commit(g *group) {
 	}
 	in.current = nil
 	if isDeferred {
-		in.deferred = len(g.batches)
-		in.s.pending.putBack(g)
+		in.deferred = len(c.batches)
+		in.s.pending.putBack(c)
 		return
 	}
 	in.deferred = 0
-	in.s.finish(g.batches, err, errs)
-	g.free()
+	in.s.finish(c.batches, err, errs)
+	c.free()
 }
 
-// writeGroup makes batches durable with one wait for the disk, or defers them. Its error applies to all of them, and errs gets
+// writeCommit makes batches durable with one wait for the disk, or defers them. Its error applies to all of them, and errs gets
 // those of single ones.
-func (in *instance) writeGroup(batches []Batch, errs []error) (isDeferred bool, err error) {
-	if len(batches) == 0 { // the last group has taken them
+func (in *instance) writeCommit(batches []Batch, errs []error) (isDeferred bool, err error) {
+	if len(batches) == 0 { // the last commit has taken them
 		return false, nil
 	}
 	if in.s.isSealed.Load() {
@@ -193,14 +193,14 @@ func (in *instance) writeGroup(batches []Batch, errs []error) (isDeferred bool, 
 	began := time.Now()
 	in.shortenJournal()
 	in.endJournalIfRequested()
-	log, copied := in.beginGroup()
+	log, copied := in.beginCommit()
 	in.updateFormat()
-	in.applyGroup(batches[in.deferred:], errs[in.deferred:], log == nil)
+	in.applyCommit(batches[in.deferred:], errs[in.deferred:], log == nil)
 	in.sealIfRequested(batches)
 	switch {
 	case in.db.Err() != nil:
 	case log != nil:
-		isDeferred, err = in.copyGroup(log, copied, in.mayDefer(batches, errs))
+		isDeferred, err = in.copyCommit(log, copied, in.mayDefer(batches, errs))
 		if isDeferred && err == nil {
 			return true, nil
 		}
@@ -211,7 +211,7 @@ func (in *instance) writeGroup(batches []Batch, errs []error) (isDeferred bool, 
 	if err == nil && in.db.Err() == nil {
 		in.beginJournalIfRequested()
 	}
-	in.s.n.groups.Inc()
+	in.s.n.commits.Inc()
 	in.s.n.sync.Since(began)
 	in.s.n.together.Observe(int64(len(batches)))
 	if cause := in.db.Err(); cause != nil {
@@ -220,7 +220,7 @@ func (in *instance) writeGroup(batches []Batch, errs []error) (isDeferred bool, 
 	return false, nil
 }
 
-// shortenJournal precedes a group or a step of a purge. It waits while a group is deferred, which may still have to be dropped.
+// shortenJournal precedes a commit or a step of a purge. It waits while a commit is deferred, which may still have to be dropped.
 func (in *instance) shortenJournal() {
 	if in.journal != nil && in.deferred == 0 {
 		in.journal.shorten()
@@ -256,7 +256,7 @@ func (in *instance) close() error {
 }
 
 // flushBeforeClose moves everything to tables, so that the next start replays nothing. It does so only if no replica can ask the store
-// to undo its last groups, which a flush makes final.
+// to undo its last commits, which a flush makes final.
 func (in *instance) flushBeforeClose() {
 	isFinal := in.position == 0 || in.s.isSealed.Load()
 	if in.journal == nil || !isFinal || in.db.Err() != nil || in.s.loadDiskState() >= diskFull {

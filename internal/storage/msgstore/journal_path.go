@@ -116,7 +116,7 @@ func (p *journalPath) writeBuilt(start uint64) {
 	if err := p.apply(&w); err != nil {
 		p.db.Fail(err)
 	}
-	if p.journal.QueuedBytes() >= maxWriteBytes { // a long purge has no group that would write them
+	if p.journal.QueuedBytes() >= maxWriteBytes { // a long purge has no commit that would write them
 		_ = p.journal.Write() // db.Err has the error
 	}
 }
@@ -143,8 +143,8 @@ func (p *journalPath) dropUnsent() {
 	p.unsent, p.unsentBytes = p.unsent[:0], 0
 }
 
-// endGroup copies nothing if the group has one write, because writeBuilt has left room after it.
-func (p *journalPath) endGroup(l Lineage, _ bool) ([]byte, error) {
+// endCommit copies nothing if the commit has one write, because writeBuilt has left room after it.
+func (p *journalPath) endCommit(l Lineage, _ bool) ([]byte, error) {
 	defer p.dropUnsent()
 	p.appendRecord(summary{lineage: l, isComplete: true}, nil, p.next)
 	changes := []byte{journalKind}

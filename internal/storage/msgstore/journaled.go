@@ -20,7 +20,7 @@ import (
 type summary struct {
 	lineage  Lineage
 	progress Progress // zero in a store
-	// isComplete: no write follows the group at the position of the lineage.
+	// isComplete: no write follows the commit at the position of the lineage.
 	isComplete bool
 }
 
@@ -211,7 +211,7 @@ func addEncodedBatch(pb *pebble.Batch, encoded []byte) error {
 // by itself.
 const flushSegments = 4
 
-// shorten keeps the journal short while it is being written. A flush makes all groups so far final, so that DropTail cannot undo them.
+// shorten keeps the journal short while it is being written. A flush makes all commits so far final, so that DropTail cannot undo them.
 func (d *journaled) shorten() {
 	if d.flushes.Load() != d.db.Flushes() {
 		d.releaseFlushed()

@@ -24,7 +24,7 @@ func readFirst(t *testing.T, s *Store, name string) *message.Message {
 
 func TestReadersShareALargeMessage(t *testing.T) {
 	s, m := openMem(t), msg(1, 100_000)
-	commit(t, s, func(b *Batch) {
+	mustCommit(t, s, func(b *Batch) {
 		b.Enqueue(sid("a"), 1, m, Entry{})
 		b.Enqueue(sid("b"), 7, m, Entry{})
 	})
@@ -39,7 +39,7 @@ func TestReadersShareALargeMessage(t *testing.T) {
 
 	changed := *m
 	changed.Expires = 5
-	commit(t, s, func(b *Batch) {
+	mustCommit(t, s, func(b *Batch) {
 		b.Dequeue(sid("a"), 1)
 		b.Dequeue(sid("b"), 7)
 		b.Enqueue(sid("c"), 1, &changed, Entry{})
@@ -51,7 +51,7 @@ func TestReadersShareALargeMessage(t *testing.T) {
 
 func TestListQueueOmitsLargeMessages(t *testing.T) {
 	s, large := openWithKeys(t), msg(3, PageBytes)
-	commit(t, s, func(b *Batch) {
+	mustCommit(t, s, func(b *Batch) {
 		for i, m := range []*message.Message{msg(1, 10), msg(2, 200), large, msg(4, 10)} {
 			b.Enqueue(sid("a"), uint64(i+1), m, Entry{QoS: 2})
 		}
@@ -78,9 +78,9 @@ func TestJobIsEmbeddedUnlessItIsLarge(t *testing.T) {
 	for i, size := range []int{256, message.LargeSize} {
 		seq, e := uint64(i+1), Entry{QoS: 2, Job: Job{Since: 1}}
 		m := msg(seq, size)
-		commit(t, s, func(b *Batch) { b.Enqueue(sid("a"), seq, m, e) })
+		mustCommit(t, s, func(b *Batch) { b.Enqueue(sid("a"), seq, m, e) })
 		e.State, e.PacketID = Sent, 1
-		commit(t, s, func(b *Batch) { b.SetEntry(sid("a"), seq, e) })
+		mustCommit(t, s, func(b *Batch) { b.SetEntry(sid("a"), seq, e) })
 		if own, err := s.ReadMessage(m.ID); err != nil || (own != nil) != m.IsLarge() {
 			t.Errorf("%d bytes: the job has its own record: %v (%v)", size, own != nil, err)
 		}

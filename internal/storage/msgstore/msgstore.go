@@ -170,7 +170,7 @@ type Stored struct {
 	Message *message.Message
 	// Omitted is set instead of Message if ListQueue has left the message out.
 	Omitted message.Reference
-	// Position is that of the group that has added the message to the queue.
+	// Position is that of the commit that has added the message to the queue.
 	Position Position
 }
 

@@ -11,7 +11,7 @@ func TestNotesAreFoundByKeyAndByPage(t *testing.T) {
 		s := openMem(t)
 		usePath(t, s, hasJournal)
 		put := func(value uint64, keys ...uint64) {
-			commit(t, s, func(b *Batch) {
+			mustCommit(t, s, func(b *Batch) {
 				for _, key := range keys {
 					b.PutNote(sid("c"), key, fields.AppendNumbers(nil, value+key))
 				}

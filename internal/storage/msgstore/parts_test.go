@@ -33,12 +33,12 @@ func TestLargePayloadIsStoredInParts(t *testing.T) {
 		c, m := testConfig(vfs.NewMem()), largeMessage(7, size)
 		m.Properties, m.RetainedLonger = &message.Properties{ContentType: "image/png"}, 5
 		s := open(t, c)
-		commit(t, s, func(b *Batch) { b.Enqueue(sid("a"), 1, m, Entry{}) })
+		mustCommit(t, s, func(b *Batch) { b.Enqueue(sid("a"), 1, m, Entry{}) })
 		closeStore(t, s)
 
 		s = open(t, c)
-		commit(t, s, func(b *Batch) { b.Enqueue(sid("b"), 1, m, Entry{}) })
-		commit(t, s, func(b *Batch) { b.Dequeue(sid("a"), 1) })
+		mustCommit(t, s, func(b *Batch) { b.Enqueue(sid("b"), 1, m, Entry{}) })
+		mustCommit(t, s, func(b *Batch) { b.Dequeue(sid("a"), 1) })
 		expectRecords(t, s, 1+parts)
 		if got := readFirst(t, s, "b"); !bytes.Equal(got.AppendBinary(nil), m.AppendBinary(nil)) || s.FindLoaded(m.ID) != got {
 			t.Errorf("size %d: the message has changed, or readers do not share it", size)
@@ -53,7 +53,7 @@ func TestLargePayloadIsStoredInParts(t *testing.T) {
 				t.Errorf("size %d: the preview of %d bytes is wrong; error %v", size, limit, err)
 			}
 		}
-		commit(t, s, func(b *Batch) { b.Dequeue(sid("b"), 1) })
+		mustCommit(t, s, func(b *Batch) { b.Dequeue(sid("b"), 1) })
 		expectRecords(t, s, 0)
 		closeStore(t, s)
 	}
@@ -79,7 +79,7 @@ func TestWholePayloadIsReadAndDeleted(t *testing.T) {
 	if got := readFirst(t, s, "a"); !bytes.Equal(got.Payload, m.Payload) {
 		t.Error("the payload has changed")
 	}
-	commit(t, s, func(b *Batch) { b.Dequeue(sid("a"), 1) })
+	mustCommit(t, s, func(b *Batch) { b.Dequeue(sid("a"), 1) })
 	expectRecords(t, s, 0)
 }
 
@@ -98,7 +98,7 @@ func TestMoveRewritesOnlyChangedParts(t *testing.T) {
 		seq++
 		m, before := largeMessage(1, step.size), s.n.written.Value()
 		m.Expires = int64(seq)
-		commit(t, s, func(b *Batch) {
+		mustCommit(t, s, func(b *Batch) {
 			b.Dequeue(sid("a"), seq-1)
 			b.Enqueue(sid("a"), seq, m, Entry{})
 		})
@@ -115,7 +115,7 @@ func TestMoveRewritesOnlyChangedParts(t *testing.T) {
 func TestNeighborsOfASplitMessageAreRead(t *testing.T) {
 	s, found := openWithKeys(t), map[message.ID]*message.Message{}
 	var list []message.Reference
-	commit(t, s, func(b *Batch) {
+	mustCommit(t, s, func(b *Batch) {
 		for seq := uint64(1); seq <= 2*minNeighbors; seq++ {
 			m := msg(seq, 1000)
 			if seq == minNeighbors {

@@ -116,16 +116,16 @@ func TestBothPathsShowTheSame(t *testing.T) {
 				store.Commit(b, nil)
 			}
 			if w.rng.IntN(3) == 0 {
-				commit(t, s, func(*Batch) {})
+				mustCommit(t, s, func(*Batch) {})
 			}
 			if w.rng.IntN(40) > 0 {
 				continue
 			}
-			if commit(t, former, func(*Batch) {}); w.rng.IntN(2) == 0 {
+			if mustCommit(t, former, func(*Batch) {}); w.rng.IntN(2) == 0 {
 				closeStore(t, s)
 				s = open(t, c)
 			}
-			commit(t, s, func(*Batch) {})
+			mustCommit(t, s, func(*Batch) {})
 			if diff := cmp.Diff(describeContent(t, former, w.next), describeContent(t, s, w.next)); diff != "" {
 				t.Fatalf("seed %d (-former +journal):\n%s", seed, diff)
 			}
@@ -143,7 +143,7 @@ func TestReadersMissNothingThatIsPromotedOrMoved(t *testing.T) {
 	s := open(t, c)
 	defer closeStore(t, s)
 	moved := msg(1<<40, 300)
-	commit(t, s, func(b *Batch) { b.Enqueue(sid("moved"), 0, moved, Entry{}) })
+	mustCommit(t, s, func(b *Batch) { b.Enqueue(sid("moved"), 0, moved, Entry{}) })
 	done := make(chan struct{})
 	var reading sync.WaitGroup
 	reading.Go(func() {
@@ -167,7 +167,7 @@ func TestReadersMissNothingThatIsPromotedOrMoved(t *testing.T) {
 		}
 	})
 	for seq := range uint64(1500) {
-		commit(t, s, func(b *Batch) {
+		mustCommit(t, s, func(b *Batch) {
 			b.Enqueue(sid("flowing"), seq, msg(seq+1, 400), Entry{})
 			b.Dequeue(sid("flowing"), seq-waiting)
 			b.PutNote(sid("other"), 0, make([]byte, 600))
@@ -190,7 +190,7 @@ func TestMessagesThatFlowGetNoKeys(t *testing.T) {
 		s := open(t, c)
 		defer closeStore(t, s)
 		for seq := range uint64(5000) {
-			commit(t, s, func(b *Batch) {
+			mustCommit(t, s, func(b *Batch) {
 				b.Enqueue(sid("c"), seq, msg(seq+1, 1000), Entry{QoS: 2})
 				b.PutInbound(sid("p"), uint16(seq), Inbound{})
 				b.Dequeue(sid("c"), seq-50)
@@ -249,7 +249,7 @@ func TestHugeMessageIsWrittenOnce(t *testing.T) {
 	s := open(t, c)
 	defer closeStore(t, s)
 	for seq, n := range []int{100, size, 100} {
-		commit(t, s, func(b *Batch) { b.Enqueue(sid("c"), uint64(seq), msg(uint64(seq)+1, n), Entry{}) })
+		mustCommit(t, s, func(b *Batch) { b.Enqueue(sid("c"), uint64(seq), msg(uint64(seq)+1, n), Entry{}) })
 	}
 	equal(t, seqs(t, s, sid("c")), 0, 1, 2)
 	if written := s.n.written.Value(); written > size*11/10 {

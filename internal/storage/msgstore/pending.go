@@ -18,7 +18,7 @@ type pending struct {
 
 	mu     sync.Mutex
 	space  sync.Cond // bytes went down, or closed was set
-	next   *group    // never nil
+	next   *commit   // never nil
 	bytes  int64
 	limit  int64
 	closed bool
@@ -40,7 +40,7 @@ func (p *pending) init(limit int64) {
 	p.wake = make(chan struct{}, 1)
 	p.gathered = make(chan struct{}, 1)
 	p.space.L = &p.mu
-	p.limit, p.next = limit, newGroup()
+	p.limit, p.next = limit, newCommit()
 	p.lazyTimer = time.AfterFunc(lazyDelay, func() { latch.Signal(p.wake) })
 	p.lazyTimer.Stop()
 }
@@ -107,8 +107,8 @@ const (
 	maxGather = 2 * time.Millisecond
 )
 
-// gather waits until the writers of the last group have committed their next batches, for at most half of the time
-// that the group's fsync took. Without it they would miss the next group, and two halves would take turns, each with an
+// gather waits until the writers of the last commit have passed in their next batches, for at most half of the time
+// that the commit's fsync took. Without it they would miss the next commit, and two halves would take turns, each with an
 // fsync of its own.
 func (p *pending) gather(answered int, syncTime time.Duration) {
 	limit := min(syncTime/2, maxGather)
@@ -137,16 +137,16 @@ func (p *pending) gather(answered int, syncTime time.Duration) {
 
 // take returns all that waits; more is false when nothing does and nothing
 // will come.
-func (p *pending) take() (g *group, more bool) {
+func (p *pending) take() (c *commit, more bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	g, p.next = p.next, newGroup()
+	c, p.next = p.next, newCommit()
 	p.urgent, p.hasLazy = 0, false
 	p.lazyTimer.Stop()
 	if p.closed {
 		latch.Signal(p.wake) // the next caller finds the end again
 	}
-	return g, len(g.batches) > 0 || !p.closed
+	return c, len(c.batches) > 0 || !p.closed
 }
 
 // release makes room for the batches that take returned.

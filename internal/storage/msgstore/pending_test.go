@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// TestGather: the next group waits for the writers of the last one, but not for long.
+// TestGather: the next commit waits for the writers of the last one, but not for long.
 func TestGather(t *testing.T) {
 	for name, c := range map[string]struct {
 		took    time.Duration
@@ -22,7 +22,7 @@ func TestGather(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var p pending
 				p.init(-1)
-				p.put(&Batch{}) // has come while the last group was written
+				p.put(&Batch{}) // has come while the last commit was written
 				go func() {
 					for range c.writers {
 						time.Sleep(100 * time.Microsecond)
@@ -35,7 +35,7 @@ func TestGather(t *testing.T) {
 					t.Errorf("waited %v instead of %v", d, c.want)
 				}
 				if len(p.gathered) != 0 {
-					t.Error("a token is left for the next group")
+					t.Error("a token is left for the next commit")
 				}
 			})
 		})

@@ -2,7 +2,7 @@ package msgstore
 
 import "bytes"
 
-// purgeChunk is the number of records of a deleted queue that are deleted between two groups, so
+// purgeChunk is the number of records of a deleted queue that are deleted between two commits, so
 // that a long queue delays no batch.
 const purgeChunk = 256
 

@@ -124,7 +124,7 @@ func (f *lineageFinder) Delete(key []byte) error {
 
 func (*lineageFinder) DeleteRange(pebbledb.Range) error { return nil }
 
-// findLineage sets r.lineage, and reports whether no later group is readable. It reads the journal in dir, if there is one.
+// findLineage sets r.lineage, and reports whether no later commit is readable. It reads the journal in dir, if there is one.
 func (r *rebuild) findLineage(dir string) (isLast bool, err error) {
 	var f lineageFinder
 	if err := r.salvage.ReplayTables(&f, []byte{keyStore + 1}); err != nil {

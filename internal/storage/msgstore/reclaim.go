@@ -125,7 +125,7 @@ func (r reclaimer) flushDeletions(ctx context.Context) error {
 	return r.db.FlushAndWait(ctx)
 }
 
-// flushBuffer gives Pebble everything that is only in memory and in the log. It is a group of its own, so that the replica follows.
+// flushBuffer gives Pebble everything that is only in memory and in the log. It is a commit of its own, so that the replica follows.
 func (s *Store) flushBuffer(ctx context.Context) error {
 	done := make(chan struct{})
 	b := s.NewBatch()

@@ -249,9 +249,9 @@ func TestCorruptRecord(t *testing.T) {
 		t.Errorf("%v", err)
 	}
 	equal(t, seqs(t, s, sid("d")), 1) // the batch failed whole
-	commit(t, s, func(b *Batch) { b.Dequeue(sid("d"), 1) })
+	mustCommit(t, s, func(b *Batch) { b.Dequeue(sid("d"), 1) })
 	equal(t, seqs(t, s, sid("d")))
-	commit(t, s, func(b *Batch) { b.DeleteSession(sid("c")) })
+	mustCommit(t, s, func(b *Batch) { b.DeleteSession(sid("c")) })
 	waitPurged(t, s)
 	mustAudit(t, s)
 }

@@ -135,7 +135,7 @@ func (r *Replica) load() error {
 // Store returns the id of the original.
 func (r *Replica) Store() StoreID { return r.summary.lineage.Store }
 
-// Position returns the last group of the original that the replica has completely.
+// Position returns the last commit of the original that the replica has completely.
 func (r *Replica) Position() Position { return r.summary.lineage.Position }
 
 // Progress returns the stored progress.
@@ -233,7 +233,7 @@ func (r *Replica) applyToJournal(list []Changes, p Progress) error {
 	return nil
 }
 
-// appendChanges makes one record of a group, and gives Pebble its keys. It updates the summary.
+// appendChanges makes one record of a commit, and gives Pebble its keys. It updates the summary.
 func (r *Replica) appendChanges(d *journaled, c Changes, s *summary) error {
 	if !c.IsOfJournal() {
 		return ErrOtherJournal
@@ -242,7 +242,7 @@ func (r *Replica) appendChanges(d *journaled, c Changes, s *summary) error {
 	if end < d.next || end-d.next > uint64(len(writes)) || s.isComplete && end-d.next != uint64(len(writes)) {
 		return ErrOtherJournal
 	}
-	writes = writes[len(writes)-int(end-d.next):] // a checkpoint may have had the first writes of the group
+	writes = writes[len(writes)-int(end-d.next):] // a checkpoint may have had the first writes of the commit
 	number := d.next
 	err := eachWrite(writes, func(w *young.Write) error {
 		if w.Number != number {

@@ -94,19 +94,19 @@ func TestReplicaEqualsItsOriginal(t *testing.T) {
 				b := s.NewBatch()
 				w.drawBatch()(b)
 				if s.Commit(b, nil); w.rng.IntN(8) == 0 {
-					commit(t, s, func(*Batch) {})
+					mustCommit(t, s, func(*Batch) {})
 				}
 			}
 		}
 		write(30, false)
-		commit(t, s, func(*Batch) {})
+		mustCommit(t, s, func(*Batch) {})
 		s.SetLog(log)
-		commit(t, s, func(*Batch) {})
+		mustCommit(t, s, func(*Batch) {})
 		write(100, seed%4 == 1)
 		r := openTestReplica(t, fs, s)
 		write(100, seed%4 == 2)
 		waitPurged(t, s)
-		commit(t, s, func(*Batch) {}) // carries the writes of the purge
+		mustCommit(t, s, func(*Batch) {}) // carries the writes of the purge
 		for part := range slices.Chunk(log.changes, 3) {
 			if err := r.Apply(part, Progress{Log: 1}); err != nil {
 				t.Fatalf("seed %d: %v", seed, err)
@@ -117,7 +117,7 @@ func TestReplicaEqualsItsOriginal(t *testing.T) {
 	}
 }
 
-// A takeover uses the replica as it is, so a power failure must leave it at the end of a group that has the right progress.
+// A takeover uses the replica as it is, so a power failure must leave it at the end of a commit that has the right progress.
 func TestReplicaSurvivesPowerFailure(t *testing.T) {
 	for seed := range *seeds / 10 {
 		mem, log := vfs.NewCrashableMem(), &recordingLog{}
@@ -137,13 +137,13 @@ func TestReplicaSurvivesPowerFailure(t *testing.T) {
 		s := open(t, c)
 		usePath(t, s, seed%2 == 0)
 		s.SetLog(log)
-		commit(t, s, func(*Batch) {})
+		mustCommit(t, s, func(*Batch) {})
 		r := openTestReplica(t, fs, s)
 		r.ShareDisk(s)
 		w := workload{rng: rand.New(rand.NewPCG(seed, 1))}
 		contents := map[Position][]string{r.Position(): describeContent(t, s, 100)}
 		for i := range 60 {
-			commit(t, s, w.drawBatch())
+			mustCommit(t, s, w.drawBatch())
 			contents[s.Lineage().Position] = describeContent(t, s, 100)
 			if i == 20 {
 				s.pathRequest.Store(int32(requestJournal))
@@ -162,12 +162,12 @@ func TestReplicaSurvivesPowerFailure(t *testing.T) {
 		taken := images
 		mu.Unlock()
 		for _, image := range taken {
-			expectEndOfGroup(t, image, contents)
+			expectEndOfCommit(t, image, contents)
 		}
 	}
 }
 
-func expectEndOfGroup(t *testing.T, image vfs.FS, contents map[Position][]string) {
+func expectEndOfCommit(t *testing.T, image vfs.FS, contents map[Position][]string) {
 	t.Helper()
 	r, err := OpenReplica(image, "replica", slog.New(slog.DiscardHandler))
 	if err != nil {
@@ -189,7 +189,7 @@ func TestReplicaRefusesTheChangesOfAnotherJournal(t *testing.T) {
 	s := open(t, testConfig(fs))
 	defer closeStore(t, s)
 	s.SetLog(log)
-	commit(t, s, func(b *Batch) { b.PutMeta("k", []byte("first")) })
+	mustCommit(t, s, func(b *Batch) { b.PutMeta("k", []byte("first")) })
 	r := openTestReplica(t, fs, s)
 	first := log.changes[0]
 	repeated := appendNumbers(slices.Clone(first[:len(first)-changesTrailer]), uint64(r.Position())+1, uint64(r.Position()), 0)
@@ -203,10 +203,10 @@ func TestReplicaRefusesAGap(t *testing.T) {
 	s := open(t, testConfig(fs))
 	defer closeStore(t, s)
 	s.SetLog(log)
-	commit(t, s, func(*Batch) {})
+	mustCommit(t, s, func(*Batch) {})
 	r := openTestReplica(t, fs, s)
 	for seq := range uint64(2) {
-		commit(t, s, func(b *Batch) { b.Enqueue(sid("a"), seq+1, msg(seq+1, 10), Entry{QoS: 1}) })
+		mustCommit(t, s, func(b *Batch) { b.Enqueue(sid("a"), seq+1, msg(seq+1, 10), Entry{QoS: 1}) })
 	}
 	if err := r.Apply(log.changes[2:], Progress{}); err == nil || r.Position() != log.changes[0].Position() {
 		t.Errorf("got %v at position %d", err, r.Position())
@@ -218,13 +218,13 @@ func TestPositionsOfRecords(t *testing.T) {
 	fs := vfs.NewMem()
 	s := open(t, testConfig(fs))
 	enqueue := func(seq uint64) {
-		commit(t, s, func(b *Batch) { b.Enqueue(sid("a"), seq, msg(seq, 10), Entry{QoS: 1}) })
+		mustCommit(t, s, func(b *Batch) { b.Enqueue(sid("a"), seq, msg(seq, 10), Entry{QoS: 1}) })
 	}
 	enqueue(1)
 	s.SetLog(&recordingLog{})
 	enqueue(2)
 	before := s.Lineage()
-	commit(t, s, func(b *Batch) {
+	mustCommit(t, s, func(b *Batch) {
 		b.SetEntry(sid("a"), 2, Entry{QoS: 1, State: Sent, PacketID: 1})
 		b.Reinsert(sid("b"), Stored{Seq: 1, Message: msg(9, 0), Position: 5})
 	})
@@ -247,7 +247,7 @@ func TestOnlyMessagesAreRefusedWithoutCopy(t *testing.T) {
 		if err := commitErr(s, func(b *Batch) { b.Enqueue(sid("a"), 1, msg(1, 10), Entry{QoS: 1}) }); !errors.Is(err, ErrUnavailable) {
 			t.Errorf("a message got %v", err)
 		}
-		commit(t, s, func(b *Batch) { b.Dequeue(sid("a"), 1) })
+		mustCommit(t, s, func(b *Batch) { b.Dequeue(sid("a"), 1) })
 	}
 }
 
@@ -256,7 +256,7 @@ func TestReplicaThatBecomesAStoreForgetsItsProgress(t *testing.T) {
 	s := open(t, testConfig(fs))
 	defer closeStore(t, s)
 	s.SetLog(&recordingLog{})
-	commit(t, s, func(*Batch) {})
+	mustCommit(t, s, func(*Batch) {})
 	r := openTestReplica(t, fs, s)
 	if err := errors.Join(r.Apply(nil, Progress{Log: 1}), r.MarkComplete()); err != nil {
 		t.Fatal(err)

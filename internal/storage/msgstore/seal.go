@@ -8,13 +8,13 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
 )
 
-// A seal is the last group that a process writes. It reaches the replica through the Log like any other group, so a
+// A seal is the last commit that a process writes. It reaches the replica through the Log like any other commit, so a
 // replica that has the seal is equal to the store.
 
 // storeSealed is the record with the position of the seal. It applies only while that is the last position.
 const storeSealed = "sealed"
 
-// Seal writes a last group and waits for it. All later batches fail with ErrClosed. The store must have a Log.
+// Seal writes a last commit and waits for it. All later batches fail with ErrClosed. The store must have a Log.
 func (s *Store) Seal(ctx context.Context) error {
 	b := s.NewBatch()
 	b.seals = true
@@ -25,7 +25,7 @@ func (s *Store) Seal(ctx context.Context) error {
 // first Changes of this process then follow that position.
 func (s *Store) SealedAt() Position { return s.sealedAt }
 
-// sealIfRequested adds the seal to a group that asks for it. It leaves nothing young, so the next start has little to do.
+// sealIfRequested adds the seal to a commit that asks for it. It leaves nothing young, so the next start has little to do.
 func (in *instance) sealIfRequested(batches []Batch) {
 	if !slices.ContainsFunc(batches, func(b Batch) bool { return b.seals }) {
 		return
@@ -52,7 +52,7 @@ func (in *instance) unseal() error {
 	return in.db.Err()
 }
 
-// IsSealed reports whether the replica has the last group that a process of the original has written.
+// IsSealed reports whether the replica has the last commit that a process of the original has written.
 func (r *Replica) IsSealed() (bool, error) {
 	return hasSeal(pebbledb.Direct{Reader: r.db}, r.Position())
 }

@@ -16,13 +16,13 @@ func TestReplicaFollowsAcrossSeals(t *testing.T) {
 	cfg.ContinuesLog = true
 	s := open(t, cfg)
 	s.SetLog(log)
-	commit(t, s, func(*Batch) {})
+	mustCommit(t, s, func(*Batch) {})
 	r := openTestReplica(t, fs, s)
 	rng, m := rand.New(rand.NewPCG(1, 0)), newModel()
 	var next uint64
 	write := func() {
 		for range 50 {
-			commit(t, s, func(b *Batch) { m.step(rng, b, &next) })
+			mustCommit(t, s, func(b *Batch) { m.step(rng, b, &next) })
 		}
 	}
 	follow := func(wantSealed bool) {

@@ -30,7 +30,7 @@ type pause struct {
 	taken chan *Snapshot
 }
 
-// Pause takes a snapshot between two groups, and writes no further batch until Snapshot.Resume is called or limit has
+// Pause takes a snapshot between two commits, and writes no further batch until Snapshot.Resume is called or limit has
 // passed. Snapshots of stores that are all paused at the same moment therefore show one state of the cluster.
 func (s *Store) Pause(ctx context.Context, limit time.Duration) (*Snapshot, error) {
 	p := pause{limit, make(chan *Snapshot)}

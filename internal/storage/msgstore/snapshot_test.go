@@ -47,7 +47,7 @@ func TestPauseHoldsBatchesUntilResumeOrItsLimit(t *testing.T) {
 func TestSnapshotKeepsWhatIsDeletedLater(t *testing.T) {
 	const count = 600 // several pages
 	s := open(t, testConfig(vfs.NewMem()))
-	commit(t, s, func(b *Batch) {
+	mustCommit(t, s, func(b *Batch) {
 		for seq := uint64(1); seq <= count; seq++ {
 			b.Enqueue(sid("a"), seq, msg(seq, 1000), Entry{QoS: 1})
 			b.PutNote(sid("a"), seq, []byte{1})
@@ -56,7 +56,7 @@ func TestSnapshotKeepsWhatIsDeletedLater(t *testing.T) {
 	sn := pauseStore(t, s)
 	defer sn.Close()
 	sn.Resume()
-	commit(t, s, func(b *Batch) {
+	mustCommit(t, s, func(b *Batch) {
 		b.DeleteSession(sid("a"))
 		b.Enqueue(sid("b"), 1, msg(1000, 10), Entry{QoS: 1})
 	})

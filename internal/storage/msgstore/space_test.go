@@ -18,7 +18,7 @@ func fill(t testing.TB, s *Store, from, n uint64, size int) {
 		b.Enqueue(sid("c"), i, msg(i, size), Entry{QoS: 1})
 		s.Commit(b, nil)
 	}
-	commit(t, s, func(b *Batch) { b.PutMeta("k", nil) })
+	mustCommit(t, s, func(b *Batch) { b.PutMeta("k", nil) })
 }
 
 func drain(t testing.TB, s *Store, from, n uint64) {
@@ -28,7 +28,7 @@ func drain(t testing.TB, s *Store, from, n uint64) {
 		b.Dequeue(sid("c"), i)
 		s.Commit(b, nil)
 	}
-	commit(t, s, func(b *Batch) { b.PutMeta("k", nil) })
+	mustCommit(t, s, func(b *Batch) { b.PutMeta("k", nil) })
 }
 
 // The disk space of consumed messages comes back while the store is in use,
@@ -45,7 +45,7 @@ func TestSpaceComesBack(t *testing.T) {
 		"large, dequeued": {200, 256 << 10, func(t testing.TB, s *Store, n uint64) { drain(t, s, 0, n) }},
 		"small, dequeued": {12_000, 1000, func(t testing.TB, s *Store, n uint64) { drain(t, s, 0, n) }},
 		"session deleted": {200, 256 << 10, func(t testing.TB, s *Store, _ uint64) {
-			commit(t, s, func(b *Batch) { b.DeleteSession(sid("c")) })
+			mustCommit(t, s, func(b *Batch) { b.DeleteSession(sid("c")) })
 			waitPurged(t, s)
 		}},
 	} {
@@ -106,14 +106,14 @@ func TestSpaceComesBackOnAFullDisk(t *testing.T) {
 		for i := range uint64(messages) {
 			m := msg(i, size)
 			_, _ = rand.Read(m.Payload)
-			commit(t, s, func(b *Batch) { b.Enqueue(sid("c"), i, m, Entry{QoS: 1}) })
+			mustCommit(t, s, func(b *Batch) { b.Enqueue(sid("c"), i, m, Entry{QoS: 1}) })
 		}
 		fs.free.Store(1 << 20)
 		for i := range uint64(messages) {
 			if i == messages-lateDeletions {
 				time.Sleep(time.Minute)
 			}
-			commit(t, s, func(b *Batch) { b.Dequeue(sid("c"), i) })
+			mustCommit(t, s, func(b *Batch) { b.Dequeue(sid("c"), i) })
 		}
 		time.Sleep(time.Minute)
 		if left := s.Database().TableBytes(); left >= size {
@@ -130,7 +130,7 @@ func TestSyncInterval(t *testing.T) {
 		c := testConfig(fs)
 		c.Sync, c.SyncInterval = SyncInterval, 10*time.Second
 		s := open(t, c)
-		commit(t, s, func(b *Batch) { b.PutMeta("k", []byte("v")) })
+		mustCommit(t, s, func(b *Batch) { b.PutMeta("k", []byte("v")) })
 		has := func(want bool) {
 			t.Helper()
 			c := testConfig(fs.CrashClone(vfs.CrashCloneCfg{}))

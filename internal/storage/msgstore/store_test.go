@@ -23,7 +23,7 @@ func TestQueue(t *testing.T) {
 	for i := range uint64(10) {
 		st := Stored{Seq: i + 1, Entry: e, Message: msg(i, int(i)*40)} // some embedded, some shared
 		want = append(want, st)
-		commit(t, s, func(b *Batch) { b.Enqueue(sid("c"), st.Seq, st.Message, e) })
+		mustCommit(t, s, func(b *Batch) { b.Enqueue(sid("c"), st.Seq, st.Message, e) })
 	}
 	check := func(from uint64, limit int, want []Stored) {
 		t.Helper()
@@ -49,7 +49,7 @@ func TestQueue(t *testing.T) {
 	}
 	released := e
 	released.State = Released
-	commit(t, s, func(b *Batch) {
+	mustCommit(t, s, func(b *Batch) {
 		b.Dequeue(sid("c"), 1)
 		b.SetEntry(sid("c"), 2, released)
 		b.SetEntry(sid("c"), 99, released)
@@ -66,10 +66,10 @@ func TestQueue(t *testing.T) {
 func TestBoundsOfDrainedQueue(t *testing.T) {
 	s := openMem(t)
 	for i := range uint64(3) {
-		commit(t, s, func(b *Batch) { b.Enqueue(sid("c"), 5+i, msg(i, 0), Entry{}) })
+		mustCommit(t, s, func(b *Batch) { b.Enqueue(sid("c"), 5+i, msg(i, 0), Entry{}) })
 	}
 	for i := range uint64(3) {
-		commit(t, s, func(b *Batch) { b.Dequeue(sid("c"), 5+i) })
+		mustCommit(t, s, func(b *Batch) { b.Dequeue(sid("c"), 5+i) })
 	}
 	q, err := s.Queue(sid("c"))
 	if q.First != 8 || q.Next != 8 || q.Messages != 0 || err != nil {
@@ -86,27 +86,27 @@ func TestMessageIsShared(t *testing.T) {
 	const queues = 50
 	s := openWithKeys(t)
 	m := msg(1, 4096)
-	commit(t, s, func(b *Batch) {
+	mustCommit(t, s, func(b *Batch) {
 		for i := range queues / 2 {
 			b.Enqueue(sid(fmt.Sprint(i)), 1, m, Entry{QoS: 1})
 		}
 	})
 	for i := queues / 2; i < queues; i++ {
-		commit(t, s, func(b *Batch) { b.Enqueue(sid(fmt.Sprint(i)), 1, m, Entry{QoS: 1}) })
+		mustCommit(t, s, func(b *Batch) { b.Enqueue(sid(fmt.Sprint(i)), 1, m, Entry{QoS: 1}) })
 	}
-	commit(t, s, func(b *Batch) { b.Enqueue(sid("0"), 2, m, Entry{QoS: 1}) }) // one session, two copies
+	mustCommit(t, s, func(b *Batch) { b.Enqueue(sid("0"), 2, m, Entry{QoS: 1}) }) // one session, two copies
 	mustAudit(t, s)
 	if n := countKind(t, s, keyMessage); n != 1 {
 		t.Errorf("%d bodies on disk", n)
 	}
-	commit(t, s, func(b *Batch) { b.Dequeue(sid("0"), 2) })
+	mustCommit(t, s, func(b *Batch) { b.Dequeue(sid("0"), 2) })
 	for i := range queues - 2 {
-		commit(t, s, func(b *Batch) { b.Dequeue(sid(fmt.Sprint(i)), 1) })
+		mustCommit(t, s, func(b *Batch) { b.Dequeue(sid(fmt.Sprint(i)), 1) })
 	}
 	if got := seqs(t, s, sid("49")); len(got) != 1 {
 		t.Errorf("queue 49 has %v", got)
 	}
-	commit(t, s, func(b *Batch) {
+	mustCommit(t, s, func(b *Batch) {
 		b.Dequeue(sid("48"), 1)
 		b.Dequeue(sid("49"), 1)
 	})
@@ -129,7 +129,7 @@ func countKind(t testing.TB, s *Store, kind byte) int {
 func TestWithinOneBatch(t *testing.T) {
 	s := openMem(t)
 	a, b2 := msg(1, 1000), msg(2, 1000)
-	commit(t, s, func(b *Batch) {
+	mustCommit(t, s, func(b *Batch) {
 		b.Enqueue(sid("c"), 1, a, Entry{QoS: 1})
 		b.Enqueue(sid("d"), 1, a, Entry{QoS: 1})
 		b.SetEntry(sid("c"), 1, Entry{QoS: 1, State: Sent, PacketID: 3})
@@ -145,7 +145,7 @@ func TestWithinOneBatch(t *testing.T) {
 	if len(got) != 2 || got[0].Entry.PacketID != 3 || got[1].Message.ID != b2.ID {
 		t.Errorf("%+v", got)
 	}
-	commit(t, s, func(b *Batch) {
+	mustCommit(t, s, func(b *Batch) {
 		b.DeleteSession(sid("c"))
 		b.Enqueue(sid("c"), 1, b2, Entry{QoS: 2})
 	})
@@ -173,7 +173,7 @@ func TestSessionsDoNotMix(t *testing.T) {
 		{Mountpoint: "ab", ClientID: ""},
 	}
 	for i, id := range ids {
-		commit(t, s, func(b *Batch) {
+		mustCommit(t, s, func(b *Batch) {
 			b.Enqueue(id, uint64(i)+1, msg(uint64(i), 200), Entry{})
 			b.PutInbound(id, uint16(i)+1, Inbound{ID: message.ID{Sequence: uint64(i)}})
 			b.PutSession(&message.SessionRecord{ID: id, Expiry: uint32(i)})
@@ -190,7 +190,7 @@ func TestSessionsDoNotMix(t *testing.T) {
 			t.Errorf("%v: %v %v", id, r, err)
 		}
 	}
-	commit(t, s, func(b *Batch) { b.DeleteSession(ids[1]); b.DeleteInbound(ids[2], 3); b.DeleteWill(ids[2]) })
+	mustCommit(t, s, func(b *Batch) { b.DeleteSession(ids[1]); b.DeleteInbound(ids[2], 3); b.DeleteWill(ids[2]) })
 	waitPurged(t, s)
 	mustAudit(t, s)
 	if got := seqs(t, s, ids[1]); len(got) != 0 {
@@ -220,8 +220,8 @@ func TestDeleteSessionPurges(t *testing.T) {
 		}
 		s.Commit(b, nil)
 	}
-	commit(t, s, func(b *Batch) { b.DeleteSession(sid("c")) })
-	commit(t, s, func(b *Batch) { b.Enqueue(sid("c"), 1, msg(n, 10), Entry{}) })
+	mustCommit(t, s, func(b *Batch) { b.DeleteSession(sid("c")) })
+	mustCommit(t, s, func(b *Batch) { b.Enqueue(sid("c"), 1, msg(n, 10), Entry{}) })
 	equal(t, seqs(t, s, sid("c")), 1)
 	waitPurged(t, s)
 	mustAudit(t, s)
@@ -248,7 +248,7 @@ func TestHeadCatchesUp(t *testing.T) {
 		b.Dequeue(sid("c"), 2*i)
 		s.Commit(b, nil)
 	}
-	commit(t, s, func(b *Batch) { b.Enqueue(sid("c"), 2*n, msg(n, 0), Entry{}) })
+	mustCommit(t, s, func(b *Batch) { b.Enqueue(sid("c"), 2*n, msg(n, 0), Entry{}) })
 	mustAudit(t, s)
 	equal(t, seqs(t, s, sid("c")), 2*n-2, 2*n)
 	err := s.scan("test", []byte{keyHeader}, func(_, v []byte) (bool, error) {
@@ -301,7 +301,7 @@ func TestClosed(t *testing.T) {
 func TestNewerFormat(t *testing.T) {
 	fs := vfs.NewMem()
 	s := open(t, testConfig(fs))
-	commit(t, s, func(b *Batch) { b.PutRecord(appendName(nil, keyStore, storeFormat), []byte{formatJournal + 1}) })
+	mustCommit(t, s, func(b *Batch) { b.PutRecord(appendName(nil, keyStore, storeFormat), []byte{formatJournal + 1}) })
 	flushToTables(t, s)
 	closeStore(t, s)
 	if _, err := Open(testConfig(fs)); !errors.Is(err, ErrFormat) {
@@ -316,7 +316,7 @@ func TestLargeMessagesLeaveTheCache(t *testing.T) {
 	c.CacheBytes = 1 << 30
 	s := open(t, c)
 	for i := range uint64(count) {
-		commit(t, s, func(b *Batch) { b.Enqueue(sid("c"), i+1, msg(i, size), Entry{QoS: 1}) })
+		mustCommit(t, s, func(b *Batch) { b.Enqueue(sid("c"), i+1, msg(i, size), Entry{QoS: 1}) })
 	}
 	closeStore(t, s)
 	s = open(t, c) // now the messages are in tables
@@ -344,7 +344,7 @@ func TestMemoryTablesLeaveRoomInASmallCache(t *testing.T) {
 	s := open(t, c)
 	defer closeStore(t, s)
 	for i := range uint64(5) { // each memory table is twice as large as the one before
-		commit(t, s, func(b *Batch) { b.Enqueue(sid("c"), i+1, msg(i, 200<<10), Entry{QoS: 1}) })
+		mustCommit(t, s, func(b *Batch) { b.Enqueue(sid("c"), i+1, msg(i, 200<<10), Entry{QoS: 1}) })
 		if err := s.in.db.Flush(); err != nil {
 			t.Fatal(err)
 		}
@@ -357,7 +357,7 @@ func TestMemoryTablesLeaveRoomInASmallCache(t *testing.T) {
 
 func TestForgetInboundKeepsMessages(t *testing.T) {
 	s := openMem(t)
-	commit(t, s, func(b *Batch) {
+	mustCommit(t, s, func(b *Batch) {
 		b.PutInbound(sid("a"), 7, Inbound{Routed: true})
 		b.PutInbound(sid("b"), 8, Inbound{Routed: true})
 		b.Enqueue(sid("b"), 1, msg(1, 10), Entry{QoS: 1})
@@ -376,7 +376,7 @@ func TestForgetInboundKeepsMessages(t *testing.T) {
 func TestMeta(t *testing.T) {
 	s := openMem(t)
 	for _, want := range [][]byte{[]byte("v"), nil} {
-		commit(t, s, func(b *Batch) { b.PutMeta("k", want) })
+		mustCommit(t, s, func(b *Batch) { b.PutMeta("k", want) })
 		if v, err := s.Meta("k"); !reflect.DeepEqual(v, want) || err != nil {
 			t.Errorf("%q %v", v, err)
 		}
@@ -385,7 +385,7 @@ func TestMeta(t *testing.T) {
 
 func TestNotesEndWithTheirQueue(t *testing.T) {
 	s := openMem(t)
-	commit(t, s, func(b *Batch) {
+	mustCommit(t, s, func(b *Batch) {
 		b.PutNote(sid("c"), 1, []byte{0x80})
 		b.PutNote(sid("ca"), 1, []byte{1})
 		b.PutNote(sid("none"), 1, nil)
@@ -393,7 +393,7 @@ func TestNotesEndWithTheirQueue(t *testing.T) {
 	if err := s.Notes(sid("c"), func(_ uint64, r *fields.Reader) { r.Number() }); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("a truncated note: %v", err)
 	}
-	commit(t, s, func(b *Batch) { b.DeleteSession(sid("c")) })
+	mustCommit(t, s, func(b *Batch) { b.DeleteSession(sid("c")) })
 	waitPurged(t, s)
 	flushToTables(t, s)
 	equal(t, []int{countKind(t, s, keyNote), countKind(t, s, keyHeader)}, 1, 1)

@@ -65,7 +65,7 @@ func (b *Batch) RequireCopy() { b.grows = true }
 // unwritten has the submitted batches that have failed with their instance.
 type unwritten struct {
 	mu     sync.Mutex
-	failed group
+	failed commit
 }
 
 func (u *unwritten) keep(failed []Batch) {
@@ -96,7 +96,7 @@ func (s *Store) openAndReplay() (*instance, error) {
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	u.failed = group{}
+	u.failed = commit{}
 	return in, nil
 }
 
@@ -108,7 +108,7 @@ func (in *instance) replay(batches []Batch) (err error) {
 		}
 	}()
 	in.updateFormat()
-	in.applyGroup(batches, make([]error, len(batches)), false)
+	in.applyCommit(batches, make([]error, len(batches)), false)
 	if err := in.db.Err(); err != nil {
 		return err
 	}

@@ -26,13 +26,13 @@ func TestSubscriptions(t *testing.T) {
 	s := open(t, testConfig(fs))
 	a := message.Subscription{Filter: "a/#", QoS: 2, NoLocal: true, RetainHandling: 2, Identifier: 300}
 	b := message.Subscription{Filter: "", QoS: 1}
-	commit(t, s, func(batch *Batch) {
+	mustCommit(t, s, func(batch *Batch) {
 		batch.PutSession(&message.SessionRecord{ID: sid("c")})
 		batch.PutSession(&message.SessionRecord{ID: sid("d")})
 		batch.PutSubscriptions(sid("c"), []message.Subscription{{Filter: "a/#"}, b, {Filter: "z"}})
 		batch.PutSubscriptions(sid("d"), []message.Subscription{{Filter: "d"}})
 	})
-	commit(t, s, func(batch *Batch) {
+	mustCommit(t, s, func(batch *Batch) {
 		batch.PutSubscriptions(sid("c"), []message.Subscription{a})
 		batch.DeleteSubscriptions(sid("c"), []string{"z", "absent"})
 		batch.DeleteSubscriptions(sid("nobody"), []string{"z"})
@@ -42,8 +42,8 @@ func TestSubscriptions(t *testing.T) {
 	defer closeStore(t, s)
 	equal(t, subscriptionsOf(t, s, sid("c")), b, a)
 	equal(t, subscriptionsOf(t, s, sid("d")), message.Subscription{Filter: "d"})
-	commit(t, s, func(batch *Batch) { batch.DeleteSession(sid("c")) })
-	commit(t, s, func(batch *Batch) { batch.PutSession(&message.SessionRecord{ID: sid("c")}) })
+	mustCommit(t, s, func(batch *Batch) { batch.DeleteSession(sid("c")) })
+	mustCommit(t, s, func(batch *Batch) { batch.PutSession(&message.SessionRecord{ID: sid("c")}) })
 	equal(t, subscriptionsOf(t, s, sid("c")))
 	waitPurged(t, s)
 	if n := countKind(t, s, keyFilter); n != 1 {
@@ -55,14 +55,14 @@ func TestSubscriptions(t *testing.T) {
 func TestSubscriptionsInTheRecord(t *testing.T) {
 	s := openMem(t)
 	old := []message.Subscription{{Filter: "x", QoS: 1}, {Filter: "y"}}
-	commit(t, s, func(b *Batch) { b.PutSession(&message.SessionRecord{ID: sid("c"), Subscriptions: old}) })
+	mustCommit(t, s, func(b *Batch) { b.PutSession(&message.SessionRecord{ID: sid("c"), Subscriptions: old}) })
 	equal(t, subscriptionsOf(t, s, sid("c")), old...)
 }
 
 func TestSubscriptionFormat(t *testing.T) {
 	s := openMem(t)
 	want := message.Subscription{Filter: "a/#", QoS: 2, NoLocal: true, RetainAsPublished: true, RetainHandling: 2, Identifier: 300}
-	commit(t, s, func(b *Batch) { b.PutSubscriptions(sid("c"), []message.Subscription{want}) })
+	mustCommit(t, s, func(b *Batch) { b.PutSubscriptions(sid("c"), []message.Subscription{want}) })
 	v, err := value(s.in.reader, append(appendQueueRange(nil, keyFilter, 1), want.Filter...))
 	if err != nil {
 		t.Fatal(err)
@@ -92,7 +92,7 @@ func TestBytesOfOneSubscription(t *testing.T) {
 	s := openMem(t)
 	write := func() uint64 {
 		before := s.in.db.Metrics().WAL.BytesIn
-		commit(t, s, func(b *Batch) { b.PutSubscriptions(sid("c"), []message.Subscription{{Filter: "one"}}) })
+		mustCommit(t, s, func(b *Batch) { b.PutSubscriptions(sid("c"), []message.Subscription{{Filter: "one"}}) })
 		return s.in.db.Metrics().WAL.BytesIn - before
 	}
 	write()
@@ -101,7 +101,7 @@ func TestBytesOfOneSubscription(t *testing.T) {
 	for i := range 5000 {
 		many = append(many, message.Subscription{Filter: fmt.Sprint("f/", i)})
 	}
-	commit(t, s, func(b *Batch) { b.PutSubscriptions(sid("c"), many) })
+	mustCommit(t, s, func(b *Batch) { b.PutSubscriptions(sid("c"), many) })
 	if now := write(); now > few+8 || few == 0 {
 		t.Errorf("%d bytes with one subscription, %d with 5,000", few, now)
 	}

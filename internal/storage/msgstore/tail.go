@@ -27,7 +27,7 @@ func (s *Store) OpenedAt() Position { return s.openedAt }
 // Halt fails all batches that the committer has not begun with err, and writes none of them.
 func (s *Store) Halt(err error) { s.halted.Store(&err) }
 
-// Tail makes a store equal to its replica if the two have the end of a recent group in common. It consists of a checksum, tailOfJournal,
+// Tail makes a store equal to its replica if the two have the end of a recent commit in common. It consists of a checksum, tailOfJournal,
 // and the last records of the replica's journal, each after its key and its size. Its size does not depend on that of the store.
 type Tail []byte
 
@@ -114,29 +114,29 @@ func (d *journaled) readTail() (Tail, error) {
 	return encodeTail(records), nil
 }
 
-// commonEnd is the end of a group in the journal of a store, with the records that follow it in a tail.
+// commonEnd is the end of a commit in the journal of a store, with the records that follow it in a tail.
 type commonEnd struct {
 	record journal.Record
 	rest   []tailRecord
 }
 
-// findCommonEnd returns the latest group whose end the journal and a tail both have. It returns ErrOtherBase if there is none, or if
+// findCommonEnd returns the latest commit whose end the journal and a tail both have. It returns ErrOtherBase if there is none, or if
 // the tables have the keys of a later write, which cannot be undone.
 func (d *journaled) findCommonEnd(records []tailRecord, flushed journalMark) (end commonEnd, err error) {
-	type groupEnd struct {
+	type commitEnd struct {
 		store    StoreID
 		position Position
 		key      uint64
 	}
-	ends := map[groupEnd]int{}
+	ends := map[commitEnd]int{}
 	for i, r := range records {
 		if l := r.summary.lineage; r.summary.isComplete {
-			ends[groupEnd{l.Store, l.Position, r.key}] = i
+			ends[commitEnd{l.Store, l.Position, r.key}] = i
 		}
 	}
 	err = d.readRecords(func(stored journal.Record, r tailRecord) {
 		l := r.summary.lineage
-		if i, ok := ends[groupEnd{l.Store, l.Position, r.key}]; ok && r.summary.isComplete {
+		if i, ok := ends[commitEnd{l.Store, l.Position, r.key}]; ok && r.summary.isComplete {
 			end = commonEnd{stored, records[i+1:]}
 		}
 	})
@@ -155,7 +155,7 @@ func (d *journaled) checkTail(t Tail) error {
 	return err
 }
 
-// makeOwnTail returns a tail that consists of the end of one of the journal's groups.
+// makeOwnTail returns a tail that consists of the end of one of the journal's commits.
 func (d *journaled) makeOwnTail(after Position) (Tail, error) {
 	var found []tailRecord
 	err := d.readRecords(func(_ journal.Record, r tailRecord) {

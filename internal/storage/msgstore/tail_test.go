@@ -27,12 +27,12 @@ func testReplaceTail(t *testing.T, hasJournal bool) {
 		s.SetLog(log)
 		w := workload{rng: rand.New(rand.NewPCG(seed, 0))}
 		for range 20 {
-			commit(t, s, w.drawBatch())
+			mustCommit(t, s, w.drawBatch())
 		}
 		waitPurged(t, s)
-		commit(t, s, func(*Batch) {})
+		mustCommit(t, s, func(*Batch) {})
 		r := openTestReplica(t, fs, s)
-		commit(t, s, func(b *Batch) { b.Enqueue(sid("tail"), 1, msg(1<<20, 10), Entry{QoS: 1}) })
+		mustCommit(t, s, func(b *Batch) { b.Enqueue(sid("tail"), 1, msg(1<<20, 10), Entry{QoS: 1}) })
 		tail, err := r.ReadTail()
 		if seed%2 == 0 {
 			err = firstError(err, s.ReplaceTail(tail))
@@ -50,7 +50,7 @@ func testReplaceTail(t *testing.T, hasJournal bool) {
 			replaced[seed%2]++
 			log.changes = nil
 			s.SetLog(log)
-			commit(t, s, func(b *Batch) { b.PutMeta("causes a flush", make([]byte, 1<<20)) })
+			mustCommit(t, s, func(b *Batch) { b.PutMeta("causes a flush", make([]byte, 1<<20)) })
 			if err := r.Apply(log.changes, Progress{Log: 1}); err != nil {
 				t.Fatalf("seed %d: %v", seed, err)
 			}
@@ -63,8 +63,8 @@ func testReplaceTail(t *testing.T, hasJournal bool) {
 	}
 }
 
-// After a power failure, the replica may have groups that the store has lost.
-func TestStoreFetchesTheGroupsThatItLacks(t *testing.T) {
+// After a power failure, the replica may have commits that the store has lost.
+func TestStoreFetchesTheCommitsThatItLacks(t *testing.T) {
 	fs, log := vfs.NewCrashableMem(), &recordingLog{}
 	c := testConfig(fs)
 	c.ContinuesLog = true
@@ -72,18 +72,18 @@ func TestStoreFetchesTheGroupsThatItLacks(t *testing.T) {
 	s.SetLog(log)
 	w := workload{rng: rand.New(rand.NewPCG(1, 0))}
 	for range 20 {
-		commit(t, s, w.drawBatch())
+		mustCommit(t, s, w.drawBatch())
 	}
 	r := openTestReplica(t, fs, s)
 	c.FS = fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: w.rng})
 	for range 2 {
-		commit(t, s, w.drawBatch())
+		mustCommit(t, s, w.drawBatch())
 	}
 	defer closeStore(t, s)
 	err := r.Apply(log.changes, Progress{Log: 1})
 	tail, readErr := r.ReadTail()
 	behind := open(t, c)
-	commit(t, behind, func(b *Batch) { b.PutNote(sid("c0"), 99, []byte{1}) })
+	mustCommit(t, behind, func(b *Batch) { b.PutNote(sid("c0"), 99, []byte{1}) })
 	if err := errors.Join(err, readErr, behind.ReplaceTail(tail), behind.Close()); err != nil {
 		t.Fatal(err)
 	}
@@ -94,24 +94,24 @@ func TestStoreFetchesTheGroupsThatItLacks(t *testing.T) {
 	}
 }
 
-func TestGroupInATableCannotBeDropped(t *testing.T) {
+func TestCommitInATableCannotBeDropped(t *testing.T) {
 	s := openMem(t)
 	s.SetLog(&recordingLog{})
-	commit(t, s, func(*Batch) {})
+	mustCommit(t, s, func(*Batch) {})
 	before := s.Lineage().Position
-	commit(t, s, func(b *Batch) { b.PutMeta("key", []byte("value")) })
+	mustCommit(t, s, func(b *Batch) { b.PutMeta("key", []byte("value")) })
 	if err := firstError(s.Database().FlushAndWait(t.Context()), s.DropTail(before)); !errors.Is(err, ErrOtherBase) {
 		t.Errorf("DropTail returns %v", err)
 	}
 }
 
-func TestWritesOutsideAGroupHaveNoPosition(t *testing.T) {
+func TestWritesOutsideACommitHaveNoPosition(t *testing.T) {
 	cfg := testConfig(vfs.NewMem())
 	cfg.ContinuesLog = true
 	s := open(t, cfg)
 	s.SetLog(&recordingLog{})
 	for _, hasPosition := range []bool{true, false} { // the second opening has no Log
-		commit(t, s, func(b *Batch) { b.PutMeta("key", []byte("value")) })
+		mustCommit(t, s, func(b *Batch) { b.PutMeta("key", []byte("value")) })
 		closeStore(t, s)
 		if s = open(t, cfg); (s.OpenedAt() != 0) != hasPosition {
 			t.Errorf("the store was opened at %d", s.OpenedAt())
@@ -128,7 +128,7 @@ func TestFailedReadLeavesTheReplicaAsItWas(t *testing.T) {
 	defer func() { _ = s.Close() }()
 	usePath(t, s, false)
 	s.SetLog(&recordingLog{})
-	commit(t, s, func(b *Batch) { b.PutNote(message.SessionID{ClientID: "c"}, 0, []byte("note")) })
+	mustCommit(t, s, func(b *Batch) { b.PutNote(message.SessionID{ClientID: "c"}, 0, []byte("note")) })
 	r := openTestReplica(t, fs, s)
 	if err := r.db.Flush(); err != nil {
 		t.Fatal(err)

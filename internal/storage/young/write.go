@@ -16,7 +16,7 @@ import (
 type Write struct {
 	// Number is the size of all earlier writes of the store, so the difference of two numbers is an age in bytes.
 	Number uint64
-	// Position is that of the group to which the write belongs.
+	// Position is that of the commit to which the write belongs.
 	Position uint64
 	// Start, unless it is 0, says that nothing young depends on a write with a lower number any more.
 	Start uint64

@@ -121,7 +121,7 @@ func TestDispatchThatOnlyTheStoreHasIsNotRepeated(t *testing.T) {
 	})
 }
 
-// The power fails at many moments of a drain, some of which leave half of a group on the disk.
+// The power fails at many moments of a drain, some of which leave half of a commit on the disk.
 func TestPowerCutDuringADrainRepeatsNoJob(t *testing.T) {
 	t.Parallel()
 	for i := range 12 {

@@ -67,7 +67,7 @@ func TestFailedStartsLeaveTheBacklogAvailable(t *testing.T) {
 	}
 }
 
-// After two starts, the position of the store no longer shows whether it has the last group of its copy.
+// After two starts, the position of the store no longer shows whether it has the last commit of its copy.
 func TestCrashAfterAStartRepeatsNoJob(t *testing.T) {
 	t.Parallel()
 	for name, startAndCrash := range map[string]func(*simulation.Cluster, *simulation.Node){

@@ -242,7 +242,7 @@ func TestCopyThatHasLostGroupsIsMadeAgain(t *testing.T) {
 	})
 }
 
-// The holder acknowledges a repeated PUBLISH from the last group of the copy. The node lacks that group, and is told to go on alone.
+// The holder acknowledges a repeated PUBLISH from the last commit of the copy. The node lacks that commit, and is told to go on alone.
 func TestSplitBrainKeepsTheMessagesThatOnlyTheCopyHas(t *testing.T) {
 	t.Parallel()
 	bubble(t, pairWith(), func(c *simulation.Cluster) {

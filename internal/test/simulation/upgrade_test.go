@@ -122,7 +122,7 @@ func TestUpgradeSurvivesPowerFailures(t *testing.T) {
 					u.awaitJournals(false)
 				}
 				u.sendJobs()
-				u.must(u.finalize()) // the stores and their copies change to the journal during the next groups
+				u.must(u.finalize()) // the stores and their copies change to the journal during the next commits
 				u.sendJobs()
 				u.cutPower()
 				u.awaitJournals(true)

@@ -209,7 +209,7 @@ func (s *holderStep) answerLog(req HoldRequested) {
 		// A takeover has ended this log. A further entry would let the primary answer a batch that the stand-in lacks.
 		s.do(Answer{Takeover: t, HasLogEnded: true})
 	case IsSameSeries(req.Log, t.Log) && !Continues(req.CheckedLog, t.Log):
-		// The primary has begun this log without knowing of the takeover. It may have to drop groups that the log would confirm.
+		// The primary has begun this log without knowing of the takeover. It may have to drop commits that the log would confirm.
 		s.do(Answer{Takeover: t, HasLogEnded: true})
 	case s.v.IsDiskFailing:
 		s.do(Answer{Refusal: RefusedDisk})
@@ -231,19 +231,19 @@ func (s *holderStep) secureTail(req HoldRequested, t Takeover) bool {
 	return !lacksTail
 }
 
-// findLostTail precedes the log that replaces a replica that was taken over. The replica can have a group that never reached the
+// findLostTail precedes the log that replaces a replica that was taken over. The replica can have a commit that never reached the
 // disk of the primary, and a publisher may have been acknowledged from it. A primary that has gone on alone keeps its store, so
 // this node has to take those messages.
 func (s *holderStep) findLostTail(req HoldRequested, t Takeover) (after msgstore.Position, lacksTail bool) {
 	switch {
 	case t.Log == 0 || t.Log == s.rescuedLog:
 		return 0, false
-	case s.v.Replica.Log == req.SentLog || req.FirstPosition == 0: // the process that has sent the group has also written it
+	case s.v.Replica.Log == req.SentLog || req.FirstPosition == 0: // the process that has sent the commit has also written it
 		return 0, false
-	case req.FirstPosition < t.Position: // the store is certain to lack the groups between the two
+	case req.FirstPosition < t.Position: // the store is certain to lack the commits between the two
 		return req.FirstPosition, true
 	}
-	// Each process skips a position, so a higher one was written by a process after the takeover, and says nothing about the group.
+	// Each process skips a position, so a higher one was written by a process after the takeover, and says nothing about the commit.
 	// The rescue then begins after Copied, which the store is certain to have.
 	hasRestartedSince := req.FirstPosition > t.Position+1
 	return req.Copied, hasRestartedSince && req.Copied < t.Position

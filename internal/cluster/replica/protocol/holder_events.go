@@ -47,11 +47,11 @@ type Replica struct {
 	// Store is the store of which this is a copy, and Log is the last log that the replica has adopted, or whose snapshot it has installed.
 	Store msgstore.StoreID
 	Log   uint64
-	// Position is that of the last group. The store may lack that group, because both nodes write it at the same time.
+	// Position is that of the last commit. The store may lack that commit, because both nodes write it at the same time.
 	Position msgstore.Position
 	// Copied is a Lineage.Copied that the store is known to have had on its disk. A store with a lower one was put back.
 	Copied msgstore.Position
-	// EndsWithSeal: the last group is the seal of a planned stop.
+	// EndsWithSeal: the last commit is the seal of a planned stop.
 	EndsWithSeal bool
 	// IsComplete: the replica has no write after Position. Only then is it equal to a store that was opened at that position.
 	IsComplete bool
@@ -90,7 +90,7 @@ type (
 		// FirstPosition is that of the store when the primary's process began. It shows whether the store lacks the tail of the replica.
 		// A comparison has it only if Primary.MayKeepStore is true, because any other store fetches that tail itself.
 		FirstPosition msgstore.Position
-		// SentLog is the last log that was in step in the primary's process. The store has every group of that log.
+		// SentLog is the last log that was in step in the primary's process. The store has every commit of that log.
 		SentLog uint64
 		// CheckedLog is the log of the last takeover that the primary has checked. The holder continues a series only after that check.
 		CheckedLog uint64
@@ -155,7 +155,7 @@ type (
 		Takeover Takeover
 		Purpose  Purpose
 	}
-	// MirrorTakeover commits the record to the metadata. That fails if the primary has recorded Behind first.
+	// MirrorTakeover writes the record to the metadata. That fails if the primary has recorded Behind first.
 	MirrorTakeover struct{ Takeover Takeover }
 	// Answer ends a request, and is the last action of its step.
 	Answer struct {

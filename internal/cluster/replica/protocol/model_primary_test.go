@@ -21,12 +21,12 @@ type primaryProcess struct {
 	firstPosition    uint8
 	reported         takeover
 
-	// group is being written or waits at the gate, unless its position is 0. message is the one that it adds, if any.
-	group           content
-	message         messageSet
-	wantsEmptyGroup bool
-	isOpen, isLate  bool
-	accepted        uint8
+	// commit is being written or waits at the gate, unless its position is 0. message is the one that it adds, if any.
+	commit           content
+	message          messageSet
+	wantsEmptyCommit bool
+	isOpen, isLate   bool
+	accepted         uint8
 	// isStopping: the seal is written. isSealed: the holder has it.
 	isStopping, isSealed bool
 	// isWaived: an operator has given up the holder.
@@ -48,14 +48,14 @@ type primaryProcess struct {
 func primarySteps() []step {
 	return []step{
 		{"write a message", chance, 0, (*model).writeMessage},
-		{"sync", work, 0, (*model).syncGroup},
+		{"sync", work, 0, (*model).syncCommit},
 		{"wake the primary", work, 0, func(m *model) bool {
 			return m.w.primary.run == running && m.w.primary.pending == 0 && m.stepPrimary(protocol.Woken{})
 		}},
 		{"finish the call", work, 0, func(m *model) bool { return m.w.primary.run == running && m.finishCall() }},
 		{"time out at the gate", chance, timeouts, func(m *model) bool {
 			p := &m.w.primary
-			p.isLate = p.isLate || p.run == running && p.group.position != 0
+			p.isLate = p.isLate || p.run == running && p.commit.position != 0
 			return true
 		}},
 		{"time out in the metadata", chance, timeouts, (*model).timeOutProposal},
@@ -144,19 +144,19 @@ func (m *model) machine() protocol.Primary { return m.primaries.values[m.w.prima
 
 func (m *model) canWrite() bool {
 	p := &m.w.primary
-	return p.run == running && p.group.position == 0 && !p.isStopping && !m.machine().IsSuspended()
+	return p.run == running && p.commit.position == 0 && !p.isStopping && !m.machine().IsSuspended()
 }
 
-// beginGroup passes a group to the log. It is not on the disk yet.
-func (m *model) beginGroup(message messageSet) {
+// beginCommit passes a commit to the log. It is not on the disk yet.
+func (m *model) beginCommit(message messageSet) {
 	w, p := &m.w, &m.w.primary
 	w.clock++
-	p.group = content{
+	p.commit = content{
 		store: w.store.store, position: w.clock, copied: max(p.accepted, w.store.copied), messages: w.store.messages | message,
 		formerPosition: w.store.position, formerCopied: w.store.copied,
 	}
 	p.message = message
-	p.wantsEmptyGroup = false
+	p.wantsEmptyCommit = false
 }
 
 func (m *model) writeMessage() bool {
@@ -164,16 +164,16 @@ func (m *model) writeMessage() bool {
 	if w.writes == m.writes || !m.canWrite() {
 		return false
 	}
-	m.beginGroup(1 << w.writes)
+	m.beginCommit(1 << w.writes)
 	w.positions[w.writes] = w.clock
 	w.writes++
 	m.logf("store", "writes message %d at position %d", w.writes, w.clock)
 	return true
 }
 
-func (m *model) syncGroup() bool {
-	if p := &m.w.primary; p.run == running && p.group.position != 0 {
-		m.w.store = p.group
+func (m *model) syncCommit() bool {
+	if p := &m.w.primary; p.run == running && p.commit.position != 0 {
+		m.w.store = p.commit
 	}
 	return true
 }
@@ -183,11 +183,11 @@ func (m *model) writeSeal() bool {
 	if !m.canWrite() || p.stream != working {
 		return false
 	}
-	m.beginGroup(0)
-	p.group.isSeal, p.isStopping = true, true
+	m.beginCommit(0)
+	p.commit.isSeal, p.isStopping = true, true
 	m.w.holder.hasCompared = false
 	m.logf("store", "writes the seal at position %d", m.w.clock)
-	return m.syncGroup()
+	return m.syncCommit()
 }
 
 func (m *model) finishSeal() bool {
@@ -199,42 +199,42 @@ func (m *model) finishSeal() bool {
 	return true
 }
 
-// runCommitter answers the group that the gate lets pass, and writes the first group of a log.
+// runCommitter answers the commit that the gate lets pass, and writes the first commit of a log.
 func (m *model) runCommitter() {
 	w, p := &m.w, &m.w.primary
 	if p.run != running {
 		return
 	}
-	isWaiting := p.group.position != 0 && p.group == w.store
-	if isWaiting && (p.isOpen || p.accepted >= p.group.position) {
-		m.answerGroup()
+	isWaiting := p.commit.position != 0 && p.commit == w.store
+	if isWaiting && (p.isOpen || p.accepted >= p.commit.position) {
+		m.answerCommit()
 	}
-	if p.wantsEmptyGroup && m.canWrite() {
-		m.beginGroup(0)
-		m.syncGroup()
+	if p.wantsEmptyCommit && m.canWrite() {
+		m.beginCommit(0)
+		m.syncCommit()
 		m.runCommitter()
 	}
 }
 
-func (m *model) answerGroup() {
+func (m *model) answerCommit() {
 	w, p := &m.w, &m.w.primary
 	if p.message != 0 {
-		m.logf("store", "acknowledges position %d", p.group.position)
+		m.logf("store", "acknowledges position %d", p.commit.position)
 	}
 	hasOtherState := w.isUnannounced || p.isOutlived || w.store.messages&w.repeated != 0
-	if p.group.position > w.used.position && hasOtherState && !w.mayDiverge {
+	if p.commit.position > w.used.position && hasOtherState && !w.mayDiverge {
 		m.report(answeredAfterTakeover)
 	}
 	w.answered |= p.message
 	w.promised |= p.message
-	p.group, p.message = content{}, 0
+	p.commit, p.message = content{}, 0
 	p.isLate = false
 }
 
-// head returns the content after the last group of the log.
+// head returns the content after the last commit of the log.
 func (m *model) head() content {
-	if p := &m.w.primary; p.group.position != 0 {
-		return p.group
+	if p := &m.w.primary; p.commit.position != 0 {
+		return p.commit
 	}
 	return m.w.store
 }
@@ -332,7 +332,7 @@ func (m *model) apply(action protocol.PrimaryAction) {
 		m.startStream(a)
 	case protocol.SendLog:
 		p.log, p.checkedLog = compactLog(a.Log), compactLog(a.CheckedLog)
-		p.stream, p.wantsEmptyGroup = asking, true
+		p.stream, p.wantsEmptyCommit = asking, true
 	case protocol.StopLog:
 		m.startStream(protocol.StartLog{})
 	case protocol.DeleteAlone:
@@ -422,11 +422,11 @@ func (m *model) fetchReplica() bool {
 	return m.stepPrimary(protocol.Fetched{Holder: holderNode, Result: result})
 }
 
-// matchReplica drops the last group if that is enough, and otherwise fetches the state of the replica.
+// matchReplica drops the last commit if that is enough, and otherwise fetches the state of the replica.
 func (m *model) matchReplica(t protocol.Takeover) protocol.FetchResult {
 	w, at := &m.w, uint8(t.Position)
-	m.syncGroup()
-	m.w.primary.group = content{}
+	m.syncCommit()
+	m.w.primary.commit = content{}
 	switch {
 	case w.store.formerPosition == at:
 		w.store = content{store: w.store.store, position: at, copied: at, messages: w.store.messages &^ w.findAfter(at)}

@@ -94,7 +94,7 @@ func (m *model) reportTakeover(t protocol.Takeover) {
 
 func (m *model) askToFollow() bool {
 	p := &m.w.primary
-	hasBegun := !p.wantsEmptyGroup || p.group.position != 0 && !p.isOpen
+	hasBegun := !p.wantsEmptyCommit || p.commit.position != 0 && !p.isOpen
 	isDue := p.stream == asking && hasBegun && !p.isSealed
 	if !isDue || !m.isLinked() || !m.isHolderFree() || m.w.record.log != p.log {
 		return false
@@ -113,7 +113,7 @@ func (m *model) askToFollow() bool {
 	return true
 }
 
-// sendLog gives the holder all groups, including one that is not on the primary's disk yet. The first request is confirmed at once.
+// sendLog gives the holder all commits, including one that is not on the primary's disk yet. The first request is confirmed at once.
 func (m *model) sendLog() bool {
 	w, p := &m.w, &m.w.primary
 	if p.stream != agreed && p.stream != working || !m.isFollowed() {
@@ -123,7 +123,7 @@ func (m *model) sendLog() bool {
 	hasGap := w.replica.position < max(p.accepted, p.after) && w.isReplicaReset
 	switch {
 	case w.replicaLog != p.log || hasGap:
-		m.syncGroup() // a checkpoint is durable
+		m.syncCommit() // a checkpoint is durable
 		w.replicaLog, w.replicaCopied = p.log, w.holder.followerCopied
 		p.unsent = 0
 		m.stepHolder(protocol.SnapshotInstalled{Log: expandLog(p.log)})

@@ -49,10 +49,10 @@ const (
 	allFaults = oldImages<<1 - 1
 )
 
-// content is the state of a store or of its replica after a group.
+// content is the state of a store or of its replica after a commit.
 type content struct {
 	store, position, copied uint8
-	// These were position and copied before the last group, which tells the holder both.
+	// These were position and copied before the last commit, which tells the holder both.
 	formerPosition, formerCopied uint8
 	messages                     messageSet
 	isSeal                       bool
@@ -423,7 +423,7 @@ func (m *model) IsSettled(w world) bool {
 	if p.run == refused {
 		return true
 	}
-	isIdle := m.isLinked() && p.pending == 0 && p.group.position == 0
+	isIdle := m.isLinked() && p.pending == 0 && p.commit.position == 0
 	isInStep := !p.isOpen && p.stream == working && w.inStep == p.log && w.replica == w.store
 	return isIdle && isInStep && w.record.mayGoAlone == w.isPair && m.holderState() == protocol.StateCurrent
 }

@@ -19,10 +19,10 @@ type Primary struct {
 	// move is set only while log is recorded, and ends with it.
 	move move
 	// formerLog is the log that the last move has replaced, or 0. The gate does not wait for its holder, so a takeover of that log does
-	// not keep further groups from being answered.
+	// not keep further commits from being answered.
 	formerLog uint64
-	// aloneUntil is the last group that may have been answered without the holder. It is set whenever the gate closes for a holder that
-	// has caught up. Neither is in-step written nor Behind cleared before the holder has accepted that group.
+	// aloneUntil is the last commit that may have been answered without the holder. It is set whenever the gate closes for a holder that
+	// has caught up. Neither is in-step written nor Behind cleared before the holder has accepted that commit.
 	aloneUntil msgstore.Position
 	// proposal shows whether Behind in the record can be trusted. A proposal that has timed out may still clear it, so only
 	// committedBehind permits a node that needs a majority to open the gate.
@@ -90,7 +90,7 @@ func (p Phase) String() string {
 type gateState uint8
 
 const (
-	gateClosed   gateState = iota // a group is answered when both disks have it
+	gateClosed   gateState = iota // a commit is answered when both disks have it
 	gateOpen                      // the local disk is enough
 	gateDetached                  // likewise, and the store has no log
 )
@@ -100,7 +100,7 @@ type ownLog struct {
 	// id can change until isRecorded is set, because a start learns only from a leader which log of the series comes next.
 	id     uint64
 	holder message.NodeID
-	// isRecorded: the metadata has named the log. Until then it only collects groups, and no holder knows of it.
+	// isRecorded: the metadata has named the log. Until then it only collects commits, and no holder knows of it.
 	isRecorded bool
 }
 

@@ -11,9 +11,9 @@ type Opening struct {
 	// InStepLog is the log that the file in-step names, or 0.
 	InStepLog    uint64
 	HasAloneFile bool
-	// Position is that of the last group. OpenedAt is the same if the store has no write after that group, and otherwise 0.
+	// Position is that of the last commit. OpenedAt is the same if the store has no write after that commit, and otherwise 0.
 	Position, OpenedAt msgstore.Position
-	// IsSealed: the last group is the seal of a planned stop.
+	// IsSealed: the last commit is the seal of a planned stop.
 	IsSealed bool
 }
 
@@ -44,9 +44,9 @@ type PrimaryView struct {
 	NeedsRepair, IsSealed bool
 	// IsStoreFailing: an I/O error has closed the store, which fails all batches until it has opened again.
 	IsStoreFailing bool
-	// Appended is the position of the last group. The holder has confirmed the groups up to Accepted.
+	// Appended is the position of the last commit. The holder has confirmed the commits up to Accepted.
 	Appended, Accepted msgstore.Position
-	// IsLate: a group has waited at the gate for longer than the timeout.
+	// IsLate: a commit has waited at the gate for longer than the timeout.
 	IsLate bool
 	// NextStream is that of the log for the next holder.
 	Stream, NextStream Stream
@@ -97,7 +97,7 @@ type (
 	// HolderChosen is the result of ChooseHolder. It has 0 if no holder can be chosen yet. Next is the node to which a current
 	// replica should be moving, or 0.
 	HolderChosen struct{ Holder, Next message.NodeID }
-	// GateClosed is the result of CloseGate. Last is the last group that may have been answered without the holder.
+	// GateClosed is the result of CloseGate. Last is the last commit that may have been answered without the holder.
 	GateClosed struct{ Last msgstore.Position }
 	// StoreInspected is the result of InspectStore.
 	StoreInspected struct{ MayHaveMessages bool }
@@ -132,13 +132,13 @@ type (
 	ReportChecked struct{}
 	// AnnounceTakeover tells the rest of the node that its replica was used.
 	AnnounceTakeover struct{ Takeover Takeover }
-	// AttachGate passes the groups of the store through the gate.
+	// AttachGate passes the commits of the store through the gate.
 	AttachGate struct{}
 	// DetachGate lets the store run without a log.
 	DetachGate struct{}
 	// OpenGate lets the store answer batches that the holder lacks.
 	OpenGate struct{}
-	// StartLog begins to collect the groups that follow a position. With 0 the log begins with a snapshot.
+	// StartLog begins to collect the commits that follow a position. With 0 the log begins with a snapshot.
 	StartLog struct {
 		Holder message.NodeID
 		Log    uint64
@@ -150,7 +150,7 @@ type (
 	SendLog struct{ Log, CheckedLog uint64 }
 	// StopLog ends the log.
 	StopLog struct{}
-	// StartNextLog begins to send a second log, for which no group waits. SentLog and CheckedLog are for HoldRequested.
+	// StartNextLog begins to send a second log, for which no commit waits. SentLog and CheckedLog are for HoldRequested.
 	StartNextLog struct {
 		Holder                   message.NodeID
 		Log, SentLog, CheckedLog uint64
@@ -194,10 +194,10 @@ type (
 	CloseGate struct{}
 	// AwaitHolder succeeds if the holder confirms a position within the timeout.
 	AwaitHolder struct{ Position msgstore.Position }
-	// JoinNextLog makes batches wait for the next holder too. It succeeds when both holders have confirmed a new group, and the present
+	// JoinNextLog makes batches wait for the next holder too. It succeeds when both holders have confirmed a new commit, and the present
 	// one has applied the record. A failure undoes it.
 	JoinNextLog struct{}
-	// PutRecord commits the record. After a failure it may still be applied, but not after the next change.
+	// PutRecord writes the record to the metadata. After a failure it may still be applied, but not after the next change.
 	PutRecord struct {
 		Record state.Replica
 		Reason Reason

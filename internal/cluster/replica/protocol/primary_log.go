@@ -35,7 +35,7 @@ func (s *primaryStep) giveUpReplica() {
 	}
 }
 
-// continueLog begins a log that follows the last group of the previous process, so a holder that has the same group needs no
+// continueLog begins a log that follows the last commit of the previous process, so a holder that has the same commit needs no
 // snapshot. A store that is neither sealed nor in step may have been repaired.
 func (s *primaryStep) continueLog() {
 	wasInStep := s.inStep.log != 0 || s.opening.IsSealed
@@ -52,7 +52,7 @@ func (s *primaryStep) beginLog(holder message.NodeID) {
 	}
 	record := s.v.Record
 	record.Holder, record.Log = holder, s.v.UnusedLog
-	if s.isCollectingFor(holder) { // the log has all groups since the start, which may save the snapshot
+	if s.isCollectingFor(holder) { // the log has all commits since the start, which may save the snapshot
 		record.Log = s.log.id
 	} else {
 		s.stopLog()
@@ -70,7 +70,7 @@ func (s *primaryStep) stopLog() {
 		s.log = ownLog{}
 		s.do(StopLog{})
 	}
-	s.stopNextLog() // only now, so that the gate lets no further group pass
+	s.stopNextLog() // only now, so that the gate lets no further commit pass
 }
 
 // followLog opens the gate when the holder fails, and closes it when the holder has caught up.
@@ -87,7 +87,7 @@ func (s *primaryStep) followLog() {
 		s.interruptLog()
 	case s.gate == gateOpen:
 		s.catchUp()
-	case s.v.Accepted >= s.aloneUntil: // the gate is closed, so the holder has every answered group
+	case s.v.Accepted >= s.aloneUntil: // the gate is closed, so the holder has every answered commit
 		s.recordCurrent()
 	case s.round.wait == notAwaited:
 		s.ask(AwaitHolder{s.aloneUntil})
@@ -121,13 +121,13 @@ func (s *primaryStep) catchUp() {
 	}
 }
 
-// recordCurrent is called when the gate is closed, and the holder has the groups that were answered without it.
+// recordCurrent is called when the gate is closed, and the holder has the commits that were answered without it.
 func (s *primaryStep) recordCurrent() {
 	s.wasCurrent = true
 	switch {
 	case s.inStep.log != s.log.id && !s.round.hasWriteFailed:
 		// The file comes first, because the holder may take over as soon as Behind is cleared. The next process then needs the file to
-		// know that it may drop its last groups. A failed write does not keep the replica behind.
+		// know that it may drop its last commits. A failed write does not keep the replica behind.
 		s.sentLog, s.inStep.isDeleted = s.log.id, false
 		s.ask(WriteInStep{s.log.id})
 	case s.v.Record.Behind:
@@ -232,7 +232,7 @@ func (s *primaryStep) openWithoutReplica() {
 }
 
 // openGate deletes in-step first. A process that found the file would take the state of the replica, and drop answered batches.
-// A failing store answers none, and keeps the file, because only the replica may have the group whose write has failed.
+// A failing store answers none, and keeps the file, because only the replica may have the commit whose write has failed.
 func (s *primaryStep) openGate() {
 	if !s.v.IsStoreFailing && s.deleteInStep() && s.gate == gateClosed {
 		s.gate = gateOpen

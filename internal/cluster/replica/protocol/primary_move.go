@@ -4,7 +4,7 @@ import "github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 
 // This file moves an exact replica to another holder without recording Behind:
 //
-//  1. The record names the next holder, and a later log of the series for it. That log begins with a snapshot, and no group waits for it.
+//  1. The record names the next holder, and a later log of the series for it. That log begins with a snapshot, and no commit waits for it.
 //  2. When the next holder has caught up, the gate waits for both holders. Both replicas are exact from then on.
 //  3. The record names the next holder and its log in place of the present ones. That ends the present holder's right to take over.
 //  4. The former log ends, and the file in-step names the new one.

@@ -11,7 +11,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// moveRig runs a primary with several holders. Its proposals can time out and be applied later, in their order. A group is answered
+// moveRig runs a primary with several holders. Its proposals can time out and be applied later, in their order. A commit is answered
 // before every step, so a holder for which the gate does not wait is outdated at once.
 type moveRig struct {
 	t       *rapid.T
@@ -55,8 +55,8 @@ func (r *moveRig) commit(proposed state.Replica) bool {
 func (r *moveRig) checkExact() {
 	recorded := sentLog{r.record.Holder, r.record.Log}
 	isAwaited := recorded == r.log || r.isJoint && recorded == r.next
-	if answersGroups := r.isOpen || r.log.id != 0; !r.record.Behind && answersGroups && (r.isOpen || !isAwaited) {
-		r.t.Fatalf("the record is %+v, but groups do not wait for its holder: %+v", r.record, *r)
+	if answersCommits := r.isOpen || r.log.id != 0; !r.record.Behind && answersCommits && (r.isOpen || !isAwaited) {
+		r.t.Fatalf("the record is %+v, but commits do not wait for its holder: %+v", r.record, *r)
 	}
 }
 
@@ -158,7 +158,7 @@ func (r *moveRig) settle() (wasBehind bool) {
 	return wasBehind
 }
 
-func TestRecordNamesOnlyAHolderForWhichGroupsWait(t *testing.T) {
+func TestRecordNamesOnlyAHolderForWhichCommitsWait(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		r := newMoveRig(t)
 		r.settle()
@@ -176,7 +176,7 @@ func TestRecordNamesOnlyAHolderForWhichGroupsWait(t *testing.T) {
 }
 
 // The former holder can begin a takeover just before the record names the next one. The metadata refuses that takeover, but the holder
-// still reports it. The new holder confirms further groups meanwhile, so the store must not go back to the position of the takeover.
+// still reports it. The new holder confirms further commits meanwhile, so the store must not go back to the position of the takeover.
 func TestTakeoverByTheFormerHolderDoesNotSupersedeTheStore(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		r := newMoveRig(t)
@@ -193,7 +193,7 @@ func TestTakeoverByTheFormerHolderDoesNotSupersedeTheStore(t *testing.T) {
 		v.Reported = late
 		v.Accepted, v.Appended = late.Position, late.Position+1
 		if next, actions := r.primary.Step(v, protocol.Woken{}); next.IsSuspended() {
-			t.Fatalf("the store drops a group that the new holder can confirm: %#v", actions)
+			t.Fatalf("the store drops a commit that the new holder can confirm: %#v", actions)
 		}
 	})
 }

@@ -55,9 +55,9 @@ func (s *primaryStep) compareStore() (mayBeUsed bool) {
 		return false
 	}
 	// The holder is unreachable. The record has a position that the store has had, although not the latest one.
-	hasCopiedGroups := record.Store == uint64(s.v.Store.Store) && record.Copied <= uint64(s.v.Store.Copied)
-	wasNeverCurrent := record.Copied == 0 && record.Behind // a crash before its first group gives a store another id
-	isLatest := hasCopiedGroups || wasNeverCurrent
+	hasCopiedCommits := record.Store == uint64(s.v.Store.Store) && record.Copied <= uint64(s.v.Store.Copied)
+	wasNeverCurrent := record.Copied == 0 && record.Behind // a crash before its first commit gives a store another id
+	isLatest := hasCopiedCommits || wasNeverCurrent
 	s.awaitsHolder = isLatest && s.mayDifferFromReplica() && !s.v.IsHolderWaived
 	return isLatest && !s.awaitsHolder
 }
@@ -179,22 +179,22 @@ func (s *primaryStep) findTakeover() Takeover {
 	return mirrored
 }
 
-// isSupersededBy reports whether the store has to take the state of the replica. That drops the groups after the takeover, so it is
+// isSupersededBy reports whether the store has to take the state of the replica. That drops the commits after the takeover, so it is
 // true only if none of them can have been answered.
 func (s *primaryStep) isSupersededBy(t Takeover) bool {
 	switch {
 	case !IsSameSeries(t.Log, s.inStep.log) && !s.precedes(t): // the store may have been alone
 		return false
-	case t.Position < max(s.v.Store.Copied, s.v.Accepted): // the holder has lost groups that it had confirmed
+	case t.Position < max(s.v.Store.Copied, s.v.Accepted): // the holder has lost commits that it had confirmed
 		return false
-	case t.Log == s.formerLog: // the metadata has refused this takeover, and the new holder can confirm a later group at any moment
+	case t.Log == s.formerLog: // the metadata has refused this takeover, and the new holder can confirm a later commit at any moment
 		return false
 	}
 	// A process that has sent the log ends even without a tail, because repeated requests may be in its sockets.
 	return t.Position != s.opening.OpenedAt || t.Log == s.log.id
 }
 
-// precedes reports whether the store has not been alone, because its last group is older than that of the replica. Only a holder
+// precedes reports whether the store has not been alone, because its last commit is older than that of the replica. Only a holder
 // that has just reported the takeover is sure to have the rest.
 func (s *primaryStep) precedes(t Takeover) bool {
 	isReported := s.v.Record.Fenced == 0 && s.v.Record.Log == t.Log

@@ -14,7 +14,7 @@ const (
 	behindBeforeGate       protection = "Behind is recorded before the gate opens"
 	behindAfterProposal    protection = "Behind is recorded again after a proposal has timed out"
 	behindBeforeCatchUp    protection = "Behind is recorded before the replica catches up"
-	waitForAloneGroups     protection = "Behind is cleared when the holder has the groups that were answered alone"
+	waitForAloneCommits    protection = "Behind is cleared when the holder has the commits that were answered alone"
 	recordAfterSeal        protection = "the record stays as it is after the seal"
 	inStepWritten          protection = "the file in-step is written"
 	inStepDeleted          protection = "the file in-step is deleted before the gate opens"
@@ -22,7 +22,7 @@ const (
 	leaveLogAfterStall     protection = "the primary repeats LeaveLog after a stall"
 	reportedTakeover       protection = "the holder reports its takeover"
 	positionBeforeTakeover protection = "a store that precedes the takeover takes the tail"
-	confirmedGroups        protection = "a store drops no group that the holder has confirmed"
+	confirmedCommits       protection = "a store drops no commit that the holder has confirmed"
 	comparedStore          protection = "the holder refuses another store"
 	comparedCopied         protection = "the holder refuses an earlier state of the store"
 	copiedInRecord         protection = "the metadata shows an outdated store while the holder is down"
@@ -61,7 +61,7 @@ func listCounterexamples() []counterexample {
 		{behindBeforeGate, three(1, 1, holderCrashes), inexactReplica},
 		{behindAfterProposal, bounds{3, 1, 0, 3, holderStalls | timeouts}, inexactReplica},
 		{behindBeforeCatchUp, two(1, 2, primaryStalls|primaryCrashes), usedOutdatedReplica},
-		{waitForAloneGroups, three(1, 1, holderCrashes), inexactReplica},
+		{waitForAloneCommits, three(1, 1, holderCrashes), inexactReplica},
 		{recordAfterSeal, three(1, 1, plannedStops), sealedBehind},
 		{inStepWritten, three(1, 2, primaryCrashes), answeredAfterTakeover},
 		{inStepDeleted, two(1, 2, cuts|primaryCrashes), lostMessage},
@@ -69,7 +69,7 @@ func listCounterexamples() []counterexample {
 		{leaveLogAfterStall, two(1, 2, primaryStalls), answeredAfterTakeover},
 		{reportedTakeover, two(1, 1, primaryCrashes), answeredAfterTakeover},
 		{positionBeforeTakeover, two(1, 2, cuts|primaryCrashes), ignoredTail},
-		{confirmedGroups, three(1, 2, oldImages|primaryCrashes), lostMessage},
+		{confirmedCommits, three(1, 2, oldImages|primaryCrashes), lostMessage},
 		{comparedStore, three(1, 1, lostDisks), lostMessage},
 		{comparedCopied, three(1, 1, oldImages), lostMessage},
 		{copiedInRecord, two(1, 2, lostDisks|cuts), servedEmptyStore},
@@ -128,7 +128,7 @@ func (m *model) removeFromPrimaryView(v *protocol.PrimaryView) {
 		v.Stalls = 0
 	case reportedTakeover:
 		v.Reported, v.CanResume = protocol.Takeover{}, false
-	case confirmedGroups:
+	case confirmedCommits:
 		if v.Reported.Log != 0 || v.Record.Fenced != 0 {
 			v.Accepted, v.Store.Copied = 0, 0
 		}
@@ -140,7 +140,7 @@ func (m *model) removeFromPrimaryView(v *protocol.PrimaryView) {
 func (m *model) removeFromEvent(event protocol.PrimaryEvent) protocol.PrimaryEvent {
 	switch event.(type) {
 	case protocol.GateClosed:
-		if m.removed == waitForAloneGroups {
+		if m.removed == waitForAloneCommits {
 			return protocol.GateClosed{}
 		}
 	case protocol.StoreInspected:

@@ -35,7 +35,7 @@ func checkModel(t *testing.T, m *model) {
 	}
 }
 
-// Until the third group of a store, its replica has no Lineage.Copied. Losing both disks leads to such a store.
+// Until the third commit of a store, its replica has no Lineage.Copied. Losing both disks leads to such a store.
 func TestFirstMessageOfANewStoreSurvivesItsDisk(t *testing.T) {
 	checkAllStates(t, bounds{nodes: 3, writes: 1, faults: 3, kinds: lostDisks})
 }
