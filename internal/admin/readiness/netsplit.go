@@ -14,28 +14,21 @@ func netsplitSettings() []string {
 	return []string{"allow_register_during_netsplit", "allow_publish_during_netsplit", "allow_subscribe_during_netsplit", "allow_unsubscribe_during_netsplit"}
 }
 
-// NetsplitAdvice says that the netsplit settings do not suit the size of the cluster. Help leads up to Step.
-type NetsplitAdvice struct {
-	Kind       finding.Kind
-	Text, Help string
-	Step       *pb.Step
-}
-
 // AdviseNetsplit returns nil if the settings suit the cluster, or if there is no quorum, which the command needs. In a larger
 // cluster it reports only all four settings together, which are left over from a pair. Fewer are a deliberate choice.
-func AdviseNetsplit(view *pb.ShowClusterResponse) *NetsplitAdvice {
+func AdviseNetsplit(view *pb.ShowClusterResponse) *Weakness {
 	allOn, notAllOn := SortByNetsplitSettings(view)
 	switch size := len(view.GetMembers()); {
 	case !view.GetHasQuorum() || HasWitness(view):
 	case size == 2 && notAllOn != nil:
-		return &NetsplitAdvice{
-			Kind: finding.PairWithoutFailover, Step: newNetsplitStep("on"),
+		return &Weakness{
+			Kind: finding.PairWithoutFailover, Weight: Risk, Step: newNetsplitStep("on"),
 			Text: "This cluster of two cannot survive the failure of a node, because netsplit settings are off on " + strings.Join(notAllOn, " and "),
 			Help: "Add a third node or a witness, or let each node serve clients alone. A network cut can then repeat messages. To turn the settings on:",
 		}
 	case size > 2 && allOn != nil:
-		return &NetsplitAdvice{
-			Kind: finding.NetsplitSettingsOn, Step: newNetsplitStep("off"),
+		return &Weakness{
+			Kind: finding.NetsplitSettingsOn, Weight: Risk, Step: newNetsplitStep("off"),
 			Text: "The cluster has more than two nodes, but the netsplit settings are still on for " + strings.Join(allOn, ", "),
 			Help: "A node that is cut off keeps serving clients, which can repeat messages. The cluster survives a failure without them. To turn them off:",
 		}
