@@ -19,7 +19,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/garbage"
-	"github.com/mqadmin/mqadmin/internal/admin/payloadlimit"
+	"github.com/mqadmin/mqadmin/internal/base/callheader"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 )
 
@@ -255,7 +255,7 @@ func withOrigin(ctx context.Context, c *call) context.Context {
 	if strings.ContainsFunc(name, func(r rune) bool { return r < ' ' || r > '~' }) { // gRPC would refuse the header
 		name = strconv.QuoteToASCII(name)
 	}
-	return metadata.AppendToOutgoingContext(ctx, actorKey, name, classKey, string(c.class), payloadlimit.Key, incoming(ctx, payloadlimit.Key))
+	return metadata.AppendToOutgoingContext(ctx, actorKey, name, classKey, string(c.class), callheader.Preview, incoming(ctx, callheader.Preview))
 }
 
 // incoming returns a value of the metadata that the caller has sent.

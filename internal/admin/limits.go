@@ -8,8 +8,8 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/garbage"
-	"github.com/mqadmin/mqadmin/internal/admin/payloadlimit"
 	"github.com/mqadmin/mqadmin/internal/admin/query"
+	"github.com/mqadmin/mqadmin/internal/base/callheader"
 )
 
 type limitsKey struct{}
@@ -17,7 +17,7 @@ type limitsKey struct{}
 // withLimits adds the limits for a class of callers to the context of a call.
 func (s *Server) withLimits(ctx context.Context, of class) context.Context {
 	l := query.Limits{MaxRegexpSize: s.cfg.MaxRegexpSize, Exceeded: s.overLimit}
-	l.Preview, _ = strconv.Atoi(incoming(ctx, payloadlimit.Key)) // 0 unless it is a number
+	l.Preview, _ = strconv.Atoi(incoming(ctx, callheader.Preview)) // 0 unless it is a number
 	if of == viewers {
 		l.MaxBytes, l.MaxMessage, l.Garbage = s.cfg.MaxViewerBytes, s.cfg.MaxViewerMessage, &garbage.Limiter{}
 	}

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/grpc"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/admin/metricsum"
+	"github.com/mqadmin/mqadmin/internal/admin/fanout"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
@@ -67,14 +67,10 @@ func (m metricsService) SumMetrics(ctx context.Context, req *pb.SumMetricsReques
 	if err != nil {
 		return nil, err
 	}
-	answers = omitFailedWitnesses(m.s, answers)
-	parts := make([]metricsum.Part, len(answers))
 	for i, a := range answers {
-		if parts[i] = (metricsum.Part{Node: a.Node, Metrics: a.Value.GetMetrics()}); a.Err != nil {
-			parts[i].Failure = newNodeFailure(a.Node, a.Err)
-		}
+		answers[i].Err = toStatus(a.Err)
 	}
-	return metricsum.Add(parts), nil
+	return fanout.SumMetrics(omitFailedWitnesses(m.s, answers)), nil
 }
 
 func historyToProto(times []int64, series []metrics.Series) *pb.MetricHistory {

@@ -14,7 +14,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/fanout"
-	"github.com/mqadmin/mqadmin/internal/admin/payloadlimit"
+	"github.com/mqadmin/mqadmin/internal/base/callheader"
 )
 
 // eventPage has the recent events.
@@ -101,7 +101,7 @@ func (r *request) latestEvents(req *pb.WatchEventsRequest, limit int, search str
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), timeout)
 	defer cancel()
-	stream, err := pb.NewEventServiceClient(r.conn).WatchEvents(payloadlimit.With(ctx, eventTextSize), req)
+	stream, err := pb.NewEventServiceClient(r.conn).WatchEvents(callheader.WithPreview(ctx, eventTextSize), req)
 	err = fanout.ReceiveAll(stream, err, func(resp *pb.WatchEventsResponse) {
 		if e := resp.GetEvent(); e != nil && hasTerms(e, terms) {
 			events = append(events, e)

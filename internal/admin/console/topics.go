@@ -12,8 +12,8 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/fanout"
-	"github.com/mqadmin/mqadmin/internal/admin/payloadlimit"
 	"github.com/mqadmin/mqadmin/internal/admin/readiness"
+	"github.com/mqadmin/mqadmin/internal/base/callheader"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
 
@@ -192,7 +192,7 @@ func retainedFields() []string {
 func (p *topicPage) showRetained(r *request, token string) error {
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	stream, err := pb.NewRetainServiceClient(r.conn).ShowRetained(payloadlimit.With(ctx, shownPayload), &pb.ShowRetainedRequest{
+	stream, err := pb.NewRetainServiceClient(r.conn).ShowRetained(callheader.WithPreview(ctx, shownPayload), &pb.ShowRetainedRequest{
 		Fields: retainedFields(), Limit: pageRows, PageToken: token, TopicFilter: p.Topic,
 	})
 	return fanout.ReceiveAll(stream, err, func(resp *pb.ShowRetainedResponse) {

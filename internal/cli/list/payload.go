@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mqadmin/mqadmin/internal/admin/payloadlimit"
+	"github.com/mqadmin/mqadmin/internal/base/callheader"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
@@ -29,7 +29,7 @@ func (s *shortener) limitPayloads(ctx context.Context) context.Context {
 	if s.characters == 0 {
 		return ctx
 	}
-	return payloadlimit.With(ctx, output.MeasurePreview(s.characters))
+	return callheader.WithPreview(ctx, output.MeasurePreview(s.characters))
 }
 
 func (s *shortener) shorten(cells []any) []any {

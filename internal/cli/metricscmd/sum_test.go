@@ -1,10 +1,11 @@
 package metricscmd
 
 import (
+	"errors"
 	"testing"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/admin/metricsum"
+	"github.com/mqadmin/mqadmin/internal/admin/fanout"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/test/clitest"
 )
@@ -20,8 +21,9 @@ func TestSumNamesTheMissingNode(t *testing.T) {
 					Buckets: []*pb.Bucket{{Bound: new(int64(0)), Count: 1}, {Count: 2}}, Sum: 30, Count: 2,
 				}},
 			}
-			return metricsum.Add([]metricsum.Part{
-				{Node: "a", Metrics: metrics}, {Node: "b", Metrics: metrics}, {Node: "c", Failure: &pb.NodeFailure{Node: "c", Message: "down"}},
+			part := &pb.ShowMetricsResponse{Metrics: metrics}
+			return fanout.SumMetrics([]fanout.Answer[*pb.ShowMetricsResponse]{
+				{Node: "a", Value: part}, {Node: "b", Value: part}, {Node: "c", Err: errors.New("down")},
 			}), nil
 		},
 	})

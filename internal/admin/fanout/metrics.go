@@ -1,5 +1,4 @@
-// Package metricsum adds up the metrics of several nodes.
-package metricsum
+package fanout
 
 import (
 	"cmp"
@@ -11,23 +10,15 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 )
 
-// Part is the answer of one node: its metrics, or the reason why it has sent none.
-type Part struct {
-	Node    string
-	Metrics []*pb.Metric
-	Failure *pb.NodeFailure
-}
-
-// Add returns the sum of the parts. It reuses their metrics for the result.
-func Add(parts []Part) *pb.SumMetricsResponse {
-	sum, series := &pb.SumMetricsResponse{}, map[seriesKey]*pb.Metric{}
-	for _, p := range parts {
-		if p.Failure != nil {
-			sum.Failures = append(sum.Failures, p.Failure)
+// SumMetrics adds up the metrics of the nodes that have answered. It reuses their metrics for the result.
+func SumMetrics(answers []Answer[*pb.ShowMetricsResponse]) *pb.SumMetricsResponse {
+	sum, series := &pb.SumMetricsResponse{Failures: ListFailures(answers)}, map[seriesKey]*pb.Metric{}
+	for _, a := range answers {
+		if a.Err != nil {
 			continue
 		}
-		sum.Nodes = append(sum.Nodes, p.Node)
-		for _, m := range p.Metrics {
+		sum.Nodes = append(sum.Nodes, a.Node)
+		for _, m := range a.Value.GetMetrics() {
 			if key := keyOf(m); series[key] == nil {
 				series[key] = m
 			} else {
