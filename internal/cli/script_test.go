@@ -128,10 +128,10 @@ func serve(env *testscript.Env, path string) error {
 	b.reg.Gauge("retain_messages", "Retained messages.", func() int64 { return 3 })
 	cfg := admin.Config{
 		Name: nodeName, Cluster: b, Joiner: b, Leaver: b, Recovery: b, Owners: b, Node: b, Sessions: b, LocalSessions: b, Retained: retained{}, Routes: routes{},
-		Metrics: b.reg, MetricsNamespace: "vernemq_", Logger: slog.New(slog.DiscardHandler),
+		Peers: b, Metrics: b.reg, MetricsNamespace: "vernemq_", Logger: slog.New(slog.DiscardHandler),
 	}
 	if strings.HasSuffix(env.WorkDir, "nodes") { // nodes.txtar is about a member that is away
-		cfg.Peers = b
+		b.away = []string{"VerneMQ@192.168.100.124"}
 	}
 	if strings.HasSuffix(env.WorkDir, "completion") { // completion.txtar has clients whose ids are commands
 		b.clients = []string{"$(touch ran)one", "$(touch ran)two", "`touch ran`", "(touch ran)", "x;touch ran", "x|touch ran", "sensor-17", "sensor-18"}
@@ -159,6 +159,8 @@ type broker struct {
 	reg *metrics.Registry
 	// clients are the ids of its sessions; nil for two that the scripts know.
 	clients []string
+	// away has the names of the other members that calls are sent to.
+	away []string
 }
 
 // nodeName is the name of the made-up broker.
@@ -181,7 +183,7 @@ func (b *broker) Show() *pb.ShowClusterResponse {
 }
 
 // Names and Conn: the other member is away.
-func (b *broker) Names() []string { return []string{"VerneMQ@192.168.100.124"} }
+func (b *broker) Names() []string { return slices.Clone(b.away) }
 
 func (b *broker) DataNames() []string { return b.Names() }
 

@@ -18,7 +18,7 @@ func TestRemoteBrokerNeedsMutualTLS(t *testing.T) {
 	b := &broker{reg: metrics.New()}
 	srv, err := admin.New(admin.Config{
 		Name: nodeName, Cluster: b, Joiner: b, Leaver: b, Recovery: b, Owners: b, Node: b, Sessions: b, LocalSessions: b,
-		Retained: retained{}, Routes: routes{}, Metrics: b.reg, Logger: slog.New(slog.DiscardHandler),
+		Retained: retained{}, Routes: routes{}, Peers: b, Metrics: b.reg, Logger: slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
 		t.Fatal(err)
