@@ -8,17 +8,19 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// A publisher may leave this node with an open packet identifier, and resend that PUBLISH to a node that cannot reach this one. That
-// node asks later whether this one had accepted the message. By then the queue may have dropped the identifier for those of a later
-// connection, or may have moved, so the Manager remembers it.
+// A QoS 2 message can reach two nodes. Suppose that a publisher sends it to node A, loses its connection before PUBREC, and resends it
+// to node B, which cannot reach A. B stores the message but does not pass it on, and later asks A whether it had accepted that Attempt.
+// If so, B deletes its version. By then A's queue may have moved, or may have replaced its identifiers by those of a later connection.
+// So A's Manager remembers the identifiers that connections have left open.
 
 // Attempt identifies a repeated QoS 2 PUBLISH.
 type Attempt struct {
 	Session  message.SessionID
 	PacketID uint16
 	Sum      uint32
-	// At is the stamp of its connection. After is that of the last earlier one whose QoS 2 packets its node knows. The client may have
-	// reused the identifier there for the same content, so an identifier from before After belongs to another message.
+	// At is the stamp of the connection that has repeated the PUBLISH. After is the stamp of the last earlier connection whose QoS 2 packets
+	// the asking node knows. The first attempt must lie between them. An identifier from before After belongs to another message, even if
+	// the content is the same.
 	After, At uint64
 }
 
@@ -70,12 +72,14 @@ type abandoned struct {
 // maxAbandoned is far above the windows of the publishers that change nodes during one outage. Further messages can repeat.
 const maxAbandoned = 1 << 18
 
+// abandonedKey has the fields that are equal in all attempts to publish one message.
 type abandonedKey struct {
 	session message.SessionID
 	pid     uint16
 	sum     uint32
 }
 
+// abandonedID records for which connections an identifier was open.
 type abandonedID struct {
 	message message.ID
 	// acceptedAt is the stamp of the connection that has sent the PUBLISH. releasedAt is that of a later one that has sent the PUBREL, or 0.

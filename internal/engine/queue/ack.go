@@ -67,21 +67,23 @@ func (a *Attachment) acknowledge(pid uint16, fits func(*entry) bool, event fate.
 	return err
 }
 
-// mayEndElsewhere reports whether a former owner that is still missing may have had the same PUBCOMP for a job. The caller has locked q.mu.
+// mayEndElsewhere reports whether a former owner that has not answered may have received the same PUBCOMP for a job. Both nodes would
+// then count the job, or retry it. The caller has locked q.mu.
 func (q *Queue) mayEndElsewhere(e *entry) bool {
 	h := q.backlog.blocked
 	return h != nil && e.isJob() && e.state == entryReceived && h.move.isInDoubt(e)
 }
 
-// postponeEnd blocks such a job, so that only one node counts or retries it. Unless a merge deletes it, its PUBREL is sent once
-// more. The caller has locked q.mu.
+// postponeEnd blocks a job for which mayEndElsewhere is true, instead of finishing it. If the former owner has finished the job, the
+// merge deletes it. Otherwise its PUBREL is sent once more when the doubt ends, and the next PUBCOMP finishes it. The caller has locked
+// q.mu.
 func (q *Queue) postponeEnd(e *entry) {
 	q.blockIfForbidden(e)
 	q.inflight.removeEntry(e)
 	q.inflight.reserveID(e.pid)
 }
 
-// recordAnswer records an acknowledgement of a job, before its state changes.
+// recordAnswer records the reason code and the timing of an acknowledgement, if e is a job. It must be called before the state changes.
 func (e *entry) recordAnswer(code packet.Reason) {
 	if !e.isJob() {
 		return

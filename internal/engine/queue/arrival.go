@@ -8,8 +8,14 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 )
 
-// arrival is one message at the entrance of a queue. It applies the limits, and finds the place of the entry. Its caller has locked Queue.mu.
-// A new rule also needs a condition in Queue.isPlain, unless it applies only to stored or offline queues.
+// arrival is one message at the entrance of a queue. enqueue takes it through three steps:
+//
+//   - checkDelivery recognizes a repeated ticket, and a queue that has ended or is moving.
+//   - acceptMessage applies the permissions, the expiry and the limits, and counts a message that it drops.
+//   - placeEntry puts the entry into the window, into the memory of the backlog, or only on the disk.
+//
+// The caller has locked Queue.mu. Most messages for clean sessions skip this type, so a new rule also needs a condition in
+// Queue.isPlain, unless it applies only to stored or offline queues.
 type arrival struct {
 	q   *Queue
 	d   Delivery // a pointer would move the caller's value to the heap
@@ -71,9 +77,9 @@ func (q *Queue) acceptEntry(d *Delivery, qos byte) *entry {
 	return e
 }
 
-// acceptMessage checks the message against the state and the limits of the queue. false without an error means that the message is done
-// with: it has expired, or the client is offline and the message is not kept for it.
-func (in *arrival) acceptMessage() (bool, error) {
+// acceptMessage checks the message against the state and the limits of the queue. If it is not accepted and there is no error, the queue
+// is done with it. For example, it has expired, or the client is offline and the message is not kept for it.
+func (in *arrival) acceptMessage() (isAccepted bool, _ error) {
 	q, d := in.q, &in.d
 	switch {
 	case d.IsReceived:
@@ -116,8 +122,10 @@ func (in *arrival) acceptMessage() (bool, error) {
 	return false, ErrFull
 }
 
-// admitMessage reports whether the limits of the queue admit the message. A full lifo queue drops its oldest
-// messages for it.
+// admitMessage reports whether the limits of the queue admit the message. A full lifo queue drops its oldest messages for it.
+//
+// The publisher of a message for which mustKeep holds may have its acknowledgement already. So only a limit that the user has set can
+// drop such a message, and only if the limits do not refuse publishers instead.
 func (in *arrival) admitMessage() (bool, error) {
 	q, d, m := in.q, &in.d, in.d.Message
 	q.updateOfflineLimits()

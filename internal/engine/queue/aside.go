@@ -5,13 +5,15 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
-// A bridge keeps the messages that its remote broker refuses. They are *set aside*: they stay on disk like blocked messages, and readers
-// skip them. Only the memory knows which ones they are, so they are tried again after a restart or a move.
+// A client with message.KeepsRefused can refuse a message without losing it, as a bridge does if its remote broker refuses one. The
+// message is then set aside: it stays on disk like a blocked one, and readers skip it. Only the memory knows which messages these are,
+// so they are tried again after a restart or a move.
 
-// SetAside is the reason code with which a bridge acknowledges a message that has to stay.
+// SetAside is the reason code with which such a client acknowledges a message that has to stay.
 const SetAside = packet.ImplementationSpecificError
 
-// asksToSetAside is false for a job, of which its group makes a dead letter. The caller has locked q.mu.
+// asksToSetAside reports whether an acknowledgement sets a message aside. It never does so with a job, because the job's group decides
+// about a refusal. The caller has locked q.mu.
 func (q *Queue) asksToSetAside(e *entry, code packet.Reason) bool {
 	return code == SetAside && q.id.Has(message.KeepsRefused) && e.seq != 0 && !e.isJob()
 }

@@ -7,29 +7,40 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
-// Attachment is the right of one connection to use a queue. After Detach, or when another
-// connection has attached, its methods do nothing.
+// Attachment is the right of one connection to use a queue. A queue has at most one, in Queue.att. An old connection may still be
+// running when the next one attaches, so the methods compare q.att with their receiver, and do nothing or return ErrDetached if it
+// differs. The fields have the state that ends with the connection.
 type Attachment struct {
 	q        *Queue
 	consumer Consumer
 
-	// Guarded by q.mu.
-	recalls          uint32 // counts the calls of RecallTopic
-	formerConnection uint64 // Attempt.After
-	ownsInbound      bool   // see takeInbound
-	defersJobs       bool
-	isDrained        bool // see Drain
-	isFinishing      bool // see StopSending
-	timesOwnJobs     bool // see DisableAckTimeout
-	isPublishing     bool
-	willRetryRead    bool
-	timeout          timeout
-	takesBoundJobs   bool             // a group has dispatched a job to a subscription of QoS 2
-	hasCompletedJob  bool             // see FailedAttempt.MayBeRestart
-	screen           *screen          // usually nil
-	lag              *lag             // usually nil
-	parallel         int              // see AllowPrefetch
-	groupWindows     map[groupKey]int // see ApplyGroupWindow
+	// recalls counts the calls of RecallTopic. Queue.mu guards this field and all below it.
+	recalls uint32
+	// formerConnection is ledger.connectedAt as it was before takeInbound. It becomes Attempt.After.
+	formerConnection uint64
+	// ownsInbound says that this connection has sent a QoS 2 packet, so that the inbound identifiers are its own; see takeInbound.
+	ownsInbound bool
+	// defersJobs keeps the groups from dispatching to the connection; see DeferJobs.
+	defersJobs bool
+
+	isDrained    bool // see Drain
+	isFinishing  bool // see StopSending
+	timesOwnJobs bool // see DisableAckTimeout
+	// isPublishing says that a PUBLISH of the client waits for room; see SetPublishing.
+	isPublishing bool
+	// willRetryRead says that the timer of retryReadLater is running.
+	willRetryRead bool
+
+	timeout         timeout
+	takesBoundJobs  bool // a group has dispatched a job to a subscription of QoS 2
+	hasCompletedJob bool // see FailedAttempt.MayBeRestart
+	// screen is nil unless CheckDeliveries was called.
+	screen *screen
+	// lag is nil unless the queue of a clean session is behind.
+	lag *lag
+
+	parallel     int              // see AllowPrefetch
+	groupWindows map[groupKey]int // see ApplyGroupWindow
 }
 
 // wake wakes the connection. A session without one has a nil Attachment.

@@ -5,29 +5,38 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// backlog has the messages that wait to be sent. Those that are sent next are in memory. The
-// queue of a durable session has all of them on disk as well, and the rest only there:
+// backlog has the messages that wait to be sent. Those that are sent next are in memory. The queue of a durable session has all its
+// messages of QoS 1 and 2 on disk as well, and the rest of them only there:
 //
-//	oldestFirst  (backlog_fifo.go)   next ▶ memory │ position … disk
-//	newestFirst  (backlog_lifo.go)   disk … position │ memory ◀ next
+//	oldestFirst   next ▶ memory │ position … disk
+//	newestFirst   disk … position │ memory ◀ next
 //
-// Guarded by Queue.mu.
+// For example, a fifo queue has stored the messages 1 to 1,000. The messages 1 to 20 are in flight, and 21 to 256 are in memory. Then
+// position is 256, and onDisk is 744. When the client disconnects, unloadMemory sets position to 20 and onDisk to 980.
+//
+// The backlog keeps no list of the messages on disk, so its size does not depend on their number. Guarded by Queue.mu.
 type backlog struct {
-	order  order
-	memory entryList // in the order of their sequence numbers
-	onDisk int       // number of messages that are only on disk
-	// position is the place (see order) of the last message that was read from disk, or never left the
-	// memory: the next page begins behind it.
-	position   uint64
+	order order
+	// memory has the stored entries in the order of their sequence numbers, and the entries that are only in memory.
+	memory entryList
+	// onDisk is the number of waiting messages that are only on disk. It includes blocked ones, and excludes surplus.count.
+	onDisk int
+	// position is the place (see order) behind which the next page begins. Invariant: every message that is only on disk has a later place,
+	// unless readers skip it because it is blocked. The position may be too early, because placePage ignores the messages that are in
+	// flight.
+	position uint64
+
 	searchFrom uint64 // sequence number at which findOldest begins; 0 until a lifo queue has dropped a message
 	surplus    surplus
 	blocked    *blocked // nil unless the connection is restricted, or a former one has left blocked messages
-	diskBytes  int64    // size of the messages on disk while the session is offline; 0 if not known
+	// diskBytes is the size of the messages on disk while the session is offline, for MaxOfflineBytes. 0 means that it is not known, and
+	// checkDiskLimit then asks the store. Code that cannot keep it exact sets it to 0.
+	diskBytes int64
 }
 
 // order is the order in which the messages of a queue are sent (queue_type).
 type order interface {
-	// place returns the position of a message among all messages in this order.
+	// place maps a sequence number to a position in this order, so that a message with a lower place is always sent earlier.
 	place(seq uint64) uint64
 	// readPage reads the messages behind a place, in this order.
 	readPage(store Store, id message.SessionID, behind uint64, limit int) ([]Stored, error)
@@ -66,7 +75,8 @@ func (b *backlog) isMemoryFull(pageSize int) bool {
 	return b.memory.Len() >= pageSize || b.memory.bytes >= msgstore.PageBytes
 }
 
-// addStored adds a message that waits on disk only. Since the start, each way there leads through it.
+// addStored adds a message that waits only on disk, and moves the position back so that it will be read. Every message that goes to the
+// disk after the start passes through it, except for blocked ones.
 func (b *backlog) addStored(seq uint64) {
 	b.onDisk++
 	if seq < b.surplus.end { // it was within the limit, and will be read again
@@ -93,7 +103,7 @@ func (b *backlog) insertStored(seq uint64) {
 	b.addStored(seq)
 }
 
-// removeStored removes a waiting message. One that exceeded the limit takes its place.
+// removeStored removes a waiting message from the counts. If it was within max_online_messages, a surplus message takes its place.
 func (b *backlog) removeStored(seq uint64) {
 	b.unloadMemory()
 	if !b.blocked.remove(seq) && b.surplus.count > 0 && seq < b.surplus.end {
@@ -109,8 +119,11 @@ func (b *backlog) rewind() { b.position = 0 }
 // uncountStored removes a message on disk from the counts.
 func (b *backlog) uncountStored() { b.onDisk = max(b.onDisk-1, 0) }
 
-// surplus are the messages on disk that exceeded max_online_messages when the client connected.
-// They are dropped when they are read.
+// surplus are the messages on disk that exceeded max_online_messages when the client connected. Deleting them at once could delay
+// CONNACK for long, so they leave the counts at once, and are dropped when they are read.
+//
+// For example, a fifo queue has 1,500 waiting messages, and the limit is 1,000. Then keep is 1,000 and count is 500. The reader passes
+// the next 1,000 messages on, drops the following 500, and passes on all from end on.
 type surplus struct {
 	count int    // number of messages to drop
 	keep  int    // number of messages below end that are read first and stay

@@ -64,7 +64,9 @@ func (q *Queue) checkBehind() bool {
 	return isBehind
 }
 
-// isHopeless reports whether a client that is behind has to be disconnected. One that is slow but gets no further messages harms nobody.
+// isHopeless reports whether a client that is behind has to be disconnected. That is so if it has acknowledged nothing for maxBehind, if
+// messages have kept arriving for that long without it making room, or if its backlog is twice the limit. A client that is slow but gets
+// no further messages harms nobody, and stays.
 func (q *Queue) isHopeless() bool {
 	q.lock()
 	defer q.mu.Unlock()

@@ -18,17 +18,31 @@ type Permissions interface {
 	Denies(group, topic string) bool
 }
 
-// blocked has the waiting messages that the client may not receive at present. Stored ones keep their place on disk and
-// count in backlog.onDisk, so moves, copies and restarts treat them like all others. A nil *blocked blocks nothing.
-// Guarded by Queue.mu.
+// blocked has the waiting messages that the client may not receive at present. There are three reasons:
+//
+//   - The permissions of the connection forbid the message; see Attachment.Restrict.
+//   - Another node may have delivered it, or it would overtake such a message; see move and isHeld.
+//   - The client has refused it, and it is set aside.
+//
+// A stored message keeps its place on disk and counts in backlog.onDisk, so moves, copies and restarts treat it like all others. Only
+// this record in memory makes readers skip it, and a message is judged when it arrives or is read. When a reason may have ended,
+// unblockMessages rewinds the reader, so that all are judged again in their order.
+//
+// A nil *blocked blocks nothing. Guarded by Queue.mu.
 type blocked struct {
-	permissions Permissions     // nil allows everything
-	move        move            // see blockInDoubt
-	stored      map[uint64]bool // readers skip these messages; the value is the result of isHeld
-	unchecked   map[uint64]bool // blocked by former permissions, and not read since; the value has no meaning
-	aside       map[uint64]bool // skipped whatever the permissions are; see aside.go
-	memory      entryList       // the messages of a clean session
-	// held counts the messages for which isHeld was true, and firstHeld has the lowest sequence number of those in each topic.
+	permissions Permissions // nil allows everything
+	// move is a copy of Queue.move, by which the messages are judged. blockInDoubt and reviewDoubts update it.
+	move move
+	// stored has the sequence numbers that readers skip. The value is the result of isHeld.
+	stored map[uint64]bool
+	// unchecked has the messages that were in stored before the last unblockMessages, and have not been read since. Readers do not skip
+	// them, but the limits still count them as blocked. The value has no meaning.
+	unchecked map[uint64]bool
+	// aside has the messages that are set aside. Readers skip them whatever the permissions are.
+	aside map[uint64]bool
+	// memory has the blocked messages that are not stored, which are those of a clean session.
+	memory entryList
+	// held is the number of true values in stored. firstHeld has the lowest sequence number of those messages for each topic.
 	held      int
 	firstHeld map[string]uint64
 }
@@ -37,8 +51,9 @@ func newBlocked() *blocked {
 	return &blocked{stored: map[uint64]bool{}, unchecked: map[uint64]bool{}, aside: map[uint64]bool{}, firstHeld: map[string]uint64{}}
 }
 
-// isHeld reports whether a QoS 2 message waits for a silent node, or behind such a message of its topic. The queue reads its messages in
-// order, so it has judged the older ones before. A job holds up no other one, because its group decides about the order.
+// isHeld reports whether a QoS 2 message waits for a silent node, or behind such a message of its topic. For example, if message 5 of
+// topic a waits, so does message 9 of that topic, while the messages of topic b pass both. The queue reads its messages in order, so it
+// has judged the older ones before. A job holds up no other one, because its group decides about the order.
 func (h *blocked) isHeld(e *entry) bool {
 	if e.qos < 2 || e.isJob() {
 		return false

@@ -1,8 +1,10 @@
 package queue
 
-// contents are the parts of a Queue that hold messages. Their methods move messages between these parts, and know neither the
-// session nor the store. The contents take two thirds of a queue's memory, and are nearly empty while the session is offline.
-// The queue then keeps only their packed form. Guarded by Queue.mu.
+// contents are the parts of a Queue that hold messages. Their methods move messages between these parts, and know neither the session
+// nor the store.
+//
+// The contents take two thirds of a queue's memory, and are nearly empty while the session is offline. The queue then frees them, and
+// keeps only a few numbers in packedContents. Guarded by Queue.mu.
 type contents struct {
 	backlog   backlog
 	inflight  inflight
@@ -38,7 +40,8 @@ func (c *contents) deleteStored(seq uint64) {
 	}
 }
 
-// takeUnstored removes those messages that are only in memory and for which take returns true.
+// takeUnstored removes the messages that are only in memory and for which take returns true. take has to report each loss, and to finish
+// each job.
 func (c *contents) takeUnstored(take func(*entry) bool) {
 	for _, e := range c.inflight.entries() {
 		if e.seq == 0 && take(e) {
@@ -52,7 +55,8 @@ func (c *contents) takeUnstored(take func(*entry) bool) {
 	c.backlog.memory.Filter(keep)
 }
 
-// takeStored deletes those messages of a page for which take returns true. They may be in flight.
+// takeStored deletes the messages of a page for which take returns true. take gets the entry in the window if the message is in flight,
+// and otherwise a temporary one. It has the same duties as in takeUnstored.
 func (c *contents) takeStored(page []Stored, take func(*entry) bool) {
 	window := c.inflight.entriesBySeq()
 	for _, s := range page {
@@ -66,7 +70,7 @@ func (c *contents) takeStored(page []Stored, take func(*entry) bool) {
 	}
 }
 
-// removeStored deletes a stored message, wherever it is.
+// removeStored deletes a stored message, wherever it is. window is a result of inflight.entriesBySeq.
 func (c *contents) removeStored(seq uint64, window map[uint64]*entry) {
 	if e := window[seq]; e != nil {
 		c.inflight.removeEntry(e)

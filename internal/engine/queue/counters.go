@@ -5,7 +5,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
-// counters are the metrics of a Manager.
+// counters are the metrics of a Manager. registerMetrics has their meanings.
 type counters struct {
 	setup, teardown, initialized         *metrics.Counter
 	messagesIn, messagesOut              *metrics.Counter

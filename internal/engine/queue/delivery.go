@@ -27,11 +27,12 @@ type Delivery struct {
 	// Ticket is zero for a new message, which gets its ticket from the queue. See ticket.Set.Judge for Follows.
 	Ticket  ticket.Ticket
 	Follows ticket.ID
-	// Stamp is that of the first registration whose node may have received the message. 0 stands for the present one.
+	// Stamp is the stamp of the first registration whose node may have received the message. 0 stands for the present registration. The
+	// message is in doubt while that node's queue is missing; see move.
 	Stamp uint64
 	// HasSources: former owners of the session may still have older messages.
 	HasSources bool
-	// IsReceived: the session has had the message without this ticket, so the queue only records the ticket.
+	// IsReceived says that the session has already had the message under another ticket or without one. The queue only records the ticket.
 	IsReceived bool
 	// MustReturn: the job would overtake an older one of its topic, so the queue records the ticket and returns the job to its group.
 	MustReturn bool
@@ -40,8 +41,8 @@ type Delivery struct {
 	// Clean marks a clean session. No other node has its queue, so a message for a session
 	// that has ended counts as lost.
 	Clean bool
-	// Owned: when Deliver has returned, nothing but the queue refers to the message, so its memory can be used
-	// again after the client has it.
+	// Owned says that nothing but this queue refers to the message once Deliver has returned. The queue then releases the message when the
+	// client has it, so that its memory can be used again; see message.Memory.
 	Owned bool
 	// Waker wakes the connection of the session. It is used only until Deliver returns.
 	Waker wake.Waker

@@ -9,8 +9,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 )
 
-// absence is the time in which a session has no connection. It ends with a connection, or ends
-// the session. Guarded by Queue.mu.
+// absence is the state of a session while it has no connection. It ends when a client connects, or when the session expires. Guarded by
+// Queue.mu.
 type absence struct {
 	since       time.Time // on the steady clock; zero while a client is connected or connecting
 	reason      string    // why the last connection ended
@@ -19,7 +19,8 @@ type absence struct {
 	expiryTimer *time.Timer
 	// hasDefaultExpiry says that the expiry comes from the broker's setting and not from the client.
 	hasDefaultExpiry bool
-	isUndated        bool // see dateCrash
+	// isUndated says that the client was connected when the previous process ended, so since is only an estimate; see dateCrash.
+	isUndated bool
 }
 
 // DetachOptions describe the end of a connection.
@@ -42,7 +43,7 @@ type DetachOptions struct {
 
 // Detach releases the queue of the connection. It returns false if the queue already
 // belonged to another connection or had ended; then only the will is published.
-func (a *Attachment) Detach(o DetachOptions) bool {
+func (a *Attachment) Detach(o DetachOptions) (wasAttached bool) {
 	q := a.q
 	defer q.reportCapacity()
 	a.interruptJobs(o.HasFailed, o.Reason)
@@ -183,9 +184,11 @@ func (q *Queue) startExpiryTimer() {
 // expiryRetry is the pause before Cluster.ExpireSession is called again.
 const expiryRetry = 2 * time.Second
 
-// onExpiry ends the session, unless *timer, which q.mu guards, has been replaced meanwhile. The registration ends before the queue does.
-// Otherwise a client that is just connecting could be told that its session is present, and keep packet identifiers that the
-// next queue uses again.
+// onExpiry ends the session, and reports whether it did. It does nothing if a client has connected or *timer has been replaced. timer is
+// a pointer because q.mu guards that variable.
+//
+// The registration ends before the queue does. Otherwise a client that is just connecting could be told that its session is present, and
+// keep packet identifiers that the next queue uses again.
 func (q *Queue) onExpiry(timer **time.Timer) bool {
 	isDue := func() bool { return q.absence.expiryTimer == *timer && q.att == nil }
 	q.mu.Lock()

@@ -2,10 +2,11 @@ package queue
 
 import "github.com/mqadmin/mqadmin/internal/engine/diskshare"
 
-// When the disks have no more room, a queue that is too large refuses its publishers, unless it is at a limit that the user has set.
+// When the disks have no more room, a queue that is too large refuses its publishers. If it is also at a limit that the user has set,
+// that limit decides, as it would with free disks.
 
-// recordSize adds a stored message to the mean size. A mean needs no size when a message is deleted, which often is not read for
-// that. The caller has locked q.mu.
+// recordSize adds a stored message to the mean size. The queue estimates its bytes as the mean times its length, because it often
+// deletes a message without reading it, and so could not keep a sum. The caller has locked q.mu.
 func (q *Queue) recordSize(size int32) {
 	q.meanSize += (float32(size) - q.meanSize) / float32(max(q.countWaiting(), 1))
 }

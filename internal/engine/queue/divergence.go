@@ -6,9 +6,10 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// Where a merge meets two versions of a QoS 2 entry, the winner has usually continued the exchange of the loser. That is not certain
-// once the stores of a session have diverged: after a split brain, or after one of them has dropped a message. From then on, the client
-// gets PUBREL for the identifier of each version that loses; see release.go.
+// Where a merge meets two versions of a QoS 2 entry, the winner has usually continued the exchange of the loser, and the client holds
+// nothing of the losing version. That is not certain once the stores of a session have diverged: after a split brain, or after one of
+// them has dropped a message, which then looks like a completed one. From then on, the client gets PUBREL for the identifier of each
+// version that loses.
 
 // divergence is History.HasDiverged. It is stored in the record of the session, and never ends.
 type divergence struct {

@@ -6,34 +6,53 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
-// move is the state of a queue whose session comes from another node, or leaves for one. Guarded by Queue.mu.
+// move is the state of a queue whose session comes from another node, or leaves for one. Its main job is to decide which entries are in
+// doubt: another node may have delivered them, so sending them here could repeat a QoS 2 message or a job.
+//
+// Each registration of a session has a stamp, and stamps rise. Each entry has the stamp of the first registration whose node may have
+// received it. For example, a session has stamp 10 on node A, and moves to node B with stamp 20 while A does not answer. On B, missing
+// is then 20. A message that is published now gets stamp 20, and is sent. One whose offer to A had no answer arrives with stamp 10, and
+// is blocked. When A's queue or its replica is merged, the entry is either deleted, because A has completed it, or SetMissing unblocks
+// it.
+//
+// Between two calls of Open, missing and silent only fall, and merged only rises. Guarded by Queue.mu.
 type move struct {
-	stamp   uint64 // see OpenRequest.Stamp
-	token   uint64 // see Page.Token; 0 unless the queue is being exported
-	missing uint64 // see SetMissing
-	silent  uint64 // see SetSilent
-	// merged and arrived are set by SetMerged and SetArrival.
+	// stamp is that of the present registration; see OpenRequest.Stamp.
+	stamp uint64
+	// token is 0 unless the queue is being exported. It is the Page.Token of all pages, and no message enters or leaves meanwhile.
+	token uint64
+	// missing is the stamp below which jobs and QoS 2 entries are in doubt, because a source has not been merged. 0 means that all are.
+	missing uint64
+	// silent is the stamp below which QoS 2 entries stay in doubt even after the merge of a replica. The replica's node may still be running
+	// behind a cut, and may have delivered more than the replica shows. See SetSilent.
+	silent uint64
+	// merged is the ticket time up to which all sources have handed over their entries. Those entries are not in doubt, unless they are
+	// jobs. arrived is the time at which the session has come to this node; see Candidate.
 	merged, arrived ticket.Time
-	// restoredEnd is above the sequence numbers that a previous process has stored.
+	// restoredEnd is above the sequence numbers of all entries that a previous process has stored.
 	restoredEnd uint64
-	// doubtsRestored is OpenRequest.MayHaveSources.
+	// doubtsRestored puts the jobs and QoS 2 entries below restoredEnd in doubt. Another node may have delivered them from this node's
+	// replica; see OpenRequest.MayHaveSources.
 	doubtsRestored bool
-	// isFetching: the former owners are being asked for the first time.
+	// isFetching says that the sources are being asked for the first time.
 	isFetching bool
-	// hasSources is Candidate.HasSources.
+	// hasSources says that a source may still have older messages, so that entries can be early; see Candidate.
 	hasSources bool
-	early      earlyState
+
+	early earlyState
 }
 
-// isInDoubt reports whether a message must wait, because a former owner that has not answered may have delivered it. A job
-// waits at any QoS, because both nodes would count it, and a merge would not recognize it after a return to its group.
+// isInDoubt reports whether a message must wait, because a former owner that has not answered may have delivered it. An ordinary QoS 1
+// message never waits, because it may arrive twice. A job waits at any QoS, because both nodes would count it. It would also get a new
+// ticket if it returned to its group, and a merge would then not recognize it.
 func (v move) isInDoubt(e *entry) bool {
 	mustNotRepeat := e.qos == 2 || e.isJob()
 	mayBeOnSource := e.seq != 0 && e.stamp < v.missing && !v.isMerged(e)
 	return mustNotRepeat && mayBeOnSource || v.awaitsSilentNode(e)
 }
 
-// awaitsSilentNode is isInDoubt if only a node that is not accounted for knows the outcome. That doubt can last for days.
+// awaitsSilentNode reports whether an entry is in a doubt that no replica can end. Only the silent node itself or an operator can, so
+// the entry may wait for days. It implies isInDoubt.
 func (v move) awaitsSilentNode(e *entry) bool {
 	mustNotRepeat := e.qos == 2 || e.isJob()
 	isExposed := mustNotRepeat && v.doubtsRestored && e.seq < v.restoredEnd
@@ -41,7 +60,8 @@ func (v move) awaitsSilentNode(e *entry) bool {
 	return e.seq != 0 && (isExposed || mayBeDelivered)
 }
 
-// mayBeDoneUnseen reports whether a message must not arrive twice, and was with a former owner that may have continued after its replica.
+// mayBeDoneUnseen reports whether a message has QoS 2, and was with a former owner that may have continued after the last write to its
+// replica.
 func (v move) mayBeDoneUnseen(qos byte, stamp uint64) bool { return qos == 2 && stamp < v.silent }
 
 func (v move) isMerged(e *entry) bool { return !e.isJob() && e.ticket.Time <= v.merged }
@@ -49,8 +69,9 @@ func (v move) isMerged(e *entry) bool { return !e.isJob() && e.ticket.Time <= v.
 // isIncomplete reports whether a former owner may have messages, or may have delivered some.
 func (v move) isIncomplete() bool { return v.missing != 0 || v.silent != 0 || v.doubtsRestored }
 
-// doubtIfReoffered treats an entry like a restored one if an earlier registration may have had it. The holder of the second copy
-// offers such entries if the last write of the previous process has reached only the copy. The caller has locked q.mu.
+// doubtIfReoffered extends the doubt about restored entries to a new one that an earlier registration may have had. Such an entry
+// arrives if the last write of the previous process has reached only the replica, whose holder then offers it. The caller has locked
+// q.mu.
 func (q *Queue) doubtIfReoffered(e *entry) {
 	if !q.move.doubtsRestored || e.stamp >= q.move.stamp {
 		return
@@ -61,8 +82,8 @@ func (q *Queue) doubtIfReoffered(e *entry) {
 	}
 }
 
-// hasLatestState reports whether the queue has the latest state of its entries, or knows which ones are in doubt.
-// The caller has locked q.mu.
+// hasLatestState reports whether the queue has the latest state of its entries, or at least knows which ones are in doubt. Otherwise no
+// job may return to its group, because another node may have completed it. The caller has locked q.mu.
 func (q *Queue) hasLatestState() bool {
 	return q.m.cfg.Failover.HasLatestState(q.sessionID(), q.move.isIncomplete())
 }
@@ -101,8 +122,11 @@ func (q *Queue) blockInDoubt() {
 	}
 }
 
-// SetMissing unblocks the messages in doubt that no missing former owner can have. until is OpenRequest.SourcesUntil for these
-// owners. The call has no effect unless isCurrent returns true under the queue's lock.
+// SetMissing reports that sources have been merged or given up, and unblocks the entries that none of the remaining ones can have. until
+// is OpenRequest.SourcesUntil for the remaining sources, or 0 if there is none. It also ends the doubt about restored entries.
+//
+// The session may have been registered again since the caller has computed until. So the call lowers nothing unless isCurrent returns
+// true under the queue's lock.
 func (m *Manager) SetMissing(id message.SessionID, until uint64, isCurrent func() bool) {
 	for _, q := range m.queuesOf(id) {
 		q.setMissing(until, isCurrent)
@@ -129,7 +153,8 @@ func (q *Queue) setMissing(until uint64, isCurrent func() bool) {
 	q.offerJobsBack()
 }
 
-// SetSilent lowers OpenRequest.SilentUntil. SetMissing has to follow, and isCurrent is explained there.
+// SetSilent lowers OpenRequest.SilentUntil, because a silent node has answered or is accounted for. SetMissing has to follow, because
+// only that wakes the connection. isCurrent is explained there.
 func (m *Manager) SetSilent(id message.SessionID, until uint64, isCurrent func() bool) {
 	for _, q := range m.queuesOf(id) {
 		q.lock()

@@ -9,8 +9,11 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
-// A message is early while an older one can still arrive from another node. It waits, so that the older one can take its place before it.
-// Only the order depends on that wait, so the queue yields before one of its limits would drop a message.
+// A message is early while an older one for the same session can still arrive from another node. For example, a publisher sends message
+// 1 to node A, reconnects to node B, and sends message 2. If 1 is still in A's outbox when 2 reaches the queue, 2 waits before the
+// window, and 1 takes its place ahead of it.
+//
+// Only the order depends on that wait. So the queue yields, and sends the early message, before one of its limits would drop a message.
 
 // Upstream knows which messages can still arrive from other nodes. Its methods are called under the lock of a queue.
 type Upstream interface {
@@ -65,7 +68,8 @@ func (q *Queue) mayLackOlder() bool {
 	return isOrdered && (q.move.hasSources || up.HasGaps())
 }
 
-// mayOvertake is false for a job, which its group orders. The caller has locked q.mu, and mayLackOlder is true.
+// mayOvertake reports whether an older message than e can still arrive. It is false for a job, because its group keeps the order. The
+// caller has locked q.mu, and has checked mayLackOlder.
 func (q *Queue) mayOvertake(e *entry) bool {
 	if e.seq == 0 || e.isJob() {
 		return false

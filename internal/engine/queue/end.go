@@ -35,7 +35,12 @@ func (q *Queue) endSessionIf(due func() bool, reason packet.Reason, cause endCau
 	return true
 }
 
-// ending deletes a session on this node, and accounts for its messages.
+// ending deletes a session on this node, and accounts for its messages: jobs return to their groups, and other messages count as lost
+// unless they have moved. The steps are in this order:
+//
+//   - closed is set, so that the queue accepts nothing and writes no entries.
+//   - The deletion is submitted to the store.
+//   - The queue leaves the manager's table, and unregistered is closed. Only now can Open create a new queue for the session.
 type ending struct {
 	q      *Queue
 	reason packet.Reason // for its connection

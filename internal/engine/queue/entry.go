@@ -7,27 +7,52 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// entry is one message in the memory of one queue. It fits into a cache line: with many subscribers
-// their entries are in the cache of another processor.
+// entry is one message in the memory of one queue. Many queues can refer to the same Message, but each has its own entry with the state
+// of its delivery.
+//
+// An entry fits into one cache line, because with many subscribers it is usually in the cache of another processor. Fields that few
+// messages need belong in entryOrigin.
 type entry struct {
 	msg *message.Message
+	// entryOrigin is never nil while the entry is in a queue. It may be shared with other entries, unless the entry is a job or has a
+	// ticket.
 	*entryOrigin
-	next     *entry            // links unused entries; see entryPool
-	seq      uint64            // sequence number in the store; 0 for messages in memory only
-	order    uint64            // position among the messages in flight, from PUBREC on among the PUBRECs
-	sentAt   monotonic.Instant // when its last packet was sent, repetitions and PUBREL included; 0 while one is queued
-	size     int32             // of msg, which another processor may have in its cache
-	queued   uint32            // at least the number of its packets in inflight.toSend
-	pid      uint16            // packet identifier; 0 outside the window
-	qos      byte
-	state    entryState
-	retain   bool
-	ready    bool // the next packet may be sent: the state that has to precede it is on disk
-	sentHere bool // its PUBLISH was written on this connection, or counts as such
-	owned    bool // see Delivery.Owned
+
+	next *entry // links unused entries; see entryPool
+	// seq is the sequence number in the store, which follows from the ticket; see ledger. It is 0 for a message that is only in memory.
+	seq uint64
+	// order is the position among the messages in flight. PUBREC renews it, so that the PUBRELs keep the order of the PUBRECs.
+	order uint64
+	// sentAt is the time at which its last packet was sent, including repetitions and PUBREL. It is 0 while a packet is queued.
+	sentAt monotonic.Instant
+	// size is msg.Size(). The copy saves a read of memory that another processor may have in its cache.
+	size int32
+	// queued is at least the number of its packets in inflight.toSend and turns.parked. The entry must not be reused while it is above 0.
+	queued uint32
+	// pid is the packet identifier, or 0 if the entry has none yet. Every entry in the window has one.
+	pid uint16
+
+	qos    byte
+	state  entryState
+	retain bool
+	// ready is false while the next packet waits for the disk. In a stored queue, a QoS 2 PUBLISH waits until its packet identifier is
+	// durable, and a PUBREL until the PUBREC is. Otherwise the broker could send the message again after a crash, and the client would take
+	// it for a new one. Queue.onDurable sets it.
+	ready bool
+	// sentHere says that the entry counts against the window of the present connection: its PUBLISH was written there, or the client has
+	// answered it with PUBREC before. A former connection may have sent it although sentHere is false; see state.
+	sentHere bool
+
+	owned bool // see Delivery.Owned
 }
 
-// entryState is the progress of a message towards the client.
+// entryState is the progress of a message towards the client. The code compares states, so their order matters:
+//
+//	unsent ─▶ (preassigned) ─▶ sent ─┬─ PUBACK ──────────────────────┬▶ removed
+//	                                 └─ PUBREC ─▶ received ─ PUBCOMP ┘
+//
+// The store knows only three states, and saves the packet identifier before the PUBLISH is sent. An entry that is read with an
+// identifier therefore counts as sent.
 type entryState byte
 
 const (
@@ -44,14 +69,17 @@ const (
 	entryRemoved
 )
 
-// entryOrigin has the fields that most messages for clean sessions do not need.
+// entryOrigin has the fields of an entry that most messages for clean sessions do not need. Those messages all share plainOrigin.
 type entryOrigin struct {
 	ids           []uint32 // subscription identifiers
 	group, filter string   // the shared subscription
-	ticket        ticket.Ticket
-	job           msgstore.Job
-	stamp         uint64 // see Delivery.Stamp; 0 if it is not known
-	attempt              // only for a job
+	// ticket identifies the entry in every store. It is zero for most messages that are only in memory.
+	ticket ticket.Ticket
+	// job is zero unless a group has dispatched the message; see isJob.
+	job msgstore.Job
+
+	stamp   uint64 // see Delivery.Stamp; 0 if it is not known
+	attempt        // only for a job
 }
 
 func (o *entryOrigin) isJob() bool { return o.job.Since != 0 }

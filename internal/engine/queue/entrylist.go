@@ -2,7 +2,8 @@ package queue
 
 import "github.com/mqadmin/mqadmin/internal/base/fifo"
 
-// entryList is a fifo of messages, with their size.
+// entryList is a fifo of entries that also knows their size. Change it only through the methods of this type, because those of the
+// embedded queue would not update the sums.
 type entryList struct {
 	fifo.Queue[*entry]
 	bytes   int

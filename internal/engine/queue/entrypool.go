@@ -9,10 +9,12 @@ var entryPool = sync.Pool{New: func() any { return new(entry) }}
 // originPool has the origins of the jobs that clean sessions have finished. A job never shares its origin.
 var originPool = sync.Pool{New: func() any { return new(entryOrigin) }}
 
-// spareEntries are the unused entries that a queue holds until its next Pull. The two lists are never joined, so
-// no list grows beyond the number of messages that one queue completes between two Pulls. Guarded by Queue.mu.
+// spareEntries are the unused entries that a queue keeps until its next Pull, so that a burst of messages needs entryPool only once. The
+// two lists are never joined, so no list grows beyond the number of messages that one queue completes between two Pulls. Guarded by
+// Queue.mu.
 type spareEntries struct {
 	taken *entry // the rest of a list from the pool
+	// freed has the entries that the queue has finished since its last Pull.
 	freed *entry
 }
 
@@ -40,8 +42,8 @@ func (q *Queue) newEntry() *entry {
 	return e
 }
 
-// freeEntry is called when the client has the message of e. The collector frees the entries to which something may
-// still refer: callbacks of the store and inflight.toSend. The caller has locked q.mu.
+// freeEntry makes e available for another message, after the client has received its present one. An entry is left to the garbage
+// collector if a callback of the store or inflight.toSend may still refer to it. The caller has locked q.mu.
 func (q *Queue) freeEntry(e *entry) {
 	if !q.stored && e.queued == 0 {
 		if e.isJob() {

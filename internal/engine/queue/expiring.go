@@ -7,9 +7,12 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/expiry"
 )
 
-// expiring lets a full queue find its expired messages at once, without waiting for a sweep. Guarded by Queue.mu.
+// expiring lets a full queue find its expired messages at once, so that they do not take the place of a new one. Queues that have room
+// leave them to the periodic sweep, or drop them when it is their turn to be sent. Guarded by Queue.mu.
 type expiring struct {
-	stored   expiry.Search
+	// stored plans the search among the stored messages.
+	stored expiry.Search
+
 	unstored int64 // the earliest expiry among the messages that are only in memory, or 0
 	// isUnsaved says that the record of the session lacks HasExpiring. Without that flag, each full queue would be read after a start.
 	isUnsaved bool

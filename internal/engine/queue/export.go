@@ -13,11 +13,14 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// Page is what one store has of a queue, within a span of time.
+// Page is what one store has of a queue, within a span of ticket time. A queue moves to another node as a series of pages: the former
+// owner calls Export, the new owner calls Merge with each page, and DeleteExported ends the move.
 type Page struct {
 	Span ticket.Span
+	// Seen has the tickets within Span that the queue has or had. A ticket that is in Seen and not in Entries is done.
 	Seen ticket.Set
-	// To.Stamp of an entry is its Delivery.Stamp, and for InDoubt see reoffer.go. Export omits large messages; see omitted.go.
+	// Entries are in the order of their tickets. To.Stamp of an entry is its Delivery.Stamp, and for InDoubt see reoffered. Export omits
+	// large messages; see ListNeeded.
 	Entries []Stored
 	// IsLast: no ticket is later than Span.
 	IsLast bool
@@ -70,6 +73,7 @@ type export struct {
 	isTheirs func() bool
 }
 
+// freezeQueue closes the connections, and keeps the queue from changing. It does nothing new if the queue is frozen already.
 func (x export) freezeQueue() error {
 	q := x.q
 	if q.shared.Load() != nil && x.isTheirs() {

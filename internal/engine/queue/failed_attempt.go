@@ -7,7 +7,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 )
 
-// This file reports the failures that do not make a job leave its member, so that the groups can show them to operators.
+// Some failures do not make a job leave its member. They are reported separately, so that the groups can show them to operators.
 
 // FailedAttempt describes an attempt that has failed.
 type FailedAttempt struct {

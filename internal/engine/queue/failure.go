@@ -14,7 +14,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// This file finds the job that a client is working on, so that only this job times out, or is blamed for the end of a connection.
+// MQTT does not say which of its jobs a client is working on. The queue guesses that from the order of the unanswered packets, so that
+// only one job times out, or is blamed for the end of a connection.
 
 // CurrentJob is the job with the earliest unanswered packet of a connection. Two values are equal if the client has made no progress
 // with it in between. The zero value stands for no job.
@@ -120,7 +121,9 @@ func (q *Queue) buriesIfInterrupted(e *entry) bool {
 	return d != nil && d.BuriesUnconfirmed
 }
 
-// findCulprit prefers a job after its PUBREC, because many clients begin their work only at PUBREL. The caller has locked q.mu.
+// findCulprit returns the job to blame for the end of the connection, with the declaration of its group, or nil. Only a group with a
+// delivery limit or with retries counts attempts. It chooses the oldest job that was sent, but prefers one after its PUBREC, because
+// many clients begin their work only at PUBREL. The caller has locked q.mu.
 func (q *Queue) findCulprit() (culprit *entry, rules *groupinfo.Declaration) {
 	for _, e := range q.inflight.entries() {
 		isBehindCulprit := culprit != nil && culprit.state >= e.state

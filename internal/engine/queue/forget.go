@@ -10,8 +10,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// BeginReset is ResetInFlight for a client that does not know of the reset yet. The session record says so until
-// ConfirmReset, because the client must be told even if the metadata is wiped.
+// BeginReset is ResetInFlight for a client that does not know of the reset yet, and has to be told that its session is not present. The
+// session record keeps that duty until ConfirmReset, so that it survives a restart and a wipe of the metadata.
 func (q *Queue) BeginReset() error {
 	if !q.stored {
 		return nil

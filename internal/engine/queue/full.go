@@ -7,26 +7,33 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// A full queue holds publishers up before their messages are accepted, and then keeps every readable message that still arrives. It does
-// so when the disk or the memory has no room, and with LiveSettings.RefusesWhenFull also at the limits that the user has set.
+// A queue cannot refuse a message that has arrived, because its publisher may have the acknowledgement already. So a full queue tells
+// the router beforehand, which makes publishers wait or refuses them. The queue keeps every readable message that still arrives. It is
+// full in this sense when the disk or the memory has no room, and with LiveSettings.RefusesWhenFull also at the limits that the user has
+// set.
 
 // Room says whether a queue has room for a message. The router decides what that means for the publisher.
 type Room byte
 
 // The values of Room.
 const (
+	// HasRoom lets the publisher continue.
 	HasRoom Room = iota
-	// Behind is for a clean session; see behind.go.
+	// Behind means that a clean session has no room. Its publishers wait for a short time, and are never refused.
 	Behind
-	// Full is for a durable session.
+	// Full means that a durable session has no room. Its publishers wait, and may be refused.
 	Full
 )
 
-// fullQueues are the queues that may have no room.
+// fullQueues are the queues that may have no room. A queue adds itself when a message fills it, and ReviewFull removes it. While there
+// is none, the router need not ask each receiver for its room; see MayHaveFull.
 type fullQueues struct {
+	// queues has the queues as its keys, and count is their number.
 	queues sync.Map
-	count  atomic.Int64
-	added  atomic.Pointer[func()]
+
+	count atomic.Int64
+	// added is the function from WatchFull, or nil.
+	added atomic.Pointer[func()]
 }
 
 func (f *fullQueues) add(q *Queue) {
@@ -67,6 +74,7 @@ func (in *arrival) isAtLimit(more int) bool {
 	}
 }
 
+// admitBeyondLimits accounts for a message that enters the queue whatever its limits are, and announces the queue if it is now full.
 func (in *arrival) admitBeyondLimits() {
 	q := in.q
 	if in.isAtLimit(1) {

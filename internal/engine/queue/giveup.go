@@ -14,8 +14,9 @@ import (
 )
 
 // A client may still hold the packet identifier of a message that the broker has given up, and would take the next message with that
-// identifier for a repetition. PUBREL would free it, but makes many clients process the message. So a retired entry without a payload
-// keeps the identifier in use, and sends nothing unless the client continues the exchange.
+// identifier for a repetition. PUBREL would free the identifier, but many clients begin to process a message at PUBREL, and this one
+// must not be processed. So a retired entry without a payload takes the place of the message. It keeps the identifier in use, and sends
+// nothing unless the client continues the exchange.
 
 const (
 	// retiredExpiry marks the message of a retired entry, like releaseExpiry.
@@ -26,7 +27,8 @@ const (
 
 func (e *entry) isRetired() bool { return e.state == entryReceived && e.msg.Expires == retiredExpiry }
 
-// retireID replaces a message that has left the queue. was is its entry as it was before. The caller has locked q.mu.
+// retireID adds a retired entry for a message that has left the queue, if the client may hold its identifier. was is a copy of the entry
+// from before its removal. The caller has locked q.mu.
 func (q *Queue) retireID(tx *txn.Tx, was *entry) {
 	isHere := was.sentHere && q.att != nil // the client counts it against its receive maximum
 	isOpenAtClient := was.state >= entrySent && (was.qos == 2 || isHere)
@@ -49,8 +51,9 @@ func (q *Queue) retireID(tx *txn.Tx, was *entry) {
 	}
 }
 
-// carryRetired prepares a retired entry for a new connection, and reports whether that gets its PUBREL.
-func (w *inflight) carryRetired(e *entry) bool {
+// carryRetired prepares a retired entry for a new connection, and reports whether that connection has to send its PUBREL. It does so
+// only if there are too many retired entries. One of QoS 1 is removed, because only the old connection has counted it.
+func (w *inflight) carryRetired(e *entry) (sendsPubrel bool) {
 	e.sentHere = false
 	if e.qos < 2 {
 		w.removeEntry(e)

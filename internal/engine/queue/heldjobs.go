@@ -11,7 +11,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// This file lists and changes single jobs in the queues of members. Its cost depends on their windows, and not on their other messages.
+// Operators can list and change single jobs in the queues of members. The cost depends on the windows of the members, and not on their
+// other messages.
 
 // HeldJob is a job in the queue of a member. Job is valid only during the call that gets it.
 type HeldJob struct {

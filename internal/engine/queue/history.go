@@ -24,18 +24,18 @@ type History struct {
 // brokerEnded is the offline reason of sessions whose connection ended with the process.
 const brokerEnded = "the broker stopped unexpectedly while the client was connected"
 
-// dropCounter counts the messages that limits have dropped.
+// dropCounter counts the messages that limits have dropped, on all nodes that the session has been on.
 type dropCounter struct {
-	sinceMove atomic.Uint64 // dropped since the last Open
-	// beforeMove is the count at that time, on all nodes, saved the count in the
-	// record on disk. Both are guarded by Queue.mu.
+	// sinceMove is the number since the last Open. It is kept apart, so that MergeHistory can raise the earlier count without losing it.
+	sinceMove atomic.Uint64
+	// beforeMove is the total at the last Open, and saved is the total in the record on disk. Both are guarded by Queue.mu.
 	beforeMove, saved uint64
 }
 
 func (l *dropCounter) total() uint64 { return l.beforeMove + l.sinceMove.Load() }
 
-// reportLoss reports and counts a message that the session does not get. The connections of a shared session have one
-// dropCounter.
+// reportLoss reports and counts a message that the session does not get. Every discarded message must pass through it or through
+// reportWithheld, because a merge would otherwise take the message for one that the client has completed; see divergence.
 func (q *Queue) reportLoss(why loss.Reason, m *message.Message) {
 	q.m.countDrop(why)
 	if why == loss.QueueFull {

@@ -23,13 +23,15 @@ var ErrImportEnded = errors.New("a client or another import has taken the sessio
 // under the same ones. After the first message without DUP, each resent packet stems from an interrupted import instead.
 type Import struct {
 	q *Queue
-	// connectedAt is the ledger's value until a client or another import takes the inbound identifiers.
+	// connectedAt is ledger.connectedAt at the beginning of the import. If a client or another import takes the inbound identifiers, the two
+	// differ, and this import has ended.
 	connectedAt uint64
 	// earlier has the identifiers that former imports have left open, by the hash of their content. It is read at the first
 	// renumbered packet.
 	earlier map[uint32][]earlierID
 }
 
+// earlierID is an inbound identifier that an interrupted import has left open, with the message that it stands for.
 type earlierID struct {
 	pid     uint16
 	message message.ID
@@ -162,6 +164,7 @@ func (im *Import) prepareChange() error {
 	return cmp.Or(q.prepareChange(), q.loadInbound())
 }
 
+// isAmongOpenExchanges reports whether the other broker is still resending the exchanges that the client itself has left open.
 func (im *Import) isAmongOpenExchanges() bool { return im.q.ledger.seen.Index(unsentRun) < 0 }
 
 func (im *Import) endOpenExchanges() {

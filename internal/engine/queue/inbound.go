@@ -9,9 +9,17 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// inbound has the packet identifiers of the QoS 2 messages that the client is publishing, each
-// from the first PUBLISH to PUBREL, across connections and restarts [MQTT-4.3.3-10]. Guarded by
-// Queue.mu.
+// inbound has the packet identifiers of the QoS 2 messages that the client is publishing. Each is kept from the first PUBLISH to the
+// PUBREL, across connections and restarts [MQTT-4.3.3-10]. A PUBLISH with an identifier that is in the table is a repetition, and is not
+// routed again:
+//
+//	PUBLISH ─▶ InboundRouting ─ success ─▶ InboundRouted ─ PUBREL ─▶ deleted
+//	               │   ▲ repeated PUBLISH
+//	       error   ▼   │
+//	           InboundResumed ◀─ read from a store
+//
+// If the message was refused, the error deletes the identifier instead. In a stored queue, the identifier is written in the same batch
+// as the message, so a crash leaves both or neither. Guarded by Queue.mu.
 type inbound struct {
 	byID idTable[inboundMessage]
 }
@@ -90,8 +98,11 @@ func (in *inbound) beginConnection() {
 	}
 }
 
-// removeIfReused deletes the record of an earlier message if the client has evidently released it on another node. This node may never
-// hear of that connection, so other content is enough.
+// removeIfReused deletes the record of an earlier message if p shows that the client uses its identifier for a new one.
+//
+// For example, a client publishes with identifier 7 here, sends the PUBREL to another node during a netsplit, and returns. This node
+// still has 7, and would take the next message with 7 for a repetition. It may never hear of the other connection, so other content is
+// proof enough. If it knows that the identifier may have been released, a PUBLISH without DUP is proof too.
 func (in *inbound) removeIfReused(p Incoming) {
 	m := in.byID.find(p.PacketID)
 	if m == nil || m.state == InboundRouting {

@@ -10,34 +10,49 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// inflight is the window of the session: the messages that have a packet identifier and are not
-// completely acknowledged (MQTT 5.0 §4.4, §4.6). Some of them have not been sent yet: see entryState
-// and the fields ready and sentHere of entry. Guarded by Queue.mu.
+// inflight is the window of the session: the messages that have a packet identifier and are not completely acknowledged (MQTT 5.0 §4.4,
+// §4.6). A message enters it before it is sent, and some wait in it for the disk, for a smaller window of a new connection, or for their
+// turn.
+//
+// There are therefore two limits. hasRoom decides whether a message may enter, and exceedsWindow whether the present connection may be
+// sent its PUBLISH. For example, a client had 20 messages in flight, and returns with a Receive Maximum of 5. All 20 stay in byID with
+// their identifiers, but sentHere grows only to 5, and the others wait in toSend.
+//
+// Guarded by Queue.mu.
 type inflight struct {
+	// byID has all entries of the window. Only addEntry and removeEntry change it, because they also keep the sums below.
 	byID idTable[entry]
-	// toSend has the packets that are sent before any QoS 1 or 2 message of the backlog.
-	toSend    fifo.Queue[packetOut]
+	// toSend has the packets that are sent before any QoS 1 or 2 message of the backlog. It can have stale packets, which are skipped.
+	toSend fifo.Queue[packetOut]
+
 	lastOrder uint64 // the highest entry.order
-	// progressOrder is the lowest order that the client has acknowledged since the last resendOlder, or 0.
+	// progressOrder is the lowest order that the client has acknowledged since the last resendOlder, or 0. Later messages are not resent,
+	// because the client is still working its way towards them.
 	progressOrder uint64
-	pubackOrder   uint64 // the highest order that has got a PUBACK
-	lastID        uint16 // last assigned packet identifier
-	idOffset      uint16 // offset of the first identifier in its half
-	timesHeavy    uint16 // how often bytes has reached maxBytes, until the metrics have it
-	upperHalf     bool   // identifiers are drawn from 32768…65535
-	// reservedIDs are the identifiers of messages on disk that are not loaded. The client
-	// may have them in flight, and would take a new message with such an identifier for a
-	// repetition.
+
+	pubackOrder uint64 // the highest order that has got a PUBACK
+	lastID      uint16 // last assigned packet identifier
+	idOffset    uint16 // offset of the first identifier in its half
+	timesHeavy  uint16 // how often bytes has reached maxBytes, until the metrics have it
+	// upperHalf says that new identifiers come from 32768…65535 instead of 1…32767. An owner that lacks the queue of a former one uses the
+	// other half, because the client may still hold identifiers from that node.
+	upperHalf bool
+	// reservedIDs are the identifiers of messages on disk that are not in byID, for example because they are blocked. The client may hold
+	// them, and would take a new message with such an identifier for a repetition. So assignID skips them.
 	reservedIDs map[uint16]struct{}
-	bytes       int   // size of all messages
-	sentHere    tally // of the messages that count against the receive maximum of this connection
-	preassigned tally // of the messages that count as waiting
+	// bytes is the size of all entries in byID. Only addBytes changes it.
+	bytes int
+	// sentHere sums up the entries with entry.sentHere, which count against the Receive Maximum of the present connection.
+	sentHere tally
+	// preassigned sums up the entries in the state entryPreassigned. Limits and reports count them as waiting, not as in flight.
+	preassigned tally
 
 	// activeAt is when the client was last sent a new message. It is 0 if it has acknowledged one since; see isHopeless.
 	activeAt monotonic.Instant
 
 	turns turns
-	// retired counts the entries that only reserve an identifier, and retiredHere those of them that are in sentHere.
+	// retired is the number of entries that only keep an identifier in use; see retireID. retiredHere is the number of those that count in
+	// sentHere. Invariant: retiredHere <= retired <= byID.len().
 	retired, retiredHere int
 
 	maxMessages    int   // Options.MaxInflight; 0 means no limit
@@ -72,7 +87,7 @@ func (p packetOut) isStale() bool {
 	return p.e.state == entryRemoved || p.pubrel != (p.e.state == entryReceived)
 }
 
-// pull collects the packets that one call of Attachment.Pull returns.
+// pull collects the packets that one call of Attachment.Pull returns, and has the values that all of them need.
 type pull struct {
 	packets   []Out
 	limit     int               // bounds packets
@@ -100,11 +115,12 @@ func (p *pull) addPacket() *Out {
 // one more.
 const idsPerHalf = 32767
 
-// firstIDOffset returns where the identifiers of a session that has moved begin in their
-// half. If two of its former owners are unreachable, both halves may have identifiers in
-// flight. With one common start, a client that has kept its state would take a new message
-// for one of those. Different starts make that unlikely, not impossible. The indexes
-// begin again in a new cluster, and can repeat after a forced recovery.
+// firstIDOffset returns the offset within its half at which a session that has moved begins to draw packet identifiers.
+//
+// If two former owners are unreachable, both halves may have identifiers in flight. If all owners began at the same number, a client
+// that has kept its state would take a new message for one of those. Different offsets make that unlikely, but not impossible. The
+// offset also depends on the cluster and its generation, because the index begins again in a new cluster, and can repeat after a forced
+// recovery.
 func firstIDOffset(e message.Epoch) uint16 {
 	start := uint64(e.Cluster)%idsPerHalf + uint64(e.Generation)*4099
 	return uint16((start + e.Index%idsPerHalf*1021) % idsPerHalf)
@@ -152,9 +168,9 @@ func (w *inflight) canPreassign() bool {
 	return w.byID.len() < idsPerHalf && w.preassigned.messages < w.maxPreassigned && !w.isHeavy()
 }
 
-// reserveSlot reserves a place in the window for e and reports whether there was one. Up to
-// maxPreassigned waiting messages get a place early, so that their packet identifiers are on
-// disk before it is their turn. Messages that may expire or return to their group are excluded.
+// reserveSlot reports whether e may enter the window. If the window is full, up to maxPreassigned stored messages may enter it ahead of
+// their turn. Their packet identifiers are then durable when a place becomes free, so a long queue does not wait for the disk after each
+// acknowledgement. A message that may expire or return to its group does not enter early, because it could no longer leave.
 func (w *inflight) reserveSlot(e *entry) bool {
 	if w.hasRoom() {
 		return true

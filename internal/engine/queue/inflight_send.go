@@ -70,7 +70,7 @@ func (w *inflight) sendPublish(e *entry, p *pull) {
 	}
 }
 
-// sendPacket adds a packet to p and marks it as sent.
+// sendPacket adds a packet to p and marks it as sent, unless withhold keeps it back.
 func (w *inflight) sendPacket(o packetOut, p *pull) {
 	e := o.e
 	if e.pid != 0 && w.withhold(o, p.now) {
@@ -179,8 +179,11 @@ func (w *inflight) resendOlder(than monotonic.Instant) {
 	}
 }
 
-// listResent returns the entries whose packets are sent again, in order. The client takes a repeated QoS 1 message for a new one, so
-// that waits until all later QoS 1 messages of its topic are repeated behind it, unless the client has skipped it.
+// listResent returns the entries whose packets are sent again, in order.
+//
+// A client takes a repeated QoS 1 message for a new one. If messages 1 and 2 of a topic are in flight and only 1 were repeated, the
+// client would end up with the older value. So 1 waits until 2 is due as well. The exception is a message that the client has skipped,
+// by acknowledging a later one.
 func (w *inflight) listResent(isDue func(*entry) bool) (list []*entry) {
 	hasNewer := map[string]bool{}
 	for _, e := range slices.Backward(w.entries()) {

@@ -40,17 +40,26 @@ type Groups interface {
 	CountWaiting() int64
 }
 
-// jobs tracks the messages that shared groups have dispatched to a queue. Guarded by Queue.mu.
+// jobs tracks the messages that shared groups have dispatched to a queue. A job is an ordinary entry in the backlog or the window, with
+// one difference: it still belongs to its group. So the queue never drops it, and code that removes one must call finishJob. The group
+// then decides its fate in the transaction that deletes the entry. Guarded by Queue.mu.
 type jobs struct {
-	stored     map[uint64]storedJob // by sequence number
-	isUnread   bool                 // a previous process may have stored further ones
-	isListed   bool                 // in Manager.workers
-	overtaking map[ticket.ID]bool   // see overtaking.go
-	finished   []finishedJob        // for the next transaction
+	// stored is an index of the stored jobs by sequence number, so that they can be found without reading the whole queue.
+	stored map[uint64]storedJob
+	// isUnread says that stored may lack the jobs of a previous process. indexJobs adds them.
+	isUnread bool
+	// isListed says that the queue has been added to Manager.workers.
+	isListed bool
+	// overtaking has the dispatch IDs of the jobs that have to return when their doubt ends; see returnOvertaking.
+	overtaking map[ticket.ID]bool
+	// finished has the jobs that have left the queue. Queue.save passes them to their groups in the next transaction.
+	finished []finishedJob
 }
 
+// groupKey identifies a shared group within the mountpoint of the session.
 type groupKey struct{ group, filter string }
 
+// storedJob has the fields of a stored job that reports need without reading the disk.
 type storedJob struct {
 	groupKey
 	stamp       uint64
@@ -58,6 +67,7 @@ type storedJob struct {
 	isUncounted bool
 }
 
+// finishedJob has the arguments for Groups.FinishJob.
 type finishedJob struct {
 	Stored
 	end     JobEnd
@@ -157,8 +167,10 @@ func (q *Queue) reportCapacity() {
 	}
 }
 
-// acceptJob reports whether the queue keeps a job. Otherwise the job returns to its group at once.
-func (in *arrival) acceptJob() bool {
+// acceptJob reports whether the queue keeps a job. Otherwise the job returns to its group at once. The limits of the queue do not apply.
+// A job that the client cannot receive now is still kept if it can wait on disk for a client that is only unavailable, or if it is in
+// doubt.
+func (in *arrival) acceptJob() (isKept bool) {
 	q, d := in.q, &in.d
 	event := q.findObstacle(d.Message, d.Group, d.Filter)
 	canWaitOnDisk := event == fate.Unavailable && q.stored && in.qos > 0
@@ -236,7 +248,8 @@ func (j *jobs) reportFinished(tx *txn.Tx, groups Groups, member message.SessionI
 	j.finished = j.finished[:0]
 }
 
-// takeJobs removes the jobs of the wanted groups for which decide returns an event. The caller has locked q.mu.
+// takeJobs calls decide for each job of the wanted groups, wherever in the queue it is. The job stays if the result is fate.None.
+// Otherwise it is removed, and its group gets that event with the next transaction. The caller has locked q.mu.
 func (q *Queue) takeJobs(isWanted func(groupKey) bool, decide func(*entry) fate.Event) error {
 	stored, err := q.readJobs(isWanted)
 	q.takeReadJobs(stored, isWanted, decide)
@@ -393,6 +406,9 @@ func (m *Manager) ReturnUnsentJobs(id message.SessionID) {
 	}
 }
 
+// returnJobs returns the jobs that decideReturn selects, to those groups that want them back now. If a group does not, because it has no
+// other member online, the queue stays in Manager.jobHolders for the next ReturnJobs. isStalled also returns the unsent jobs of a client
+// that could receive them.
 func (q *Queue) returnJobs(isStalled bool) {
 	defer q.wakeConsumer()
 	q.commit(func(tx *txn.Tx) {
@@ -422,7 +438,8 @@ func (q *Queue) isWithClient(e *entry) bool {
 	return e.state >= entrySent && q.att != nil && e.sentHere
 }
 
-// decideReturn keeps a job that was sent with QoS 2 [MQTT-4.8.2-4], or on the present connection. The caller has locked q.mu.
+// decideReturn returns the event with which a job returns to its group, or fate.None if it stays. A job stays if it was sent with QoS 2
+// [MQTT-4.8.2-4], if it was sent on the present connection, or if it is in doubt. The caller has locked q.mu.
 func (q *Queue) decideReturn(e *entry, isStalled bool) fate.Event {
 	if e.isBound() || q.isWithClient(e) {
 		return fate.None

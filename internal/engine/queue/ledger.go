@@ -11,11 +11,16 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// ledger has the tickets that a queue has seen. An entry that is seen and not in the queue is done. Each run is one note in the
-// store, which is written with the entries. Guarded by Queue.mu.
+// ledger has the tickets that a queue has seen, which are those of all entries that it has or ever had. An entry that is seen and not in
+// the queue is done. So the queue recognizes a repeated offer, and a merge can tell an entry that is finished here from one that has
+// never arrived.
+//
+// The tickets of one run form spans of time, usually a single one, so the ledger does not grow with the number of messages. Each run is
+// one note in the store, which is written in the same batch as the entries. Guarded by Queue.mu.
 type ledger struct {
+	// seen has one element for each run. The index of a run is a part of the sequence numbers of its entries, so it never changes.
 	seen ticket.Set
-	// connectedAt is the stamp of the latest connection whose inbound packet identifiers the queue has.
+	// connectedAt is the stamp of the latest connection whose inbound packet identifiers the queue has. It only rises.
 	connectedAt uint64
 
 	unsavedRuns    uint64 // has the bit index%64 for each changed run
@@ -56,6 +61,8 @@ func readLedger(store NoteReader, id message.SessionID, first uint64) (l ledger,
 	return l, err
 }
 
+// forgetRuns empties the runs beyond the newest keptRuns, if all their entries are done. first is the sequence number of the first
+// entry.
 func (l *ledger) forgetRuns(first uint64) {
 	if len(l.seen) <= keptRuns {
 		return

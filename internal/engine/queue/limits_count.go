@@ -1,6 +1,6 @@
 package queue
 
-// This file finds the number of messages that a queue may hold at present.
+// The number of messages that a queue may hold depends on its options, on whether its client is online, and on the quota of its user.
 
 // FixLimits gives a session its own limits, which are not automatic and do not follow the settings. A nil argument changes nothing.
 func (o *Options) FixLimits(online, offline *int) {
@@ -27,6 +27,8 @@ func (q *Queue) offlineLimit() int {
 	return q.adjustLimit(q.opts.MaxOffline, q.opts.HasAutoOffline)
 }
 
+// adjustLimit returns the limit that applies to messages of QoS 1 and 2, or -1. An automatic limit does not apply to them, and a queue
+// above its user's quota is full with one message.
 func (q *Queue) adjustLimit(configured int, isAuto bool) int {
 	switch {
 	case q.stored && configured != 0 && q.isOverQuota():

@@ -20,7 +20,8 @@ import (
 
 const defaultPageSize = 256
 
-// Manager has the queues of a node. Its methods may be called from any goroutine.
+// Manager has the queues of a node: one for each session that the node owns, and those that wait for their new owner to fetch them. Its
+// methods may be called from any goroutine.
 type Manager struct {
 	cfg      Config
 	groups   Groups // may be nil
@@ -30,9 +31,10 @@ type Manager struct {
 	counters
 
 	// The table of the queues, by a hash of the session.
-	seed     maphash.Seed
-	shard    [shards]shard
-	removals atomic.Uint64 // queues that were removed from shard
+	seed  maphash.Seed
+	shard [shards]shard
+	// removals counts the queues that have left the table. A change makes every Place invalid.
+	removals atomic.Uint64
 
 	closed atomic.Bool
 	// creating counts the calls of createQueue for each stored session. Guarded by the transaction lock.

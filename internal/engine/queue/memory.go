@@ -7,7 +7,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/budget"
 )
 
-// This file applies the memory budget of the node to the queues.
+// The memory budget of the node limits the queues in two ways. All windows share a fixed part of it, because a message in flight cannot
+// be dropped later. Backlogs have no such part, and are cut down by ShedMemory when the measured memory is short.
 
 // windowUnit is the size up to which a window may always grow. Only whole units are counted in the pool, so small windows
 // never touch that shared counter.
@@ -119,7 +120,8 @@ func (m *Manager) disconnectLargest(allowed int64) {
 // EndShedding implements budget.Queues.
 func (m *Manager) EndShedding() { m.maxBacklogBytes.Store(0) }
 
-// findCommonLimit returns the highest limit for each queue under which all of list fit into allowed.
+// findCommonLimit returns the highest limit for each queue under which all of list fit into allowed. list has the largest first. For
+// example, with sizes of 100, 50 and 10 and 90 allowed, the smallest queue keeps its 10, and the limit is 40.
 func findCommonLimit(list []backlogSize, allowed int64) int64 {
 	n := len(list)
 	for n > 1 && list[n-1].bytes*int64(n) <= allowed {

@@ -40,7 +40,15 @@ func (m *Manager) Merge(ctx context.Context, id message.SessionID, p Page) error
 	return nil
 }
 
-// merger applies ticket.Merge to a queue in one transaction. Its caller has locked Queue.mu.
+// merger combines one Page with the queue, in one transaction. ticket.Merge pairs the versions of each entry, and the higher state wins:
+//
+//	ours      theirs    result
+//	unseen    waiting   the entry is inserted at the place of its ticket
+//	waiting   sent      their version replaces ours, with its packet identifier
+//	waiting   done      our version is deleted
+//	done      sent      nothing changes
+//
+// States only rise, so merging a page again changes nothing. The caller has locked Queue.mu.
 type merger struct {
 	q         *Queue
 	tx        *txn.Tx
@@ -51,8 +59,8 @@ type merger struct {
 	losers []Stored
 }
 
-// mergeFront merges the beginning of the page and removes it from the page. The queue may have far more entries within the span
-// than the page has.
+// mergeFront merges the beginning of the page and removes it from the page. It may not get further, because the queue can have far more
+// entries within the span than the page has, and a transaction has to be short.
 func (g *merger) mergeFront() error {
 	q, p := g.q, g.page
 	ours, span, err := q.newReader().readSpan(p.Span, PageEntries)
@@ -94,6 +102,8 @@ func versionOf(seen ticket.Set, list []Stored) ticket.Version {
 	return v
 }
 
+// mergePair decides between the two versions of one entry. Between equal states, theirs wins if it knows more about a job: that the
+// client has made a request, that it is bound, or that it has been counted.
 func (g *merger) mergePair(pair ticket.Pair, ourList, theirList []Stored) {
 	var ours, theirs Stored
 	if pair.OurIndex >= 0 {
@@ -144,9 +154,14 @@ func (g *merger) reportJob(ours, theirs, winner *Stored) {
 	}
 }
 
-// mergeInbound keeps the inbound packet identifiers of the later connection, even if it has none. An open connection need not be the
-// later one, because a majority keeps a connection that its client has left unnoticed. Its identifiers stay too, in case a clock is wrong.
-// If both versions are of one connection, one of them can be an outdated copy, so each identifier stays with its later message.
+// mergeInbound combines the inbound packet identifiers. They have no tickets, so the stamps of their connections decide:
+//
+//   - The identifiers of the later connection replace those of the earlier one, even if it has none. The client has released the
+//     others.
+//   - The identifiers of a connection that is open here stay in any case, but are marked as possibly released. Such a connection need
+//     not be the later one, because a client can leave it unnoticed, and a clock can be wrong.
+//   - If both versions are of the same connection, one of them can be an outdated copy. Each identifier then stays with its later
+//     message.
 func (g *merger) mergeInbound() {
 	q, p := g.q, g.page
 	q.rememberInbound()

@@ -69,8 +69,8 @@ type attempt struct {
 
 func (e *entry) request() fate.Request { return fate.Request(e.job.Request) }
 
-// isRequestInDoubt reports whether another owner of the session may have acted on the request for a job. A second retry would
-// repeat the job. The caller has locked q.mu.
+// isRequestInDoubt reports whether another owner of the session may have acted on the client's request for a job. If both nodes retried
+// the job, it would be done twice, so the request is then ignored. The caller has locked q.mu.
 func (q *Queue) isRequestInDoubt(e *entry) bool {
 	if e.isRequestedHere {
 		return e.qos == 2 && q.att == nil && q.isBeingDrained()

@@ -5,8 +5,9 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
-// A job with Delivery.MustReturn cannot return while it is in doubt, because a former owner may have it too. It returns when the doubt
-// ends, before the client can get it.
+// A job with Delivery.MustReturn would overtake an older job of its topic, and normally returns to its group at once. It cannot do so
+// while it is in doubt, because a former owner may have it too. The queue then keeps and marks it, and returns it when the doubt ends,
+// before the client can get it.
 
 func (j *jobs) markOvertaking(dispatchID ticket.ID) {
 	if j.overtaking == nil {
@@ -15,7 +16,8 @@ func (j *jobs) markOvertaking(dispatchID ticket.ID) {
 	j.overtaking[dispatchID] = true
 }
 
-// returnOvertaking reports whether a transaction has to follow. The caller has locked q.mu.
+// returnOvertaking returns the marked jobs that are no longer in doubt. If there were any, the caller has to begin a transaction, which
+// passes them to their groups. The caller has locked q.mu.
 func (q *Queue) returnOvertaking() (hasReturned bool) {
 	marked := q.jobs.overtaking
 	if !q.move.isIncomplete() {

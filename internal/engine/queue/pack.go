@@ -1,6 +1,7 @@
 package queue
 
-// packedContents have all that is needed to restore contents whose messages are on disk only.
+// packedContents are the numbers from which unpack restores the contents of an offline queue whose messages are only on disk. Each field
+// is a copy of the field with that name in backlog or inflight, and mayHaveJobs is jobs.isUnread.
 type packedContents struct {
 	onDisk           int
 	position         uint64

@@ -2,8 +2,8 @@ package queue
 
 import "github.com/mqadmin/mqadmin/internal/mqtt/message"
 
-// This file has the short way into a queue, which most messages take: the session is clean and online, its client may read
-// everything, and no limit is near. All other messages go through arrival.
+// Most messages take a short way into their queue: the session is clean and online, its client may read everything, and no limit is
+// near. All other messages go through arrival.
 
 // isPlain reports whether none of the rules of arrival applies to d. The caller has locked q.mu.
 func (q *Queue) isPlain(d *Delivery) bool {

@@ -30,8 +30,9 @@ func hashContent(topic string, payload []byte) uint32 {
 	return crc32.Update(crc32.ChecksumIEEE([]byte(topic)), crc32.IEEETable, payload) | 1
 }
 
-// takeInbound makes the inbound identifiers of this connection replace those of all earlier ones. That waits for the first QoS 2
-// packet, because a client that has given up before CONNACK has released nothing. The caller has locked q.mu.
+// takeInbound makes this connection the latest one that has used the inbound identifiers. In a merge, its identifiers then replace those
+// of all earlier connections. That happens at its first QoS 2 packet and not at CONNECT, because a client that has given up before
+// CONNACK has released nothing. The caller has locked q.mu.
 func (a *Attachment) takeInbound() {
 	if !a.ownsInbound {
 		a.ownsInbound, a.formerConnection = true, a.q.ledger.connectedAt

@@ -23,6 +23,9 @@ func (a *Attachment) TryPull(dst []Out, limit int) (packets []Out, isComplete bo
 	return a.pull(dst, limit, false)
 }
 
+// pull implements Pull and TryPull. Each pass of its loop collects packets under q.mu. It then does the work for which it must release
+// that lock: it submits the pending writes, asks the DeliveryCheck, or reads the next page. Another pass follows if that has made more
+// packets available. Without mayRead, it returns instead of asking or reading.
 func (a *Attachment) pull(dst []Out, limit int, mayRead bool) (packets []Out, isComplete bool) {
 	q := a.q
 	p := pull{packets: dst, limit: limit}
@@ -178,7 +181,8 @@ func (a *Attachment) retryReadLater() {
 // readRetryPause is the pause after which a failed read is repeated.
 const readRetryPause = time.Second
 
-// placePage moves messages that were read from disk into memory, except for those in flight. The caller has locked q.mu.
+// placePage moves the messages of a page into memory, and advances the position. It passes over those that are in flight or blocked, and
+// deletes surplus messages and releases that are no longer needed. The caller has locked q.mu.
 func (a *Attachment) placePage(page []Stored) {
 	q, b, window := a.q, &a.q.backlog, a.q.inflight.entriesBySeq()
 	for _, s := range page {

@@ -1,10 +1,18 @@
-// Package queue stores and sends the messages of a session. Each session has one Queue, which holds the waiting
-// messages, the in-flight messages with their packet identifiers, and the identifiers of the QoS 2 messages that
-// the client is publishing. The queue of a durable session is kept in the message store, and only its first
-// messages are in memory. The queue of a clean session is never written to disk.
+// Package queue stores and sends the messages of a session. Each session has one Queue, which holds the waiting messages, the in-flight
+// messages with their packet identifiers, and the identifiers of the QoS 2 messages that the client is publishing. The queue of a
+// durable session is kept in the message store, and only its first messages are in memory. The queue of a clean session is never written
+// to disk.
 //
-// The package does not depend on connections or on Raft. A connection attaches as a Consumer and pulls packets.
-// Expired sessions are reported to Cluster and Observer, and wills that are due to Wills.
+// A message for the client takes these steps:
+//
+//	Manager.Deliver, Enqueue   the router or a group hands it over      deliver.go
+//	arrival.enqueue            limits and permissions decide about it   arrival.go
+//	backlog                    it waits, in memory or on disk           backlog.go
+//	Attachment.Pull            it enters the window, and is sent        pull.go, inflight.go
+//	Attachment.Puback, ...     the client acknowledges it               ack.go
+//
+// The package does not depend on connections or on Raft. A connection attaches as a Consumer and pulls packets. Expired sessions are
+// reported to Cluster and Observer, and wills that are due to Wills. DESIGN.md has a map of all files.
 package queue
 
 import (
@@ -43,21 +51,25 @@ var (
 	ErrWrongAck = errors.New("acknowledgement does not match the QoS or the state of the message")
 )
 
-// Queue has the messages of one session. It has three parts: the backlog waits to be sent,
-// inflight is sent and not acknowledged, inbound comes from the client. The methods of Queue take
-// the locks, move messages between the parts, and order what is written to disk. They may be
-// called from any goroutine.
+// Queue has the messages of one session. It has three main parts: the backlog waits to be sent, inflight (the window) has packet
+// identifiers and is not completely acknowledged, and inbound has the identifiers of the QoS 2 messages from the client. The methods of
+// Queue take the locks, move messages between the parts, and order the writes to the disk. They may be called from any goroutine.
 //
-// While mu is free, each accepted message is in one place: in the window, in the memory of the backlog, or only on
-// disk. In a stored queue every message of QoS 1 or 2 has a sequence number, and is on disk or in a batch for the store.
+// Invariants, whenever mu is free:
+//   - Each accepted message is in exactly one place: in the window, in a list in memory, or only on disk.
+//   - In a stored queue, every message of QoS 1 or 2 has a sequence number, and is in the store or in the writeLog.
+//   - A queue with a connection is unpacked: att != nil implies contents != nil.
+//   - A closed queue writes no further entries, because a new session may use the same name in the store.
 type Queue struct {
-	m      *Manager
-	id     message.SessionID
-	stored bool // kept in the message store
-	// meanSize is about that of the stored messages that wait. mu guards it.
+	m  *Manager
+	id message.SessionID
+	// stored says that the queue is kept in the message store. It never changes, so it may be read without mu. A session that becomes
+	// durable gets a new Queue.
+	stored bool
+	// meanSize is about the mean size of the stored messages that wait; see recordSize. mu guards it.
 	meanSize float32
-	// shared is the door to allow_multiple_sessions: the rest of the package reads as if a session had
-	// one connection. It is set once, under mu, and stays nil for a session that never had a second one.
+	// shared is nil unless the session has had several connections at once (allow_multiple_sessions). It is set once, under mu. Most of the
+	// package can ignore it, because each further connection has a Queue of its own.
 	shared atomic.Pointer[sharedSession]
 
 	// The locks are taken in this order.
@@ -66,32 +78,43 @@ type Queue struct {
 
 	// Messages.
 	*contents // nil while they are packed; see lock
-	packed    packedContents
-	ledger    ledger
-	move      move
-	expiries  expiryIndex
-	expiring  *expiring // nil while no message has an expiry
-	eviction  *eviction // nil unless the queue has been full while offline
+	// packed is valid only while contents is nil.
+	packed packedContents
+
+	ledger   ledger
+	move     move
+	expiries expiryIndex
+	expiring *expiring // nil while no message has an expiry
+	eviction *eviction // nil unless the queue has been full while offline
 
 	// The session.
-	epoch          message.Epoch // of its registration
-	expiry         uint32        // seconds; 0: the session ends with its connection
-	closed         bool          // the session has ended here
-	isEndPostponed bool          // see deleteQueue
-	extentLoaded   bool          // ledger has been read from the store
-	windowLoaded   bool          // inflight has been read from the store
-	inboundLoaded  bool
-	resetPending   bool                // see BeginReset
-	isSuperseded   bool                // see HasAccepted
-	unregistered   latch.Latch         // closed once the queue has left the manager's table
-	subs           storedSubscriptions // copy of its subscriptions in the message store
-	startedAt      int64               // Unix nanoseconds
-	drops          dropCounter
-	divergence     divergence
+	epoch  message.Epoch // of its registration
+	expiry uint32        // seconds; 0: the session ends with its connection
+	closed bool          // the session has ended here
+	// isEndPostponed says that the queue is closed, but stays in the table until its jobs can be read; see deleteQueue.
+	isEndPostponed bool
+	// A stored queue reads its state when it is first needed. extentLoaded says that this has happened for the ledger and for
+	// backlog.onDisk, windowLoaded for inflight, and inboundLoaded for inbound. Each flag is set once, and stays set.
+	extentLoaded  bool
+	windowLoaded  bool
+	inboundLoaded bool
+	// resetPending says that the client has yet to learn that its messages in flight were reset; see BeginReset.
+	resetPending bool
+	// isSuperseded says that another node has shown that the client has connected there later. The present connection may then add no
+	// further QoS 2 message; see HasAccepted. The next Attach clears it.
+	isSuperseded bool
+
+	unregistered latch.Latch         // closed once the queue has left the manager's table
+	subs         storedSubscriptions // copy of its subscriptions in the message store
+	startedAt    int64               // Unix nanoseconds
+	drops        dropCounter
+	divergence   divergence
 
 	// The connection.
-	att        *Attachment // nil while the session is offline
-	opts       *Options    // never changed, as other queues may have the same
+	att *Attachment // nil while the session is offline
+	// opts may be shared with other queues, so it is replaced and never modified.
+	opts *Options
+
 	absence    absence     // time without a connection
 	retryTimer *time.Timer // sends unacknowledged packets again
 }
@@ -170,16 +193,19 @@ type OpenRequest struct {
 	// Subscriptions lists the subscriptions of a durable session. It is called only if the message
 	// store may have others. nil keeps those.
 	Subscriptions func() []message.Subscription
-	// SourcesUntil is the stamp of the registration that has replaced the last former owner with messages of the session, or 0
-	// if there is none. Such an owner may have delivered the entries with an earlier Delivery.Stamp. See Manager.SetMissing.
+	// SourcesUntil is the stamp of the registration that has replaced the last source, or 0 if there is none. A source is a former owner
+	// that still has messages of the session. It may have delivered the entries whose Delivery.Stamp is lower, so these are in doubt until
+	// Manager.SetMissing. The type move has an example.
 	SourcesUntil uint64
-	// SilentUntil is the same for QoS 2. It also covers the owners whose replicas were merged, but that may have continued.
+	// SilentUntil is like SourcesUntil, but applies only to QoS 2. It also covers a former owner whose replica has been merged, if that node
+	// may have continued to deliver after the last write to its replica. See Manager.SetSilent.
 	SilentUntil uint64
-	// WillFetch: the former owners are about to be asked, and SetMissing follows.
+	// WillFetch says that the sources are about to be asked for their queues. SetMissing follows.
 	WillFetch bool
-	// IsReturning: this node is one of these former owners.
+	// IsReturning says that this node is one of the sources: the session has been elsewhere, and its old queue is still here.
 	IsReturning bool
-	// MayHaveSources: an owner that the metadata does not show yet may have delivered the entries of the previous process.
+	// MayHaveSources says that this node's metadata may be outdated. An owner that it does not show yet may have delivered the entries that
+	// the previous process has stored, so the jobs and QoS 2 messages among them wait until SetMissing.
 	MayHaveSources bool
 	// Done has tickets that a new queue treats as finished.
 	Done ticket.Set
@@ -212,7 +238,7 @@ type Info struct {
 	Expiry uint32
 	// Pending is the number of waiting messages, on disk and in memory.
 	Pending int
-	// SetAside is the part of Pending that the remote broker of a bridge has refused.
+	// SetAside is the part of Pending that the client has refused with the code SetAside.
 	SetAside int
 	// Inflight is the number of messages in the window: sent and not acknowledged, or about to be sent.
 	Inflight int

@@ -5,13 +5,14 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// A client keeps the packet identifier of a QoS 2 message until PUBREL, and drops every PUBLISH with that identifier as a
-// repetition. The client may hold the identifier of a version that loses a merge; see mayBeOpen. The merge then adds a
-// release: an entry without a payload, whose next packet is PUBREL.
+// A client keeps the packet identifier of a QoS 2 message until PUBREL, and drops every PUBLISH with that identifier as a repetition. If
+// it holds the identifier of a version that has lost a merge, a later message would be lost in that way. So the merge adds a release: an
+// entry without a payload, whose only packet is PUBREL. See mayBeOpen.
 
 // releaseExpiry marks the message of a release. It is in the past, so that a release is never sent as a PUBLISH.
 const releaseExpiry = 1
 
+// isRelease reports whether a message stands for a packet identifier only. That includes retired entries.
 func isRelease(m *message.Message) bool {
 	return m.Expires == releaseExpiry || m.Expires == retiredExpiry
 }

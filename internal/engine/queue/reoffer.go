@@ -8,9 +8,10 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// If a session moves while an offer is being stored, the sender keeps the entry, and offers it to the new owner too. Should the session
-// end first, the sender counts the loss, so a queue must not. The queues therefore remember such entries until the second offer
-// has arrived. They do so in memory: a node that forgets one counts a loss twice, and never misses it.
+// If a session moves while an offer is being stored, the sender keeps the entry in its outbox, and offers it to the new owner too. The
+// entry is then in an outbox and in a queue. If the session ends now, both would count the loss, but only the sender should. The queues
+// therefore remember such entries until the second offer has arrived. They do so only in memory: a node that forgets one counts a loss
+// twice, but no loss is ever missed.
 
 // reoffered are the entries of a queue for which an outbox still accounts. Guarded by Queue.mu.
 type reoffered map[ticket.ID]struct{}
@@ -28,7 +29,8 @@ func (m *Manager) ExpectOfferAgain(id message.SessionID, entry ticket.ID) {
 	}
 }
 
-// findReoffered returns nil for nearly all queues. The caller has locked q.mu.
+// findReoffered returns the reoffered entries of the queue. Nearly all queues have none, so the Manager keeps them. The caller has
+// locked q.mu.
 func (q *Queue) findReoffered() reoffered {
 	found, _ := q.m.reoffered.Load(q)
 	entries, _ := found.(reoffered)
@@ -56,7 +58,8 @@ func (q *Queue) flagReoffered(p *Page) {
 	}
 }
 
-// mergeReoffered reads that flag. An outbox accounts for an entry only until some queue has it without the flag.
+// mergeReoffered takes over the flag that flagReoffered has set. If any version of an entry lacks it, the second offer has arrived, and
+// no outbox accounts for the entry any more.
 func (g *merger) mergeReoffered(pair ticket.Pair, theirs *msgstore.Entry) {
 	switch {
 	case !theirs.InDoubt:

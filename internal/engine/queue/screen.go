@@ -9,8 +9,11 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 )
 
-// This file applies the check at delivery. A message is checked before it counts as sent, so a withheld job returns to its
-// group as if the member had never had it. Unlike a blocked message, a withheld one leaves the queue.
+// A connection can have each message checked just before it is sent. A message that fails is withheld. Unlike a blocked message, a
+// withheld one leaves the queue. It does not count as sent, so a withheld job returns to its group as if the member had never had it.
+//
+// The check may have to wait for a plugin, which is not allowed under Queue.mu. Pull therefore stops at the first undecided message,
+// collects the questions for the next few, releases the lock, asks them in resolveScreen, and continues with the answers.
 
 // Subject is the part of a message on which a DeliveryCheck decides. Group and Filter are those of Delivery.
 type Subject struct{ Group, Filter, Topic string }

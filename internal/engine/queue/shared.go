@@ -46,8 +46,8 @@ type sharedSession struct {
 	queues     []*Queue   // of the connections, in the order of joining: the session's own, and further ones
 	nextTurn   int        // index of the next queue in balance mode
 	lastNumber int        // number of the last connection queue
-	// sharedFrom has, for each queue and each older one, the first sequence number in the older one whose
-	// message both got.
+	// sharedFrom[newer][older] is the sequence number in the older queue from which both queues have got the same messages. When the older
+	// connection ends, only its messages below that number have to go to the others.
 	sharedFrom map[*Queue]map[*Queue]uint64
 }
 

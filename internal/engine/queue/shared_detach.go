@@ -13,7 +13,7 @@ import (
 )
 
 // detachConnection is Attachment.Detach for a shared session.
-func (ss *sharedSession) detachConnection(a *Attachment, o DetachOptions) bool {
+func (ss *sharedSession) detachConnection(a *Attachment, o DetachOptions) (wasAttached bool) {
 	q, main := a.q, ss.sessionQueue
 	ss.membershipMu.Lock()
 	defer ss.membershipMu.Unlock()

@@ -1,6 +1,6 @@
 package queue
 
-// This file has the steps of a planned stop, and of the planned end of one connection.
+// Before a planned stop, or the planned end of one connection, a queue sends no new messages, so that the open exchanges can finish.
 
 // StopSending makes all queues send nothing but PUBREL, and take no further jobs.
 func (m *Manager) StopSending() { m.isStopping.Store(true) }
@@ -25,8 +25,8 @@ func (a *Attachment) isSending() bool { return !a.isFinishing && !a.q.m.isStoppi
 type Exchanges struct {
 	// Outbound is the number of acknowledgements that the client owes, and Inbound that of its PUBREL packets.
 	Outbound, Inbound int
-	// IsFragile: an outbound exchange is open that no later connection can finish. Either the session ends with this connection and has
-	// a job or a QoS 2 message, or the job would become a dead letter.
+	// IsFragile says that an outbound exchange is open which no later connection can finish, so a planned end should wait for it. That is
+	// the case for a job or a QoS 2 message if the session ends with this connection, and for a job that would become a dead letter.
 	IsFragile bool
 }
 

@@ -6,10 +6,15 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 )
 
-// When a connection fails, the broker can only guess which job was at fault. That job may become a *suspect*, whose next attempt is
-// the only job of its client. A job is thus given up only for a failure of its own.
+// When a connection fails, the broker can only guess which job was at fault. That job may become a suspect, whose next attempt is the
+// only job of its client.
+//
+// For example, a worker runs the QoS 2 jobs 1 to 5 in parallel, and job 3 crashes it. Job 1 is blamed, is sent alone, and succeeds. Once
+// job 3 has been blamed and is sent alone, each further crash is certainly its own. So a job is given up only for a failure of its own,
+// unless its group allows only one attempt.
 
-// isSuspect reports whether a job has to be sent alone. Job.WasRefused clears a job, whether its member or chargeJob has set it.
+// isSuspect reports whether a job has to be sent alone. That is so after a failure, unless Job.WasRefused says that the failure has
+// harmed no other job. A member sets that flag by refusing the job, and chargeJob sets it for a harmless failure.
 func (e *entry) isSuspect() bool { return e.job.Failures > 0 && !e.job.WasRefused }
 
 // isolation says whether a suspect keeps the other jobs of a connection waiting.

@@ -11,6 +11,7 @@ import (
 // shards is the number of parts of the table with a lock each, to reduce contention between cores.
 const shards = 64
 
+// shard is one part of the table of queues. Its lock guards only the map.
 type shard struct {
 	sync.RWMutex
 	queues map[message.SessionID]*Queue
@@ -28,8 +29,8 @@ func (m *Manager) Get(id message.SessionID) *Queue {
 	return s.queues[id]
 }
 
-// Place remembers the queue of a session, so that the next delivery need not search for it. It
-// belongs to one goroutine.
+// Place is a cache for the queue of one session, so that the next delivery need not search the table. It is valid as long as no queue at
+// all has left the table. The zero value is empty. A Place belongs to one goroutine.
 type Place struct {
 	queue    *Queue
 	removals uint64 // of the manager, when the queue was found

@@ -10,14 +10,23 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
-// turns delays the packets of jobs in the window, without delaying other messages. A suspect is sent alone, so that the next
-// failure is charged to the right job. A job also waits here while the member's window is
-// full, and a bound job may have to wait for its next attempt. Guarded by Queue.mu.
+// turns delays the packets of jobs that are in the window, without delaying other messages. Such a packet is parked for one of these
+// reasons:
+//
+//   - The job has failed, and the time for its next attempt has not come. It is bound to this member, so it cannot wait in its group.
+//   - The member has as many jobs of the group as its window allows, or an earlier job of the group is parked.
+//   - The job is a suspect, and others are not finished. Or another job is a suspect, and has to be alone.
+//
+// Parked packets are not checked one by one. After any change, unpark puts all of them back into inflight.toSend, and withhold parks
+// those again that still have to wait. Guarded by Queue.mu.
 type turns struct {
-	begun     int // jobs with turnBegun
-	parked    []packetOut
+	// begun is the number of entries with turnBegun.
+	begun int
+	// parked has the packets that wait, in the order in which they are to be sent.
+	parked []packetOut
+
 	isolation isolation
-	// hasChanged: a job has left the window since the packets were parked.
+	// hasChanged says that a parked packet may be able to continue, for example because a job has left the window or a pause has ended.
 	hasChanged bool
 	// due is the earliest time for which a parked job waits, and timerDue the time for which dueTimer is set. Zero means none.
 	due, timerDue ticket.Time
@@ -28,8 +37,11 @@ type turns struct {
 type turn byte
 
 const (
+	// turnNone: no packet of the job has been sent or parked on this connection.
 	turnNone turn = iota
+	// turnParked: its first packet is in turns.parked.
 	turnParked
+	// turnBegun: the client has been sent a packet of the job. Further ones are never parked.
 	turnBegun
 )
 
@@ -51,7 +63,7 @@ func (w *inflight) countSpecial(e *entry, change int) {
 }
 
 // withhold reports whether a packet must not be sent now. It parks the packet of a job. now is in Unix milliseconds.
-func (w *inflight) withhold(o packetOut, now int64) bool {
+func (w *inflight) withhold(o packetOut, now int64) (mustWait bool) {
 	switch e, t := o.e, &w.turns; {
 	case !e.isJob():
 		return !e.sentHere && e.isRetired()
@@ -124,6 +136,8 @@ func (q *Queue) correctDueTimes() {
 	}
 }
 
+// isGroupWindowFull reports whether a job has to wait for other jobs of its group. Job.Window limits the number of those that have
+// begun, unless it is 0.
 func (w *inflight) isGroupWindowFull(e *entry) bool {
 	if slices.ContainsFunc(w.turns.parked, func(o packetOut) bool { return o.e.group == e.group && o.e.filter == e.filter }) {
 		return true // it must not overtake them

@@ -14,10 +14,11 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// This file keeps the messages that an offline client may not read from taking the place of others. A denied message does
-// not enter the queue. Any other unreadable message stays while there is room, because its permission may return. When the
-// queue is full, a readable message enters it beyond the limit, and RunEvictions then deletes an unreadable one for it. So no
-// arrival waits for a search of the disk, and the state of a queue has a constant size.
+// The messages that an offline client may not read must not take the place of others. A message that a deny rule forbids does not enter
+// the queue. Any other unreadable message stays while there is room, because its permission may return.
+//
+// When the queue is full, a readable message enters it beyond the limit, and the queue has a debt. RunEvictions pays that debt by
+// deleting an unreadable message. So no arrival waits for a search of the disk, and the state of a queue has a constant size.
 
 // OfflineRules know the permissions of sessions without a connection. Their methods are called under the lock of a queue.
 type OfflineRules interface {

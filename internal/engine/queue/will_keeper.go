@@ -18,8 +18,10 @@ type willKeeper struct {
 	m         *Manager
 	due       atomic.Int32 // number of wills that are being published and deleted
 
-	mu     sync.Mutex                  // guards stored, and keeps the batches in order
-	stored map[message.SessionID]*Will // a connection deletes only its own
+	mu sync.Mutex // guards stored, and keeps the batches in order
+	// stored has the wills that are on this node's disk. Its pointers identify them, so that a connection that ends late cannot delete or
+	// replace the will of its successor.
+	stored map[message.SessionID]*Will
 }
 
 // restore reads the wills of the previous process.

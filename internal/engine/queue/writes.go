@@ -9,14 +9,20 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// writeLog has the changes to stored entries that are not durable yet, oldest first. Readers apply them to what the store
-// returns, so they never wait for a batch. The last ones are pending: they join the queue's next transaction, which Pull begins
-// at the latest. Guarded by Queue.mu.
+// writeLog has the changes to stored entries that are not durable yet, oldest first:
+//
+//	list:  │ submitted to the store, not answered │ pending │
+//
+// A change begins as pending, because code under Queue.mu cannot begin a transaction. Queue.save submits it with the queue's next
+// transaction, which Pull begins at the latest, and Queue.onDurable removes it. Readers apply the whole list to what the store returns,
+// so they never wait for a batch. Guarded by Queue.mu.
 type writeLog struct {
-	list    fifo.Queue[write]
+	list fifo.Queue[write]
+	// pending is the number of writes at the end of list that are in no batch yet.
 	pending int
 }
 
+// write is a change of one stored entry: an insertion if isNew is set, a deletion if it has no message, and otherwise a new state.
 type write struct {
 	Stored // only Seq is set for a deletion
 	isNew  bool
@@ -53,7 +59,8 @@ func (q *Queue) addStored(e *entry) {
 	}
 }
 
-// insertEntry stores an entry at the place of its ticket, regardless of the limits. The caller has locked q.mu.
+// insertEntry stores an entry that comes from another store or queue, regardless of the limits. Its ticket decides its place, which may
+// be before entries that have been read already. The caller has locked q.mu.
 func (q *Queue) insertEntry(s Stored) {
 	s.Seq = q.ledger.add(s.Entry.Ticket)
 	q.reportMerge(s.Message, false)
