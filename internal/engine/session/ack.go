@@ -16,11 +16,15 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// ackSlot is the acknowledgement of one packet. All of them are written in the order of the packets
-// [MQTT-4.6.0-2], [MQTT-4.6.0-3]:
+// ackSlot is the acknowledgement of one packet. Results can arrive in any order, because some messages wait for the disk or for another
+// node, but acknowledgements are written in the order of the packets [MQTT-4.6.0-2], [MQTT-4.6.0-3].
+//
+// The reader opens a slot, handles the packet, and calls queueAck. Any goroutine may set the result, before or after that call:
 //
 //	ackOpen ── result ──▶ ackDone ── queueAck ──▶ encoded at once
 //	   └───── queueAck ──▶ ackWaiting ── result ──▶ ackDone, written behind the earlier ones
+//
+// A slot is used again as soon as it is encoded, so the code that completes it must not touch it afterwards.
 type ackSlot struct {
 	c     *conn
 	queue *queue.Queue
@@ -222,8 +226,8 @@ func explainRefusal(err error) string {
 	return "the broker could not store the message; try again later"
 }
 
-// closeIfUnanswered ends the connection of a client whose packet failed and gets no acknowledgement [MQTT-4.8.0-2], because
-// clients repeat packets only after a reconnect. During shutdown all connections end anyway.
+// closeIfUnanswered ends the connection if silent is true, which means that a packet has failed and gets no acknowledgement
+// [MQTT-4.8.0-2]. Clients repeat packets only after a reconnect. During shutdown it does nothing, because all connections end anyway.
 func (c *conn) closeIfUnanswered(silent bool) {
 	if !silent || c.m.shuttingDown.Load() {
 		return
@@ -287,7 +291,7 @@ func (c *conn) chooseAckReason(res PublishResult, kind packet.Type) (r packet.Re
 }
 
 // onAck handles PUBACK, PUBREC, PUBREL and PUBCOMP.
-func (c *conn) onAck(p *packet.Ack) bool {
+func (c *conn) onAck(p *packet.Ack) (staysOpen bool) {
 	c.m.count.received[p.Kind].inc(c.version, p.Reason)
 	att := c.attachment
 	var err error
@@ -325,7 +329,7 @@ func (c *conn) onAck(p *packet.Ack) bool {
 
 // onUnknownPubrec answers a PUBREC without a matching message in flight. A client that has outlived its session repeats
 // that packet on every connection until it gets PUBREL.
-func (c *conn) onUnknownPubrec(p *packet.Ack) bool {
+func (c *conn) onUnknownPubrec(p *packet.Ack) (staysOpen bool) {
 	if !p.Reason.Failed() {
 		reason := packet.Success
 		if c.version == packet.V5 {

@@ -11,8 +11,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// This file changes sessions of this node on behalf of an administrator, whether the client is
-// connected or not. CONNECTs of the session wait meanwhile.
+// An administrator can change the sessions of this node, whether their clients are connected or not. CONNECTs of the session wait
+// meanwhile.
 
 // lockSubject locks a session of this node, and returns the Subject for changing its subscriptions.
 func (m *Manager) lockSubject(ctx context.Context, id message.SessionID, allowNetsplit bool) (s Subject, unlock func(), err error) {

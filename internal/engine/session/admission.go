@@ -28,7 +28,9 @@ type admission struct {
 
 	mu      sync.Mutex // guards the fields below
 	running int
-	cut     float64           // by how much adaptLimit has lowered the limit
+	// cut is the number of places by which adaptLimit has lowered max_concurrent_connects.
+	cut float64
+
 	waiting []*waitingConnect // the oldest first
 	sweeper *time.Timer       // nil unless CONNECTs have waited since the last sweep
 	// admitted counts the waiting CONNECTs that were admitted since the last sweep. mostAdmitted is its highest value
@@ -93,8 +95,9 @@ func (a *admission) hasRoom() bool {
 // slowRegistration is the duration from which a client that has closed is taken to have given up.
 const slowRegistration = 750 * time.Millisecond
 
-// adaptLimit is called after each registration. On a slow node even the admitted clients wait too long for each other, so a
-// round in which all give up halves the limit, down to a sixteenth. The duration alone is no reason: a slow disk needs large batches.
+// adaptLimit is called after each registration. On a slow node, even the admitted clients wait so long for each other that they give up.
+// Each client that does lowers the limit by half a place, so the limit halves if all of them do, down to a sixteenth. Other
+// registrations raise it again. A long duration alone does not lower it, because a slow disk needs large batches.
 func (a *admission) adaptLimit(took time.Duration, isGone func() bool) {
 	var change float64
 	switch {

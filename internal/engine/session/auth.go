@@ -21,13 +21,13 @@ type authExchange struct {
 }
 
 // authenticate begins the exchange for CONNECT. mqtt_connect_timeout limits the whole exchange.
-func (c *conn) authenticate(p *packet.Connect, assigned string) bool {
+func (c *conn) authenticate(p *packet.Connect, assigned string) (staysOpen bool) {
 	c.client = c.newRegisterHook(p).Client
 	c.auth = &authExchange{method: p.AuthMethod, connect: p, assignedID: assigned}
 	return c.beginAuth(p.AuthData, p.User, false)
 }
 
-func (c *conn) beginAuth(data []byte, user []message.UserProperty, again bool) bool {
+func (c *conn) beginAuth(data []byte, user []message.UserProperty, again bool) (staysOpen bool) {
 	x := c.auth
 	x.rounds = 0
 	x.step = &hook.Auth{Client: c.client, Method: x.method, Reauthenticate: again, Connect: x.connect}
@@ -35,7 +35,7 @@ func (c *conn) beginAuth(data []byte, user []message.UserProperty, again bool) b
 }
 
 // onAuth handles AUTH.
-func (c *conn) onAuth(p *packet.Auth) bool {
+func (c *conn) onAuth(p *packet.Auth) (staysOpen bool) {
 	c.m.count.received[packet.TypeAuth].inc(c.version, p.Reason)
 	x := c.auth
 	switch {
@@ -54,7 +54,7 @@ func (c *conn) onAuth(p *packet.Auth) bool {
 }
 
 // runAuthStep passes data from the client to the plugins and sends their answer.
-func (c *conn) runAuthStep(data []byte, user []message.UserProperty) bool {
+func (c *conn) runAuthStep(data []byte, user []message.UserProperty) (staysOpen bool) {
 	x := c.auth
 	x.rounds++
 	if x.rounds > c.settings.AuthMaxRounds {
@@ -74,7 +74,7 @@ func (c *conn) runAuthStep(data []byte, user []message.UserProperty) bool {
 }
 
 // finishAuth ends a successful exchange: the first with CONNACK, a re-authentication with AUTH.
-func (c *conn) finishAuth() bool {
+func (c *conn) finishAuth() (staysOpen bool) {
 	x := c.auth
 	name := x.step.Answer.Username
 	if p := x.connect; p != nil {
@@ -82,9 +82,9 @@ func (c *conn) finishAuth() bool {
 			return c.fail(packet.NotAuthorized, "the user name differs from the one in the client certificate")
 		}
 		x.connect, x.provedUser = nil, name
-		ok := c.acceptClient(p, x.assignedID)
+		staysOpen = c.acceptClient(p, x.assignedID)
 		x.step = nil // after CONNACK, which contains data of the step
-		return ok
+		return staysOpen
 	}
 	if name != x.provedUser {
 		return c.fail(packet.NotAuthorized, "re-authentication cannot change the user of a connection")
@@ -98,13 +98,13 @@ func (c *conn) finishAuth() bool {
 	if a := &x.step.Answer; a.MaxConnectionLifetime != nil {
 		c.limitLifetime(lifetimeTimer, *a.MaxConnectionLifetime, a.LifetimeCause)
 	}
-	ok := c.sendAuth(packet.Success)
+	staysOpen = c.sendAuth(packet.Success)
 	x.step = nil
-	return ok
+	return staysOpen
 }
 
 // sendAuth sends AUTH with the method of CONNECT [MQTT-4.12.0-5].
-func (c *conn) sendAuth(r packet.Reason) bool {
+func (c *conn) sendAuth(r packet.Reason) (staysOpen bool) {
 	a := &c.auth.step.Answer
 	c.m.count.sent[packet.TypeAuth].inc(c.version, r)
 	return c.send(c.round.Waker(), &packet.Auth{Reason: r, Method: c.auth.method, Data: a.Data, User: a.User})

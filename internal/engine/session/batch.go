@@ -17,7 +17,8 @@ type publishBatch struct {
 	idsLeft int
 
 	sender message.Sender
-	// allowedTopic needs no further authorization while the round has the number allowedIn. It is empty if there is no such topic.
+	// allowedTopic is the last topic that the plugins have allowed by client and topic alone, or empty. Further messages to it are not
+	// authorized again while the round has the number allowedIn.
 	allowedTopic string
 	allowedIn    uint32
 }

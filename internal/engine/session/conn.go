@@ -22,9 +22,15 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 )
 
-// conn is one client connection. Most connections are idle, so its size decides how many fit into
-// memory: fields that few connections need are behind pointers. Only the reader uses the fields before
-// out, or they are constant after CONNACK.
+// conn is one client connection. Three kinds of goroutines use it:
+//
+//   - The reader handles the client's packets, in rounds. While packets are deferred, it takes turns with the goroutine that handles
+//     those.
+//   - The writer encodes answers and messages, in AppendData.
+//   - Any other goroutine may complete an acknowledgement, wake the writer, or call terminate.
+//
+// The fields before out are used only by the reader, or are constant after CONNACK. Most connections are idle, so the size of a conn
+// decides how many fit into memory. Fields that few connections need are therefore behind pointers.
 type conn struct {
 	// The socket.
 	m        *Manager
@@ -60,9 +66,11 @@ type conn struct {
 	bytesSent     atomic.Uint64
 	busy          atomic.Bool // the reader is handling packets, so the keep-alive does not run
 	closed        atomic.Bool
-	intake        atomic.Uint32          // whether PUBLISH packets are accepted; see finish.go
-	finished      latch.Latch            // closed when the connection has left its queue
-	timers        [numTimers]*time.Timer // guarded by out.mu
+	// intake says whether PUBLISH packets are accepted. Its values begin with intakeOpen.
+	intake atomic.Uint32
+
+	finished latch.Latch            // closed when the connection has left its queue
+	timers   [numTimers]*time.Timer // guarded by out.mu
 }
 
 // protocol is what CONNECT and CONNACK have determined for the packets of a connection.
@@ -187,9 +195,8 @@ func (c *conn) onReadError(err error) {
 	c.terminate(closeReason{code: packet.UnspecifiedError, cause: connectionLost})
 }
 
-// handlePackets handles all complete packets in b and returns their size. open reports whether the
-// connection stays open.
-func (c *conn) handlePackets(b []byte) (size int, open bool) {
+// handlePackets handles all complete packets in b and returns their size.
+func (c *conn) handlePackets(b []byte) (size int, staysOpen bool) {
 	c.lockPackets()
 	defer c.unlockPackets()
 	for handled := 0; ; {
@@ -218,9 +225,9 @@ func (c *conn) handlePackets(b []byte) (size int, open bool) {
 				return size, false
 			}
 		}
-		ok := c.handleOrDefer(p, encoded)
+		staysOpen = c.handleOrDefer(p, encoded)
 		size += n
-		if !ok {
+		if !staysOpen {
 			return size, false
 		}
 		handled++
@@ -231,8 +238,8 @@ func (c *conn) handlePackets(b []byte) (size int, open bool) {
 	}
 }
 
-// handleOrDefer reports whether the connection stays open.
-func (c *conn) handleOrDefer(p packet.Packet, encoded []byte) bool {
+// handleOrDefer handles a packet now, or stores it behind the deferred ones.
+func (c *conn) handleOrDefer(p packet.Packet, encoded []byte) (staysOpen bool) {
 	if c.deferred == nil && c.expectsInbound == nil && c.isAttached() { // the usual packets then need fewer questions
 		switch p := p.(type) {
 		case *packet.Ack:
@@ -275,16 +282,15 @@ func (c *conn) refuseInvalidPacket(err error, b []byte) {
 	c.terminate(end)
 }
 
-// fail ends the connection and sends the reason to the client, as far as its protocol version
-// allows. It returns false, for handlers of packets.
-func (c *conn) fail(r packet.Reason, text string) bool {
+// fail ends the connection and sends the reason to the client, as far as its protocol version allows. It always returns false, so that a
+// handler can return its result.
+func (c *conn) fail(r packet.Reason, text string) (staysOpen bool) {
 	c.terminate(closeReason{code: r, notify: true, text: text})
 	return false
 }
 
-// handlePacket dispatches one packet to its handler; SUBSCRIBE and UNSUBSCRIBE are always deferred. It reports
-// whether the connection stays open.
-func (c *conn) handlePacket(p packet.Packet) bool {
+// handlePacket passes one packet to its handler. SUBSCRIBE and UNSUBSCRIBE never get here, because they are always deferred.
+func (c *conn) handlePacket(p packet.Packet) (staysOpen bool) {
 	if !c.isAttached() {
 		switch p.(type) {
 		case *packet.Connect, *packet.Auth, *packet.Disconnect:

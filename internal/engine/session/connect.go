@@ -18,7 +18,7 @@ import (
 
 // onConnect handles CONNECT, the first packet. A refused client does not affect an existing
 // session.
-func (c *conn) onConnect(p *packet.Connect) bool {
+func (c *conn) onConnect(p *packet.Connect) (staysOpen bool) {
 	c.version, c.bridge = p.Version, p.Bridge
 	c.m.count.connectReceived[c.versionIndex()].Inc()
 	c.limitPackets(packetLimit(c.settings.MaxMessageSize))
@@ -51,7 +51,7 @@ func (c *conn) onConnect(p *packet.Connect) bool {
 
 // acceptClient handles CONNECT after enhanced authentication, if there is any: it asks the plugins,
 // registers the session, opens the queue and sends CONNACK.
-func (c *conn) acceptClient(p *packet.Connect, assigned string) bool {
+func (c *conn) acceptClient(p *packet.Connect, assigned string) (staysOpen bool) {
 	c.in.SetTimeout(0)
 	r := c.newRegisterHook(p)
 	c.client = r.Client
@@ -83,8 +83,8 @@ func (c *conn) acceptClient(p *packet.Connect, assigned string) bool {
 	}
 	c.expiry = c.capExpiry(c.chooseSessionExpiry(r))
 	c.durable = c.expiry > 0
-	present, ok := c.openSession(r, p)
-	if !ok {
+	present, staysOpen := c.openSession(r, p)
+	if !staysOpen {
 		return false
 	}
 	c.finishConnect(p, r, assigned, present)
@@ -94,7 +94,7 @@ func (c *conn) acceptClient(p *packet.Connect, assigned string) bool {
 
 // refuse ends the connection with the reason of a plugin or of the broker. The cause appears in the log
 // only.
-func (c *conn) refuse(r hook.Result) bool {
+func (c *conn) refuse(r hook.Result) (staysOpen bool) {
 	kind := packet.TypeDisconnect
 	if c.out.isConnackDue() {
 		kind = packet.TypeConnack

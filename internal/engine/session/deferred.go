@@ -31,9 +31,9 @@ type deferredPackets struct {
 	delayed    atomic.Pointer[delayedPublish]
 	hasDelayed bool // delayed has ever been set; guarded by packetsLock
 	roomWait
-	// lacksIdentifiers: the first packet waits for awaitIdentifiers. Only the goroutine uses it.
+	// lacksIdentifiers says that the first packet is a resent QoS 2 packet, and waits for awaitIdentifiers. Only the goroutine uses it.
 	lacksIdentifiers bool
-	// lacksTrust: all packets wait for verifyOwner. Only the goroutine uses it.
+	// lacksTrust says that the client may have left for another node, so all packets wait for verifyOwner. Only the goroutine uses it.
 	lacksTrust bool
 
 	packetsLock chan struct{}  // taken by the goroutine that handles packets; guards the fields below
@@ -102,9 +102,9 @@ func (c *conn) hasToWait(p packet.Packet) bool {
 	return d != nil
 }
 
-// deferPacket stores a packet that has to wait. It returns false if the packet can be handled, after a wait for all
-// deferred ones: there was no room, or it is DISCONNECT, the last packet.
-func (c *conn) deferPacket(p packet.Packet, raw []byte) bool {
+// deferPacket stores a packet that has to wait. If there is no room, or the packet is DISCONNECT, it first waits until all deferred
+// packets are handled. The packet then usually need not wait any more, and the caller has to handle it.
+func (c *conn) deferPacket(p packet.Packet, raw []byte) (isDeferred bool) {
 	if d := c.deferred; d != nil {
 		_, isLast := p.(*packet.Disconnect)
 		waitsLong := !isLast && d.hasDelayed && c.version != packet.V5

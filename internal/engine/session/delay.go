@@ -14,8 +14,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
 
-// This file reads the topic $delayed/N/TOPIC, with which a client asks for a message to be published later. Plugins and permissions see
-// only TOPIC.
+// With the topic $delayed/N/TOPIC, a client asks for a message to be published later. Plugins and permissions see only TOPIC.
 
 // DelayPrefix begins the topic of a delayed message.
 const DelayPrefix = "$delayed/"
@@ -132,8 +131,9 @@ func (m *Manager) postponeExpiry(msg *message.Message, due ticket.Time) {
 	}
 }
 
-// refuseDelay reports whether the connection stays open. MQTT 3 has no other way to withhold an acknowledgement.
-func (c *conn) refuseDelay(topic string, slot *ackSlot, err error) bool {
+// refuseDelay answers a PUBLISH whose delay is invalid. An MQTT 3 client with QoS 1 or 2 is disconnected, because its acknowledgement
+// would mean success.
+func (c *conn) refuseDelay(topic string, slot *ackSlot, err error) (staysOpen bool) {
 	c.reportDeniedPublish(topic, err.Error())
 	if slot != nil && c.version != packet.V5 {
 		slot.skip()

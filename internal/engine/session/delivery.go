@@ -12,7 +12,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
 
-// This file decides about single messages, for allow_wide_subscriptions and for plugins that check deliveries.
+// Single messages are checked at their delivery with allow_wide_subscriptions, and if a plugin checks deliveries.
 
 // deliveryCheck implements queue.DeliveryCheck for one connection.
 type deliveryCheck struct {
@@ -132,8 +132,9 @@ func (c *conn) omitSuspended(filters []string) []string {
 	return slices.DeleteFunc(slices.Clone(filters), func(filter string) bool { return !suspended[filter].IsZero() })
 }
 
-// applyRules decides by the current rules and the grants. It withholds a message only if all subscriptions that match it are
-// known to depend on the rules, and still have a readable topic. Otherwise it returns the filters for which that is in doubt.
+// applyRules decides by the current rules and the grants, without asking a plugin that may wait. A message without a read rule is
+// withheld only if each subscription that matches it is known to depend on the rules, and still has some readable topic. Otherwise the
+// verdict is Undecided, and doubtful has the filters that must be authorized again.
 func (k *deliveryCheck) applyRules(s queue.Subject) (_ queue.Verdict, doubtful []string) {
 	c, chain := k.c, k.c.listener.Chain
 	if chain.IsReadDenied(&c.client, s.Group, s.Topic) {

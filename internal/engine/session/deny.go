@@ -7,8 +7,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 )
 
-// This file applies changed deny rules to the queues of connected clients.
-
 // FollowDenyRules updates the deny rules of all connections after each signal, until ctx ends.
 func (m *Manager) FollowDenyRules(ctx context.Context, changes <-chan struct{}) {
 	for {

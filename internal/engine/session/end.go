@@ -35,7 +35,7 @@ func (c *conn) Close(reason packet.Reason) {
 }
 
 // onDisconnect handles DISCONNECT from the client (MQTT 5.0 §3.14).
-func (c *conn) onDisconnect(p *packet.Disconnect) bool {
+func (c *conn) onDisconnect(p *packet.Disconnect) (staysOpen bool) {
 	c.m.count.received[packet.TypeDisconnect].inc(c.version, p.Reason)
 	if p.HasSessionExpiry && p.SessionExpiry != c.expiry && c.isAttached() {
 		if c.expiry == 0 { // the rule is in [MQTT-3.14.2-2], the reason code in §3.14.2.2.2

@@ -8,10 +8,9 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
-// This file finishes the open exchanges of one connection for a Finisher. The connection first gets no new
-// messages. It may publish until it has acknowledged the old ones, because a worker may acknowledge a job only after
-// it has published the result. Its further PUBLISH packets get no answer, so the client sends them again on its next
-// connection. The connection is closed when no exchange is open.
+// A Finisher lets each connection finish its open exchanges. The connection first gets no new messages. It may publish until it has
+// acknowledged the old ones, because a worker may acknowledge a job only after it has published the result. Its further PUBLISH packets
+// get no answer, so the client sends them again on its next connection. The connection is closed when no exchange is open.
 
 // finishPatience is how long a silent subscriber is awaited if its next connection can finish the exchanges too.
 const finishPatience = time.Second
@@ -30,8 +29,9 @@ type finishing struct {
 	deadline  time.Time // of the exchanges, and then of the end of the connection
 }
 
-// advanceFinish takes the next step, and reports whether the connection can be closed.
-func (c *conn) advanceFinish(f *finishing) bool {
+// advanceFinish takes the next step towards a planned end. It stops new messages at once, stops accepting PUBLISH packets when the
+// client has acknowledged its messages, and allows the close when all those that it has accepted are answered.
+func (c *conn) advanceFinish(f *finishing) (mayClose bool) {
 	isClosed := c.isIntakeClosed()
 	c.out.mu.Lock()
 	att, isConnecting := c.out.attachment, c.out.connackDue
@@ -67,7 +67,7 @@ func (o *output) owesAcks() bool {
 }
 
 // ignorePublish reports whether a PUBLISH stays unanswered. QoS 0 is routed to the end, because no client sends it again.
-func (c *conn) ignorePublish(p *packet.Publish) bool {
+func (c *conn) ignorePublish(p *packet.Publish) (isIgnored bool) {
 	if c.intake.Load() == intakeOpen {
 		return false
 	}

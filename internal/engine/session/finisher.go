@@ -13,8 +13,8 @@ import (
 
 const finishPoll = 10 * time.Millisecond
 
-// Finisher is the way in which connections end as planned: at a stop, a drain, a rebalance or a leave, and with their listener. It closes
-// each connection when that has no open exchange, or after Config.FinishTimeout. finish.go has the steps.
+// Finisher is the way in which connections end as planned: at a stop, a drain, a rebalance or a leave, and with their listener. It
+// closes each connection when that has no open exchange, or after Config.FinishTimeout. advanceFinish has the steps.
 //
 // A caller cannot cancel it, because a connection that has begun to finish does not serve its client any more.
 type Finisher struct {

@@ -9,8 +9,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// This file creates sessions for clients of another broker before they connect to this one.
-
 // Import creates a durable session with the given subscriptions and without a connection. It
 // updates a session that was imported before, and does not change one to which a client has
 // connected. With dryRun it only returns the expected result. CONNECTs of the session wait meanwhile.

@@ -13,7 +13,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/tap"
 )
 
-// This file has the steps that only a connection with a hook.Interceptor takes. Such a connection has a Transport.
+// Only a connection with a hook.Interceptor takes the steps in this file. Such a connection has a Transport.
 
 func (c *conn) isIntercepted() bool { return c.listener.Transport != nil }
 
@@ -98,7 +98,7 @@ func (c *conn) reportExchangeEnd(p *packet.Ack) {
 
 // answerRepeated answers a QoS 2 PUBLISH that was accepted before, without showing it to the hooks again. It returns false
 // for any other PUBLISH.
-func (c *conn) answerRepeated(p *packet.Publish, slot *ackSlot) bool {
+func (c *conn) answerRepeated(p *packet.Publish, slot *ackSlot) (isAnswered bool) {
 	// A resumed message may have to be retained or tracked again, and only the hooks know its final content.
 	mayResume := !p.Retain && c.listener.Chain.FindTracker() == nil
 	id, state := c.attachment.ReceiveRepeat(slot.describeIncoming(), mayResume, slot.formerRoutedFn)

@@ -120,10 +120,9 @@ func (k *connectCounter) add(id message.SessionID) int {
 	return n
 }
 
-// pauseFrequentClient delays a client that exceeds max_connect_rate: two devices with one id that
-// take over the session from each other, or a refused client that retries at once. It returns false
-// if the connection has ended.
-func (c *conn) pauseFrequentClient() bool {
+// pauseFrequentClient delays a client that exceeds max_connect_rate: two devices with one id that take over the session from each other,
+// or a refused client that retries at once.
+func (c *conn) pauseFrequentClient() (staysOpen bool) {
 	limit := c.settings.MaxConnectRate
 	if limit <= 0 || c.m.connects.add(c.client.ID) <= limit {
 		return true

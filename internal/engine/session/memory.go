@@ -14,8 +14,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/tap"
 )
 
-// This file applies the memory budget of the node to connections.
-
 // ErrNoMemory is the reason for refusing a session or a message while the memory budget is used up.
 var ErrNoMemory = errors.New("the node has used up its memory_budget")
 
@@ -124,10 +122,9 @@ type partialPacket struct {
 	renewedAt int
 }
 
-// chargePartial counts the received part of a large packet, and reports whether the connection stays open. Only bytes
-// that have arrived count, so a false length reserves nothing. While the pool is full, one connection at a time reads on,
-// because otherwise no packet would ever be complete.
-func (c *conn) chargePartial(part []byte) bool {
+// chargePartial counts the received part of a large packet. Only bytes that have arrived count, so a false length reserves nothing.
+// While the pool is full, one connection at a time reads on, because otherwise no packet would ever be complete.
+func (c *conn) chargePartial(part []byte) (staysOpen bool) {
 	if len(part) < largePacket || !c.isAttached() || c.listener.IsTrusted {
 		return true
 	}

@@ -52,9 +52,9 @@ func (o *output) isConnackDue() bool {
 	return o.connackDue
 }
 
-// sendConnack accepts the client: from then on the writer sends the messages of the queue. It
-// returns false if the connection has ended; then the reason of the end is the answer.
-func (c *conn) sendConnack(ack *packet.Connack) bool {
+// sendConnack accepts the client: from then on the writer sends the messages of the queue. If the connection has ended before, the
+// client gets the reason of that end instead.
+func (c *conn) sendConnack(ack *packet.Connack) (staysOpen bool) {
 	o := &c.out
 	o.mu.Lock()
 	fits, over := true, o.closeReason != nil
@@ -77,21 +77,21 @@ func (c *conn) sendConnack(ack *packet.Connack) bool {
 // unread answers, and calls by.BeforeWait first. The connection
 // ends if an answer exceeds the client's maximum packet size even without its optional properties,
 // since the client would wait for it forever.
-func (c *conn) send(by wake.Waker, packets ...packet.Packet) bool {
+func (c *conn) send(by wake.Waker, packets ...packet.Packet) (staysOpen bool) {
 	o := &c.out
 	o.mu.Lock()
 	for len(o.answers) > maxAnswers && o.closeReason == nil {
 		by.BeforeWait()
 		o.space.Wait()
 	}
-	ok := true
+	allFit := true
 	for _, p := range packets {
 		var fits bool
 		o.answers, fits = packet.AppendLimit(o.answers, c.version, p, c.maxPacket, c.problemInfo)
-		ok = ok && fits
+		allFit = allFit && fits
 	}
 	o.mu.Unlock()
-	if !ok {
+	if !allFit {
 		return c.fail(packet.PacketTooLarge, "the response exceeds the client's maximum packet size")
 	}
 	c.Flush()

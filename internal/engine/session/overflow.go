@@ -14,8 +14,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/tap"
 )
 
-// This file slows a publisher down while a destination is full. Its PUBLISH is delayed before it is accepted, and its later ones are
-// deferred. Acknowledgements and PINGREQ are still handled, because the client may be the one that has to make room.
+// A publisher is slowed down while a destination is full. Its PUBLISH is delayed before it is accepted, and its later ones are deferred.
+// Acknowledgements and PINGREQ are still handled, because the client may be the one that has to make room.
 
 const (
 	// The pauses between two attempts of the first publisher in a line.
@@ -27,6 +27,8 @@ const (
 	maxDeferredForConsumer = 8 << 20
 )
 
+// delayedPublish is an authorized message for which a destination has had no room. It has not been accepted, so the client is not
+// acknowledged yet. full is the result of the last attempt.
 type delayedPublish struct {
 	msg     *message.Message
 	options PublishOptions
@@ -69,8 +71,8 @@ func (c *conn) delay(m *message.Message, o *PublishOptions, slot *ackSlot, full 
 // The message of an MQTT 3 client may wait for days. So neither it nor the packets behind it may stay in Budget.Incoming, which would slow
 // all other publishers down. They count against Budget.ParkedBytes instead.
 
-// tryPark reports whether that share has room for some bytes. The caller has taken packetsLock.
-func (c *conn) tryPark(d *deferredPackets, size int) bool {
+// tryPark counts some bytes against Budget.ParkedBytes, and reports whether there was room. The caller has taken packetsLock.
+func (c *conn) tryPark(d *deferredPackets, size int) (hasRoom bool) {
 	if c.m.parkedBytes.Add(int64(size)) > c.m.cfg.Budget.ParkedBytes() {
 		c.m.parkedBytes.Add(-int64(size))
 		return false
@@ -80,7 +82,7 @@ func (c *conn) tryPark(d *deferredPackets, size int) bool {
 }
 
 // setAside is tryPark for a packet that has been read already. A small one needs no room, and a large one without room ends the wait.
-func (c *conn) setAside(d *deferredPackets, size int) bool {
+func (c *conn) setAside(d *deferredPackets, size int) (hasRoom bool) {
 	if size <= maxDeferred || c.tryPark(d, size) {
 		return true
 	}
@@ -153,7 +155,7 @@ func (c *conn) isEnding() bool { return c.closed.Load() || c.m.shuttingDown.Load
 
 // overdraw reports whether the router has taken the message of an MQTT 3 worker beyond a limit. A worker may acknowledge its job only
 // after it has published the next one, and with MQTT 3 it cannot be told to give up.
-func (c *conn) overdraw(delayed *delayedPublish) bool {
+func (c *conn) overdraw(delayed *delayedPublish) (isRouted bool) {
 	if c.version == packet.V5 || c.isEnding() {
 		return false
 	}
@@ -161,7 +163,7 @@ func (c *conn) overdraw(delayed *delayedPublish) bool {
 	return c.retryPublish(delayed)
 }
 
-// keepsWaiting reports whether a PUBLISH waits beyond overflow_wait.
+// keepsWaiting reports whether a PUBLISH goes on waiting after overflow_wait, instead of being refused.
 func (c *conn) keepsWaiting(d *roomWait, delayed *delayedPublish) bool {
 	reader := readerState(d.reader.Load())
 	switch {
@@ -179,7 +181,7 @@ func (c *conn) keepsWaiting(d *roomWait, delayed *delayedPublish) bool {
 }
 
 // awaitRoom reports whether the router has taken the message before the deadline.
-func (c *conn) awaitRoom(delayed *delayedPublish, deadline time.Time) bool {
+func (c *conn) awaitRoom(delayed *delayedPublish, deadline time.Time) (isRouted bool) {
 	ctx, cancel := context.WithDeadline(c.ctx, deadline)
 	defer cancel()
 	for ctx.Err() == nil && !c.m.shuttingDown.Load() {
@@ -200,7 +202,7 @@ func (c *conn) awaitRoom(delayed *delayedPublish, deadline time.Time) bool {
 	return false
 }
 
-func (c *conn) retryPublish(delayed *delayedPublish) bool {
+func (c *conn) retryPublish(delayed *delayedPublish) (isRouted bool) {
 	c.m.awaitPublishPause(c.ctx, c.settings)
 	if c.closed.Load() {
 		return false

@@ -10,17 +10,18 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
 
-// One producer serves all groups of a program, and does not need its answers in order. So a job for a full destination is parked in a
-// lane with the later jobs for that destination, and all others pass it.
+// A client with Traits.AcksOutOfOrder may publish for all groups of a program, and one full group must not stop the others. So a job for
+// a full destination is parked in a lane, together with the later jobs for that destination. All other jobs pass it.
 
-// parking has the lanes of a producer.
+// parking has the lanes of one connection, one for each destination that is full.
 type parking struct {
 	mu     sync.Mutex // guards lanes, and the jobs and topics of each
 	lanes  []*lane
 	shrunk latch.Changes
 }
 
-// lane has a goroutine, which ends with its last job. The first job stays in the lane while it is being published.
+// lane has the parked jobs for one destination, in order. Its goroutine publishes them, and ends with the last one. The first job stays
+// in the lane while it is being published, so that no new job overtakes it.
 type lane struct {
 	roomWait
 	full   *FullError

@@ -17,7 +17,7 @@ import (
 )
 
 // onPublish handles a PUBLISH from the client (MQTT 5.0 §3.3.4, §4.3).
-func (c *conn) onPublish(p *packet.Publish) bool {
+func (c *conn) onPublish(p *packet.Publish) (staysOpen bool) {
 	c.m.count.publishReceived[c.versionIndex()].Inc()
 	hasAliasOnly := p.Topic == ""
 	if !c.resolveAlias(p) {
@@ -51,22 +51,23 @@ func (c *conn) onPublish(p *packet.Publish) bool {
 			slot.sum = c.attachment.HashContent(p.Topic, p.Payload)
 		}
 	}
-	throttle, ok := time.Duration(0), true
+	var throttle time.Duration
+	staysOpen = true
 	if isJobRequest(p.Topic) {
 		c.answerJobRequest(p.Topic, jobAnswer, slot)
 	} else {
-		throttle, ok = c.authorizeMessage(p, slot)
+		throttle, staysOpen = c.authorizeMessage(p, slot)
 	}
 	if slot != nil {
 		c.queueAck(slot)
 	}
 	c.throttleReader(throttle)
-	return ok
+	return staysOpen
 }
 
-// authorizeMessage routes the message of p if the client may publish it. throttle is the delay that a
-// plugin requests. ok: the connection stays open.
-func (c *conn) authorizeMessage(p *packet.Publish, slot *ackSlot) (throttle time.Duration, ok bool) {
+// authorizeMessage routes the message of p if the client may publish it. slot is nil at QoS 0. throttle is the delay that a plugin
+// requests.
+func (c *conn) authorizeMessage(p *packet.Publish, slot *ackSlot) (throttle time.Duration, staysOpen bool) {
 	b := c.currentBatch()
 	if p.Topic == b.allowedTopic && b.allowedIn == c.round.Number() && p.Topic != "" {
 		c.routeMessage(b.hookOf(p), slot, 0)
@@ -108,7 +109,7 @@ func (c *conn) authorizeMessage(p *packet.Publish, slot *ackSlot) (throttle time
 
 // resolveAlias replaces a topic alias by its topic [MQTT-3.3.2-12]. An invalid alias ends the
 // connection with a reason of MQTT 5.0 §3.3.4.
-func (c *conn) resolveAlias(p *packet.Publish) bool {
+func (c *conn) resolveAlias(p *packet.Publish) (staysOpen bool) {
 	if p.TopicAlias == 0 {
 		return true
 	}
@@ -139,8 +140,8 @@ func (c *conn) refusalReason(r packet.Reason) packet.Reason {
 	return r
 }
 
-// refuseReserved answers a PUBLISH to a topic of the broker, and reports whether the connection stays open.
-func (c *conn) refuseReserved(slot *ackSlot, cause string) bool {
+// refuseReserved answers a PUBLISH to a topic of the broker.
+func (c *conn) refuseReserved(slot *ackSlot, cause string) (staysOpen bool) {
 	if slot != nil && c.version != packet.V5 && c.settings.DisconnectUnauthorizedV3 {
 		slot.skip()
 		return c.fail(packet.NotAuthorized, cause)
@@ -153,7 +154,7 @@ func (c *conn) refuseReserved(slot *ackSlot, cause string) bool {
 const refusedByPlugin = "the broker's permissions or plugins do not allow this client to publish to this topic"
 
 // refusePublish answers a PUBLISH that plugins have refused. MQTT 5 gets a reason code, and MQTT 3 can only close the connection.
-func (c *conn) refusePublish(slot *ackSlot, res hook.Result) bool {
+func (c *conn) refusePublish(slot *ackSlot, res hook.Result) (staysOpen bool) {
 	c.m.count.publishAuthError[c.versionIndex()].Inc()
 	if c.mustCloseToRefuse(res.V3) {
 		slot.skip()
@@ -252,8 +253,16 @@ func (m *Manager) countNotReady(version int) func(PublishResult) {
 	}
 }
 
-// routeQoS2 routes a message once, even if its PUBLISH is repeated (MQTT 5.0 §4.3.3). For a durable session the packet
-// identifier is stored in one batch with the message, so that a repetition after a crash finds both or neither.
+// routeQoS2 routes a message once, even if its PUBLISH is repeated (MQTT 5.0 §4.3.3). The queue says what it knows of the packet
+// identifier:
+//
+//	InboundNew       the message is routed
+//	InboundRouting   an earlier PUBLISH is still being routed, and its result answers this one too
+//	InboundRouted    the PUBLISH gets its PUBREC at once
+//	InboundResumed   the message was accepted, and the router only confirms that it is durable
+//
+// For a durable session, the packet identifier is stored in one batch with the message, so that a repetition after a crash finds both or
+// neither.
 func (c *conn) routeQoS2(m *message.Message, o *PublishOptions, slot *ackSlot) {
 	att := c.attachment
 	c.expectsInbound = nil // the identifiers of this connection now replace all others

@@ -8,8 +8,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
 
-// Older versions stored "$queue/FILTER" as an ordinary filter, which receives nothing. This file deals with such
-// subscriptions.
+// Older versions stored "$queue/FILTER" as an ordinary filter, which receives nothing.
 
 // expandStoredQueues turns them into shared subscriptions, because a client that resumes its session need not subscribe
 // again. They give access to other topics than before, so one that the plugins refuse stays as it is.

@@ -36,7 +36,8 @@ func refuseForQuota(err error) hook.Result {
 	return hook.Deny(packet.QuotaExceeded, err.Error()).Because(err.Error())
 }
 
-// enforceRank refuses a registered client that others have beaten to the last place of a quota. A session that it has begun ends with it.
+// enforceRank refuses a registered client if concurrent clients of the same user have taken the last places of a quota first. If the
+// registration has begun a new session, that ends with the connection.
 func (c *conn) enforceRank(r *Registration) hook.Result {
 	wouldDeleteMessages := r.Present && c.expiry == 0
 	if !c.hasQuotas() || wouldDeleteMessages {

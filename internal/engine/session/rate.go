@@ -40,8 +40,8 @@ func (m *Manager) findUserRate(c *hook.Client, s *Settings) rate {
 	return rate{m.userRates.Open(rateKey{mountpoint: c.ID.Mountpoint, user: c.Username}), s.MaxUserMessageRate}
 }
 
-// admitPublish waits until the rates allow a PUBLISH. It returns false if the connection has ended before.
-func (c *conn) admitPublish(p *packet.Publish) bool {
+// admitPublish waits until the rates allow a PUBLISH, or the connection ends.
+func (c *conn) admitPublish(p *packet.Publish) (staysOpen bool) {
 	isAdmitted := c.awaitRates(p)
 	if !isAdmitted && p.QoS == 0 && !isJobRequest(p.Topic) { // no client sends it again
 		c.m.cfg.Losses.Add(loss.Loss{Reason: loss.PublishFailed, Client: c.client.ID, Topic: p.Topic})
@@ -49,7 +49,7 @@ func (c *conn) admitPublish(p *packet.Publish) bool {
 	return isAdmitted
 }
 
-func (c *conn) awaitRates(p *packet.Publish) bool {
+func (c *conn) awaitRates(p *packet.Publish) (staysOpen bool) {
 	if limit := c.settings.MaxMessageRate; limit > 0 {
 		if c.rate == nil {
 			c.rate = &ratelimit.Bucket{}
@@ -74,7 +74,7 @@ func (c *conn) awaitRates(p *packet.Publish) bool {
 	return true
 }
 
-func (c *conn) awaitRate(r rate, pauses *metrics.Counter) bool {
+func (c *conn) awaitRate(r rate, pauses *metrics.Counter) (staysOpen bool) {
 	if r.tryTake() {
 		return true
 	}

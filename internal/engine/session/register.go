@@ -11,9 +11,9 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
-// openSession makes this node the owner of the session and attaches c to the queue. present is the
-// value for CONNACK. If the client is refused, ok is false; finish then ends what was begun.
-func (c *conn) openSession(r *hook.Register, p *packet.Connect) (present, ok bool) {
+// openSession makes this node the owner of the session and attaches c to the queue. present is the value for CONNACK. If the client is
+// refused, finish ends what was begun.
+func (c *conn) openSession(r *hook.Register, p *packet.Connect) (present, staysOpen bool) {
 	if res := c.claimSession(r); !res.Allowed() {
 		return false, c.refuse(res)
 	}

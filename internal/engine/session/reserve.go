@@ -9,8 +9,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
-// This file refuses a client whose session belongs to another user (reserve_sessions). The registration decides between
-// concurrent clients. The checks here come earlier, so that a refused client takes no step that affects the owner.
+// With reserve_sessions, a client is refused if its session belongs to another user. The registration decides between concurrent
+// clients. The checks below come earlier, so that a refused client takes no step that affects the owner.
 
 // ErrReserved is returned for a client whose session belongs to another user.
 var ErrReserved = errors.New("the session belongs to another user")

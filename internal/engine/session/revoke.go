@@ -9,8 +9,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
-// This file applies revoked users, certificates and permissions to clients that are connected.
-
 // clientConns returns the connections that have joined a session, except for those within the process.
 func (m *Manager) clientConns() []*conn {
 	var list []*conn

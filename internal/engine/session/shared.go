@@ -8,7 +8,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// This file lets several connections use one session (allow_multiple_sessions).
+// With allow_multiple_sessions, several connections can use one session.
 
 // modifyDeliverMode applies the modifiers allow_multiple_sessions and queue_deliver_mode.
 func modifyDeliverMode(mode queue.DeliverMode, m *hook.RegisterModifiers) queue.DeliverMode {

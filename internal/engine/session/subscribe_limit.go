@@ -10,8 +10,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
-// This file refuses the filters of a SUBSCRIBE that exceed a limit of the client or the memory of the node.
-
 const (
 	// A session can have basicSubscriptions filters of up to basicFilter bytes whatever the memory, because a node
 	// that is short of memory needs its consumers.

@@ -13,8 +13,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
 
-// This file suspends the subscriptions for which a client has lost the permission, and resumes them when it returns.
-// A suspended subscription stays in the router, and the queue keeps its messages.
+// A subscription is suspended while its client lacks the permission for it. It stays in the router, and the queue keeps its messages.
 
 // Most plugins do not announce a change, so they are asked again. The pause grows with the age of the suspension.
 const (

@@ -7,7 +7,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/tap"
 )
 
-// This file reports the messages that do not reach the router to the trace of a topic. The router reports all others.
+// The trace of a topic also shows the messages that do not reach the router. The router reports all others.
 
 // tracePublish reports a PUBLISH that is not routed.
 func (m *Manager) tracePublish(from *hook.Client, p *packet.Publish, fate tap.Fate, reason string) {

@@ -9,7 +9,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// This file remembers the clients that an operator should look at. They have often left again, and the events soon lose them.
+// The Manager remembers the clients that an operator should look at. They have often left again, and the events soon lose them.
 
 // TroubleKind says what is wrong with a client.
 type TroubleKind byte

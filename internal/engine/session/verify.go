@@ -8,8 +8,9 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// A client may have left a silent connection for another node, while this one was frozen or cut off. What arrives on that connection
-// afterwards is older than what the client has sent since. It waits as deferredPackets, and ends with the connection.
+// A client may have left a silent connection for another node, while this one was frozen or cut off. Packets that arrive on that
+// connection afterwards are older than those that the client has sent since. Handling them could repeat a QoS 2 message, or break the
+// order. So they are deferred until this node knows that it still owns the session, and are discarded if it does not.
 
 // Verifier knows whether connections still have their sessions. cluster.Verifier implements it.
 type Verifier interface {
@@ -22,8 +23,9 @@ type Verifier interface {
 // minSilence is less than the time for which the other nodes wait for this one, before they serve its clients without it.
 const minSilence = 500 * time.Millisecond
 
-// renewTrust reports whether a packet may take effect without verifyOwner. Its caller is the one that handles packets.
-func (c *conn) renewTrust() bool {
+// renewTrust reports whether a packet may take effect without verifyOwner. That is so if the connection was trusted less than minSilence
+// ago, or if this node cannot have missed a takeover since. Only the goroutine that is handling packets may call it.
+func (c *conn) renewTrust() (isTrusted bool) {
 	if c.batch != nil || c.trustedAt == 0 { // one check covers the PUBLISHes of a round
 		return true
 	}

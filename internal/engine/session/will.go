@@ -8,8 +8,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// This file authorizes a will again when it is due. By then the connection has ended, perhaps on another node, so only
-// bans and ACL rules can be checked.
+// A will is authorized again when it is due. By then the connection has ended, perhaps on another node, so only bans and ACL rules can
+// be checked.
 
 // newWillAuthor describes the client for a will that the plugins have allowed.
 func (c *conn) newWillAuthor(topic string) *queue.WillAuthor {
