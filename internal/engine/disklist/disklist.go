@@ -45,10 +45,12 @@ type Item struct {
 	// IsStored says that the item is on disk, or in a batch.
 	IsStored bool
 
+	// isUnsynced says that the batch with the item is not durable yet.
 	isUnsynced bool
-	charge     charge
-	size       int
-	shared     *sharedMessage // may be nil
+
+	charge charge
+	size   int
+	shared *sharedMessage // may be nil
 }
 
 // IsReady reports whether the item may leave the node. A stored item has to be durable first.
@@ -67,7 +69,17 @@ func (it *Item) TakeDone() (done txn.Done) {
 	return done
 }
 
-// List is a list of messages under one name in a store.
+// List is a list of messages under one name in a store. Items get rising sequence numbers, and each is in one of three parts:
+//
+//	taken            front               unread
+//	with the owner │ in memory, in order │ only on disk
+//	                                     ▲ position
+//
+// Append adds to the front while nothing is unread, and otherwise to the disk. Load moves items from the unread part to the front, and
+// Trim and Unload move them back. The owner calls Take when it passes an item on, and later Delete, or PutBack if that has failed. An
+// item in the front need not be stored, but an unread one always is.
+//
+// Invariant: count == countTaken() + front.Len() + unread.
 type List struct {
 	Name message.SessionID
 
@@ -75,23 +87,37 @@ type List struct {
 	memory  *Memory
 	onReady func(*txn.Tx)
 
-	front         fifo.Queue[*Item]
-	frontBytes    int
-	unread        int          // number of items behind the front
-	position      uint64       // the unread items have higher sequence numbers
-	durable       uint64       // unread items up to this sequence number can be read
-	written       uint64       // the highest sequence number in a batch
-	last          uint64       // the highest sequence number
-	lastTaken     uint64       // no item that is taken and not yet deleted has a higher one
-	head          *Item        // describes the first unread item; may be nil
-	skipped       ticket.Spans // were taken while they were unread; the store may still have them
-	leaving       ticket.Spans // former spans of skipped, until their deletion is durable
+	front      fifo.Queue[*Item]
+	frontBytes int
+	unread     int // number of items behind the front
+	// position separates the parts: the items in the front have sequence numbers up to it, and the unread ones have higher numbers.
+	position uint64
+	// durable is the highest sequence number whose batch is durable. Unread items above it cannot be read yet.
+	durable uint64
+	// written is the highest sequence number in any batch. Invariant: durable <= written <= last.
+	written uint64
+	// last is the highest sequence number that was ever assigned.
+	last uint64
+	// lastTaken is at least the sequence number of each item that is taken and not yet deleted. PutBack returns such items to the front, so
+	// position must not fall below it; see canUnload.
+	lastTaken uint64
+	// head is a cache for Head: the first unread item without its payload. It may be nil.
+	head *Item
+	// skipped has the sequence numbers above position whose items have been taken. The store may still have these items, because they are
+	// not deleted yet or their deletion is lazy, so reads pass over them.
+	skipped ticket.Spans
+	// leaving has former spans of skipped until their deletion is durable. That keeps skipped short; see maxSkipped.
+	leaving ticket.Spans
+	// count is the number of items, and stored the number of those that are on disk or in a batch. Both include taken items.
 	count, stored int
-	bytes         int64
-	isOnDisk      bool // the store has a header for the list
-	sweep         sweep
-	charged       int // the size of its items that count in memory
-	turn          turn
+
+	bytes    int64
+	isOnDisk bool // the store has a header for the list
+	sweep    sweep
+	// charged is the size of its items that count against the Memory.
+	charged int
+
+	turn turn
 
 	incoming []*Item // the first unread items, while their messages are being read
 	fetch    *fetch  // nil unless they are
@@ -185,7 +211,8 @@ func (l *List) write(tx *txn.Tx, it *Item) {
 	})
 }
 
-// SecureAll stores the items in the front that are only in memory, and answers their publishers.
+// SecureAll stores the items in the front that are only in memory, and answers all waiting publishers when that is durable. The owner
+// calls it when the items will not leave soon, so that their publishers need not wait for that.
 func (l *List) SecureAll(tx *txn.Tx) {
 	for _, it := range l.Front() {
 		if !it.IsStored {

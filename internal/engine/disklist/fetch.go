@@ -10,8 +10,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// This file reads large messages outside of the transaction lock. Load lists their entries under the lock and counts their size. One
-// goroutine for each Memory then reads the messages, and adds the items to their fronts in a later transaction.
+// Large messages are read outside of the transaction lock. Load lists their entries under the lock and counts their size. One goroutine
+// for each Memory then reads the messages, and adds the items to their fronts in a later transaction.
 
 // maxFetchBytes limits what is read before the lists get it.
 const maxFetchBytes = 4 * msgstore.PageBytes

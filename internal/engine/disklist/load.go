@@ -8,8 +8,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
-// This file moves the border between the front and the unread items.
-
 // CanLoad reports whether items follow the front, and Load may begin to read them.
 func (l *List) CanLoad() bool { return l.unread > 0 && !l.isFull() && !l.IsFetching() }
 

@@ -41,6 +41,7 @@ type sharedMessage struct {
 	items, size int
 }
 
+// place is one position in Memory.line. It has the lists whose first unread item has the same message.
 type place struct {
 	id    message.ID
 	lists []*List
@@ -52,7 +53,8 @@ type turn byte
 const (
 	notInLine turn = iota
 	waiting
-	called // until its next Trim
+	// called: the list may read. That lasts until its next Trim.
+	called
 )
 
 // charge says why an item counts.

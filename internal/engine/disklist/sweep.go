@@ -9,7 +9,7 @@ import (
 // sweep is the state of the search for expired items.
 type sweep struct {
 	expiry.Search
-	// dropped covers the tickets of the items that were dropped just before the next one of the pass.
+	// dropped covers the tickets of the items that were dropped just before the next one of the pass; see checkExpiry.
 	dropped ticket.Ticket
 }
 
@@ -56,8 +56,10 @@ func (l *List) sweepPage(tx *txn.Tx, pace expiry.Pace, effort *expiry.Effort, dr
 	return s.Next(now, pace) != 0, nil
 }
 
-// checkExpiry reports whether an item has to be deleted. The ticket of the next item that stays also covers the deleted ones, or each
-// would leave a gap in the receiver's set of tickets.
+// checkExpiry reports whether an item has to be deleted.
+//
+// Each ticket names its predecessor, so that the receiver can keep all tickets as one span. If the items 2 and 3 of a list expire, the
+// ticket of item 4 is changed to follow 1. Otherwise each expired item would leave a permanent gap in the receiver's set.
 func (l *List) checkExpiry(tx *txn.Tx, it *Item, drop func(*Item) bool) bool {
 	s, t := &l.sweep, &it.Entry.Ticket
 	follows := !t.IsZero() && s.dropped.ID == ticket.ID{Run: t.Run, Time: t.Previous}

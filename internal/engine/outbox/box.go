@@ -15,8 +15,16 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// box is one outbox. It offers its entries in order. After a failure it waits for all open answers, and begins again with its
-// first entry. Guarded by the transaction lock.
+// box is one outbox. It offers its entries in order, and many offers can be open at once. An entry is in one of these places:
+//
+//	list (front or disk)   waits to be offered
+//	taken from the list    is offered, and counts in unanswered
+//	failed                 was refused, or its answer is unknown
+//	dispatched             has the kind ToGroups, and waits for Settle after its answer
+//	hold.jobs              is a job that waits for ReleaseJobs
+//
+// After a failure, the box offers nothing until all open offers are answered. It then returns the failed entries to the front, pauses,
+// and begins again with its first entry. So no entry overtakes another. Guarded by the transaction lock.
 type box struct {
 	m      *Manager
 	target Target
@@ -24,15 +32,21 @@ type box struct {
 	node   message.NodeID // the owner, as last located
 	bytes  int64          // its share of the limit for node
 
-	offeredTo                   message.NodeID
+	// offeredTo is the node of the last offer. All open offers have gone to it, because the box waits for their answers if the owner
+	// changes.
+	offeredTo message.NodeID
+
 	unanswered, unansweredBytes int
-	lastOffered                 ticket.ID
-	answered                    uint64 // the entries up to this sequence number have been accepted or given up
-	failed                      []*disklist.Item
-	dispatched                  map[ticket.ID]dispatchedJob // the offered entries of the kind ToGroups
-	settled                     ticket.Set                  // see SettleAll
-	hold                        hold
-	resent                      *resent // nil unless target.IsResent
+	// lastOffered is the ticket of the last offer. The next offer names it while it is open; see Offered.Follows.
+	lastOffered ticket.ID
+	// answered is the sequence number up to which all entries have been accepted, given up or held back.
+	answered uint64
+
+	failed     []*disklist.Item
+	dispatched map[ticket.ID]dispatchedJob // the offered entries of the kind ToGroups
+	settled    ticket.Set                  // see SettleAll
+	hold       hold
+	resent     *resent // nil unless target.IsResent
 
 	// These are only for the kind ToCleanSessions, and usually zero.
 	pace                     *pace
@@ -42,15 +56,23 @@ type box struct {
 	jobs           map[ticket.ID]listedJob // see CountJobs
 	hasUnknownJobs bool                    // a previous process may have stored further ones
 
-	// The entries up to doubtSeq may have arrived. That matters even on the same node, which the session may have left meanwhile.
+	// doubtSeq is the sequence number up to which entries may have reached their receiver without this node knowing it. It covers the
+	// entries of a previous process, and those with the answer Unknown. Their offers have InDoubt set. That matters even if the owner is
+	// still the same node, because the session may have been elsewhere meanwhile.
 	doubtSeq uint64
 
-	pause      time.Duration // after the last failure; 0 after a success
-	resumption txn.Alarm     // set during a pause
+	// pause is the length of the pause after the last failure, which grows with each one. It is 0 after a success.
+	pause time.Duration
 
+	resumption txn.Alarm // set during a pause
+
+	// isDue and isBusy say that the box is in Manager.due and in Manager.busy, and hasUnsent that it counts in Manager.waitingForClean.
+	// isIdle says that it has been empty since the last deleteIfIdle.
 	isDue, isIdle, isBusy, hasUnsent bool
 }
 
+// dispatchedJob is an entry of the kind ToGroups that has been offered. A clean member has no disk, so this node keeps the job even
+// after the answer, until the member's node has settled it.
 type dispatchedJob struct {
 	item       *disklist.Item
 	isAnswered bool
@@ -162,7 +184,8 @@ func (b *box) updateIndexes() {
 	}
 }
 
-// advance offers as many entries as it may, and gives up those whose receiver has ended.
+// advance offers as many entries as it may, and gives up those whose receiver has ended. If the entries cannot leave soon, it stores
+// those that are only in memory, so that their publishers get their acknowledgements.
 func (b *box) advance(tx *txn.Tx) {
 	areAllOffered := b.unanswered > 0 && len(b.list.Front()) == 0 && !b.list.HasUnread()
 	if b.list.Len() == 0 || areAllOffered {
@@ -207,8 +230,8 @@ func (b *box) returnMemory(tx *txn.Tx) {
 	b.list.Trim(tx)
 }
 
-// advanceOne reports whether the first entry has left the front.
-func (b *box) advanceOne(tx *txn.Tx, it *disklist.Item, isReachable bool) bool {
+// advanceOne offers the first entry, holds it back or gives it up, and reports whether it has left the front.
+func (b *box) advanceOne(tx *txn.Tx, it *disklist.Item, isReachable bool) (hasLeft bool) {
 	switch {
 	case !it.IsReady():
 		if tx.HasFailedBatch() { // the publishers get the error instead of waiting for the disk
@@ -235,7 +258,8 @@ func (b *box) advanceOne(tx *txn.Tx, it *disklist.Item, isReachable bool) bool {
 	return true
 }
 
-// isMisdirected is false for a job that may have arrived, because only the session's queue can recognize it.
+// isMisdirected reports whether a job should return to its group instead of following its member to another node. A job that may have
+// arrived never does, because only the session's queue can recognize it.
 func (b *box) isMisdirected(it *disklist.Item) bool {
 	isJobForSession := b.target.Kind == ToSession && it.Entry.Job.Since != 0
 	return isJobForSession && it.Seq > b.doubtSeq && b.m.groups.IsMisdirected(&it.Stored, b.node)
@@ -269,6 +293,8 @@ func (b *box) skip(tx *txn.Tx, it *disklist.Item) {
 	}
 }
 
+// giveUp deletes an entry that will not be offered. A message counts as lost. A job returns to its group, unless its member's node has
+// settled it.
 func (b *box) giveUp(tx *txn.Tx, it *disklist.Item) {
 	b.skip(tx, it)
 	if it.Entry.Job.Since == 0 {
@@ -326,6 +352,7 @@ func (b *box) offer(it *disklist.Item) {
 	b.m.addToParcel(s)
 }
 
+// onAnswer applies the answer to one offer. For the kind ToGroups, Settle may have come first and deleted the entry.
 func (b *box) onAnswer(tx *txn.Tx, it *disklist.Item, a Answer) {
 	defer b.schedule(tx)
 	b.unanswered--
@@ -370,7 +397,8 @@ func (b *box) restart() {
 	b.resumption.Set(b.m.cfg.Txns, b.pause, b.schedule)
 }
 
-// recallDispatched returns the unsettled entries to the front.
+// recallDispatched returns the jobs that were accepted but not settled to the front, because their node may have lost them. They are in
+// doubt from then on.
 func (b *box) recallDispatched() {
 	var list []*disklist.Item
 	for id, l := range b.dispatched {

@@ -9,12 +9,17 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
-// A job whose member has ended returns to its group, where it gets a new ticket. The holder of this node's replica may have done that
-// already. So such jobs of a previous process wait for the holder's report, and later entries pass them.
+// A job whose member has ended returns to its group, where it gets a new ticket. If two nodes did that with the same job, nothing would
+// recognize the two results as one job. That can happen in two ways:
 //
-// The reverse holds for the replica of a node that may be running. That node takes back a job that it has not offered, as if no member had it.
+//   - This node has restarted, and the holder of its replica may have returned the job meanwhile. HoldJobs makes such jobs wait for the
+//     holder's report, and DeleteTaken deletes those that the report names.
+//   - The outboxes are in the replica of a node that may still be running. That node takes back a job that it has not offered, as if no
+//     member had it. HoldSelected makes the jobs wait that must not repeat.
+//
+// Later entries pass the jobs that wait.
 
-// hold is that state for one outbox.
+// hold has the jobs of one outbox that wait for ReleaseJobs.
 type hold struct {
 	// until is the sequence number of the last entry that has to wait, or 0.
 	until uint64
@@ -73,8 +78,8 @@ func (m *Manager) ReleaseJobs() (hasWaited bool) {
 	return hasWaited
 }
 
-// isHeld is false after HoldJobs for a job whose receiver would recognize the holder's version by its ticket: a durable session that still exists, or
-// a partition.
+// isHeld reports whether an entry has to wait for ReleaseJobs. After HoldJobs, a job need not wait if its receiver would recognize the
+// holder's version by its ticket. A durable session that still exists does, and so does a partition.
 func (b *box) isHeld(it *disklist.Item) bool {
 	e := &it.Entry
 	if it.Seq > b.hold.until || e.Job.Since == 0 {

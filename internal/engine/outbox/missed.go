@@ -56,7 +56,8 @@ func (b *box) mustGiveWay() bool {
 	return isSpoolFull || b.m.cfg.Disk.IsReached(diskshare.Expendable, b.bytes)
 }
 
-// isUnwanted reports whether no reader will get a new entry that cannot be sent now. It counts the loss, if there is one.
+// isUnwanted reports whether a new entry that cannot be sent now need not be kept: the node has no clean sessions, or all its readers
+// will be disconnected for an earlier loss. In the second case it counts the loss.
 func (b *box) isUnwanted(tx *txn.Tx, it *disklist.Item) bool {
 	readers := b.m.cfg.Network
 	if _, isReachable := b.m.cfg.Network.Locate(b.target); isReachable || b.isReporting {
@@ -143,7 +144,7 @@ func (b *box) reportMissed(tx *txn.Tx) {
 }
 
 // advanceForClean precedes the offers of an outbox for clean sessions, and reports whether they may follow.
-func (b *box) advanceForClean(tx *txn.Tx, canSend bool) bool {
+func (b *box) advanceForClean(tx *txn.Tx, canSend bool) (mayOffer bool) {
 	if !canSend {
 		b.giveWay(tx)
 	}

@@ -1,5 +1,9 @@
 // Package outbox keeps the entries that this node has accepted for queues elsewhere, and offers them until their owner has them.
-// Operators know the stored entries as the spool. See ../DESIGN.md.
+// Operators know the stored entries as the spool.
+//
+// Manager.Add appends an entry to the box for its Target. At the end of the transaction, box.advance offers it to the node that owns the
+// target at present. When that node has answered Accepted, the entry is deleted. The receiver recognizes a repeated offer by its ticket,
+// so a box may offer an entry as often as it needs to. See ../DESIGN.md.
 package outbox
 
 import (

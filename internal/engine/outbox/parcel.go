@@ -10,7 +10,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
-// Parcel has the outboxes that wait for the answer to one offer.
+// Parcel is one offer on its way, with the outboxes that wait for its answer. A message for many sessions on one node crosses the link
+// once, in one Parcel.
 type Parcel struct {
 	node    message.NodeID
 	senders []sender
@@ -82,7 +83,7 @@ func (m *Manager) sendParcels(tx *txn.Tx) {
 	m.parcels = m.parcels[:0]
 }
 
-func (m *Manager) sendParcel(tx *txn.Tx, p *Parcel) bool {
+func (m *Manager) sendParcel(tx *txn.Tx, p *Parcel) (isSent bool) {
 	o, first := &m.offer, &p.senders[0]
 	defer o.Reset()
 	o.Kind, o.Message = first.box.target.Kind, first.item.Message

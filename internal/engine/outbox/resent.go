@@ -13,18 +13,21 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// A message is resent if its publisher may have given it to a node that cannot be asked. It is stored and acknowledged, but waits in a
-// second outbox of its receiver until that node has answered. Newer QoS 2 messages of its topic wait behind it, and all other messages
-// take the usual way. A note of the outbox has the attempt and the topic of each resent entry.
+// A QoS 2 message is resent if its publisher may have given it to another node before, and that node cannot be asked now. It is stored
+// and acknowledged, but waits in a second outbox of its receiver until that node has answered. It is then deleted as a repeat, or
+// offered. Newer QoS 2 messages of its topic wait behind it, and all other messages take the usual way through the first outbox. A note
+// of the second outbox has the attempt and the topic of each resent entry.
 
 // resent is the state of such an outbox.
 type resent struct {
-	// attempts are those without an answer, by sequence number. The entries from first on wait. first is noneWaits if there is no attempt.
+	// attempts has those without an answer, by the sequence number of their entry.
 	attempts map[uint64]queue.Attempt
-	first    uint64
-	topics   map[heldTopic]bool
-	// follows is the last entry of the receiver's first outbox at the time of the last answer, or 0 once that has been delivered.
-	// Such an entry may be an older message of a topic.
+	// first is the lowest key of attempts, or noneWaits if there is none. All entries from first on wait.
+	first uint64
+	// topics has the topics of the resent messages, whose newer QoS 2 messages have to follow them. It is cleared when attempts is empty.
+	topics map[heldTopic]bool
+	// follows is the last entry of the receiver's first outbox at the time of the last answer, or 0 once that has been delivered. The second
+	// outbox waits for it, because it may be an older message of one of the topics.
 	follows uint64
 }
 
@@ -160,7 +163,7 @@ func (b *box) settleResent(tx *txn.Tx, repeats queue.Repeats) {
 }
 
 // deleteRepeat returns false if the entry cannot be read yet.
-func (b *box) deleteRepeat(tx *txn.Tx, seq uint64) bool {
+func (b *box) deleteRepeat(tx *txn.Tx, seq uint64) (isSettled bool) {
 	it, err := b.list.Find(seq)
 	b.m.logRead(err)
 	if it != nil { // otherwise it has expired, or its receiver has ended

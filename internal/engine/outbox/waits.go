@@ -9,8 +9,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// This file reports the entries that wait for other nodes.
-
 // DescribeDispatched returns the jobs that an unreachable node has yet to settle for its clean members.
 func (m *Manager) DescribeDispatched(node message.NodeID) waits.Wait {
 	w := waits.Wait{Kind: waits.DispatchedJobs, For: node}

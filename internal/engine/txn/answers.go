@@ -13,7 +13,8 @@ import (
 
 // The store answers batches in order, and many at once. Their callbacks share a transaction, and one write to each connection.
 
-// submitted has the callbacks of the batches that the store has not answered, oldest first. Guarded by the transaction lock.
+// submitted has the callbacks of the batches that the store has not answered, oldest first. Each element of batches says how many of the
+// callbacks in the other two lists belong to that batch. Guarded by the transaction lock.
 type submitted struct {
 	batches   fifo.Queue[callbackCounts]
 	onDurable fifo.Queue[func(*Tx)]
@@ -110,6 +111,7 @@ func (m *Manager) runOverdue(tx *Tx) {
 	m.overdue = emptied(m.overdue)
 }
 
+// scheduleRetry submits an empty batch after a pause. Without it, the overdue functions of an idle node would wait for ever.
 func (m *Manager) scheduleRetry(cause error) {
 	m.hasFailedBatch = len(m.overdue) > 0
 	if m.willRetry || !m.hasFailedBatch || errors.Is(cause, msgstore.ErrClosed) {

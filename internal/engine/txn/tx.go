@@ -10,8 +10,16 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// Tx is one transaction. It holds the lock of the Manager, so its owner must not wait for the network or for a batch.
-// There is no rollback: the owner checks all limits before it changes anything.
+// Tx is one transaction. It holds the lock of the Manager, so its owner must not wait for the network or for a batch. There is no
+// rollback: the owner checks all limits before it changes anything. A Tx is used again after Commit, so no callback may keep it.
+//
+// A transaction can schedule work for five later moments:
+//
+//	Defer       at its own end, still under the lock
+//	Wake        after the lock is released
+//	Reply       after the lock is released, always with success
+//	Answer      when the store has answered the batch, with success or an error, without the lock
+//	OnDurable   when the batch is durable, in a later transaction, even if the first attempt has failed
 type Tx struct {
 	// Waker belongs to the goroutine that runs the transaction.
 	Waker wake.Waker
@@ -25,12 +33,16 @@ type Tx struct {
 	onDurable []func(*Tx)
 }
 
+// txState is the part of a Tx that Commit sets to zero.
 type txState struct {
-	m         *Manager
+	m *Manager
+	// now and steadyNow are zero until they are first needed. All code in a transaction then sees the same time.
 	now       time.Time
 	steadyNow ticket.Time
-	batch     *msgstore.Batch
-	isUrgent  bool
+	// batch is nil until the transaction writes.
+	batch *msgstore.Batch
+	// isUrgent says that Batch was called. Otherwise the batch is lazy, and Answer does not wait for it.
+	isUrgent bool
 }
 
 // reply is a callback with its argument.
@@ -91,13 +103,14 @@ func (tx *Tx) Issue(queue message.SessionID) ticket.Ticket {
 	return tx.m.issuer.Issue(queue, tx.WallTime())
 }
 
-// Batch returns the batch, for changes that somebody waits for.
+// Batch returns the batch, for changes that somebody waits for. The store then writes it without delay, and Answer waits for it.
 func (tx *Tx) Batch() *msgstore.Batch {
 	tx.isUrgent = true
 	return tx.LazyBatch()
 }
 
-// LazyBatch returns the batch, for changes that can share a later sync.
+// LazyBatch returns the same batch as Batch, for changes that can share a later sync. A deletion is such a change: if a crash loses it,
+// a message is only offered or sent again.
 func (tx *Tx) LazyBatch() *msgstore.Batch {
 	if tx.batch == nil {
 		tx.batch = tx.m.store.NewBatch()
@@ -112,7 +125,8 @@ func (tx *Tx) Sync() {
 	}
 }
 
-// Confirm is Sync for a request that repeats an earlier one. It fails whenever storing the message again would.
+// Confirm is Sync for a request that repeats an earlier one, and so has nothing new to write. The answer must promise as much as the
+// first one would have, so it fails whenever storing the message again would, for example without a second copy.
 func (tx *Tx) Confirm() {
 	if tx.m.store != nil {
 		tx.Batch().RequireCopy()
@@ -195,6 +209,7 @@ func (tx *Tx) answerAtOnce(err error) {
 	tx.answers = emptied(tx.answers)
 }
 
+// emptied returns a list without elements, which keeps the memory of the old one but no reference to its elements.
 func emptied[T any](list []T) []T {
 	var zero T
 	for i := len(list) - 1; i >= 0; i-- { // most lists have one element or none, for which clear costs more

@@ -1,5 +1,15 @@
-// Package txn orders all changes to the stored queues of a node. A change is made in memory and added to a batch under one
-// lock, so a batch may span any number of queues, and the disk always holds an earlier state of the memory.
+// Package txn orders all changes to the stored queues of a node. A change is made in memory and added to a batch under one lock, so a
+// batch may span any number of queues, and the disk always holds an earlier state of the memory.
+//
+// For example, a QoS 2 PUBLISH adds the publisher's packet identifier and an entry for each receiver:
+//
+//	tx := txns.Begin(waker)
+//	tx.Batch().PutInbound(...) // and the queues add their entries to the same batch
+//	tx.Answer(sendPubrec)      // is called when the batch is durable, or has failed
+//	tx.Commit()                // releases the lock, and does not wait for the disk
+//
+// A crash leaves all of these changes or none. Unlike a transaction of a database, a Tx cannot be rolled back, and later ones see its
+// changes before they are durable. So nothing that depends on a change may leave the node before Answer or OnDurable has reported it.
 package txn
 
 import (
@@ -35,11 +45,13 @@ type Manager struct {
 	store Store
 	clock *steady.Clock
 
-	mu        sync.Mutex // locked from Begin to Commit
+	mu        sync.Mutex // is locked from Begin to Commit, and guards the fields up to willRetry
 	issuer    *ticket.Issuer[message.SessionID]
 	submitted submitted
-	// overdue are the OnDurable functions of answered batches. If those have failed, the next batch that succeeds makes them durable too.
-	overdue        []func(*Tx)
+	// overdue has the OnDurable functions of batches that the store has answered. After a success they run at once. After a failure they
+	// stay, because the store writes a failed batch again before any later one. The next success therefore makes them durable too.
+	overdue []func(*Tx)
+	// hasFailedBatch says that functions in overdue wait for that success. willRetry says that the timer of scheduleRetry is running.
 	hasFailedBatch bool
 	willRetry      bool
 
@@ -132,8 +144,9 @@ func (m *Manager) Flush(ctx context.Context) error {
 	return m.DoAndWait(ctx, func(*Tx) error { return nil })
 }
 
-// ConfirmStore waits until the entries of the previous process count as durable. Its last batch may be missing from the replica, and
-// the node can still drop that batch until one of its own has succeeded.
+// ConfirmStore waits until the entries of the previous process count as durable. That process may have crashed after writing its last
+// batch to this disk, but not to the replica. The node can still drop such a batch until one of its own has succeeded, so it must not
+// send the entries before.
 func (m *Manager) ConfirmStore(ctx context.Context) error {
 	if m.hasStored.Load() {
 		return nil
