@@ -8,8 +8,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// This file has the commands that restore a backup. A command that arrives within a snapshot has no result, so each
-// method also checks the state.
+// The next methods restore a backup. A command that arrives within a snapshot has no result (see padAnswers), so each
+// of them also checks the state.
 
 // UnfinishedRestore returns the id of the restore that is running or was interrupted, or 0.
 func (s *Store) UnfinishedRestore() uint64 {

@@ -11,7 +11,7 @@ import (
 )
 
 // Raft gives an election a fixed time, and then discards the votes that are still on their way. A voter with a slow disk would thus
-// make it start over for ever. This file measures how long votes take, so that an election can last longer than that.
+// make it start over for ever. A ballot measures how long votes take, so that an election can last longer than that.
 
 const (
 	// writesPerVote is how often Raft syncs for a vote: the term, the term of the vote, and the candidate.
@@ -24,7 +24,8 @@ const (
 	othersTurn = 3
 )
 
-// ballot has the durations of the votes since this node last had a leader.
+// ballot records how long votes have taken since this node last had a leader. chooseTimeouts extends the timeouts of an election from
+// that.
 type ballot struct {
 	mu   sync.Mutex
 	open []*openVote
@@ -70,15 +71,17 @@ func (b *ballot) forget() {
 	b.ledAt = time.Now()
 }
 
-// letsOthersStand reports whether the disk of this node is too slow for an election, and the other voters have not had their turn. As a
-// candidate it would answer no request for seconds, and would then have given its vote for that term to itself.
+// letsOthersStand reports whether this node should delay its candidacy, because its disk is too slow for an election and the other
+// voters have not had their turn. As a candidate it would spend seconds on writing its own vote. It could answer no request meanwhile,
+// and afterwards it could no longer vote for another node in that term.
 func (b *ballot) letsOthersStand(usual time.Duration) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return writesPerVote*b.lastWrite > usual && time.Since(b.ledAt) < othersTurn*usual
 }
 
-// chooseTimeouts is for a node without a leader. One whose own votes are slow lets the others stand first.
+// chooseTimeouts returns the timeouts for a node without a leader. The node waits longer before it stands if its own votes are slow,
+// and it gives an election more time if any vote is slow.
 func (b *ballot) chooseTimeouts(usual time.Duration, links *linkTable) timeouts {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -96,7 +99,7 @@ func (b *ballot) chooseTimeouts(usual time.Duration, links *linkTable) timeouts 
 // RequestVote implements raft.Transport.
 func (t *transport) RequestVote(id raft.ServerID, at raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	ask := func() error { return t.preVoter.RequestVote(id, at, req, resp) }
-	n := t.node.Load()
+	n := t.raftNode.Load()
 	voter, err := message.ParseNodeID(string(id))
 	if n == nil || err != nil {
 		return ask()

@@ -35,7 +35,7 @@ const (
 // batcher makes log entries from the batches of all members. Batches that arrive while an entry is
 // written, or soon after, share the next entry.
 type batcher struct {
-	node *node
+	raftNode *raftNode
 
 	mu    sync.Mutex
 	queue []commandBatch
@@ -44,7 +44,9 @@ type batcher struct {
 	queueChanged chan struct{}
 }
 
-func newBatcher(n *node) *batcher { return &batcher{node: n, queueChanged: make(chan struct{}, 1)} }
+func newBatcher(n *raftNode) *batcher {
+	return &batcher{raftNode: n, queueChanged: make(chan struct{}, 1)}
+}
 
 // submit adds a batch to the queue. Batches of one member keep their order.
 func (b *batcher) submit(c commandBatch) {
@@ -66,7 +68,7 @@ func (b *batcher) takeEntry() (entry []commandBatch) {
 		commands, bytes = commands+len(c.commands), bytes+c.size()
 	}
 	b.expected = bytes
-	if len(b.queue) > 0 || bytes < minGatherBytes || b.node.log.IsAlone() {
+	if len(b.queue) > 0 || bytes < minGatherBytes || b.raftNode.log.IsAlone() {
 		b.expected = 0
 	}
 	return entry
@@ -122,23 +124,23 @@ func (b *batcher) isExpecting() bool {
 
 // writeEntry writes an entry and returns when it is committed and applied on this node.
 func (b *batcher) writeEntry(ctx context.Context, entry []commandBatch) error {
-	began, latency := time.Now(), &b.node.store.counters.latency
+	began, latency := time.Now(), &b.raftNode.store.counters.latency
 	var commands [][]byte
-	lazy := b.node.log.IsAlone()
+	lazy := b.raftNode.log.IsAlone()
 	for _, c := range entry {
-		commands, lazy = append(commands, c.commands...), lazy && b.node.isVolatile(c)
+		commands, lazy = append(commands, c.commands...), lazy && b.raftNode.isVolatile(c)
 	}
 	latency.commands.Observe(int64(len(commands)))
 	l := raft.Log{Data: state.EncodeEntry(commands)}
 	if lazy {
 		l.Extensions = raftlog.Lazy
 	}
-	f := b.node.raft.ApplyLog(l, 0)
-	if err := b.node.awaitFutureWithin(ctx, f); err != nil {
+	f := b.raftNode.raft.ApplyLog(l, 0)
+	if err := b.raftNode.awaitFutureWithin(ctx, f); err != nil {
 		return err
 	}
 	latency.commit.Since(began)
-	b.node.trans.announceCommit(f.Index())
+	b.raftNode.trans.announceCommit(f.Index())
 	return nil
 }
 
@@ -157,7 +159,7 @@ func (b *batcher) failQueue(err error) {
 // isVolatile reports whether the effect of a batch ends with the process that proposed it, and no command
 // ends a durable session, as a clean start or a DISCONNECT may do: that session must not be back after a
 // crash. All earlier entries must be applied.
-func (n *node) isVolatile(c commandBatch) bool {
+func (n *raftNode) isVolatile(c commandBatch) bool {
 	n.store.mu.RLock()
 	defer n.store.mu.RUnlock()
 	return c.volatile && !slices.ContainsFunc(c.sessions, func(id message.SessionID) bool {

@@ -27,9 +27,9 @@ func TestEntriesGather(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				b := newBatcher(&node{log: &raftlog.Log{}})
+				b := newBatcher(&raftNode{log: &raftlog.Log{}})
 				if c.alone {
-					b.node.log.SetMembers(1)
+					b.raftNode.log.SetMembers(1)
 				}
 				b.submit(commandBatch{commands: [][]byte{make([]byte, c.last)}})
 				b.takeEntry()

@@ -8,13 +8,15 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 )
 
-// clock is a hybrid logical clock. It advances with the steady clock, never goes back, and is always later than every observed stamp.
+// clock issues the stamps of this node's commands. It is a hybrid logical clock: it advances with the steady clock, never goes back,
+// and is always later than every stamp that it has observed.
 type clock struct {
 	steady *steady.Clock
 	mu     sync.Mutex
 	last   uint64
-	// lead is by how many milliseconds the stamps are ahead of the steady clock, because some clock has been wrong. Without it they
-	// would only count commands until that time is reached, and the busier side of a cut would win every merge.
+	// lead is the number of milliseconds by which the stamps are ahead of the steady clock, because some clock has once been wrong. For
+	// example, a node has observed a stamp that is an hour ahead. Without lead, its stamps would rise by only 1 for each command during
+	// that hour, and in a netsplit the busier side would win every conflict.
 	lead int64
 }
 

@@ -319,7 +319,7 @@ func TestFailedSuccessorIsSkipped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := cluster(t, 2)
 		lead := leaderOf(t, nodes)
-		n := lead.store.runningNode()
+		n := lead.store.currentRaftNode()
 		poll.Until(t, "there is a successor", func() bool { return len(n.listSuccessors()) == 1 })
 		synctest.Wait()
 		lead.trans.DisconnectAll()
@@ -392,7 +392,10 @@ func TestSnapshotsReachFollowersAndRestarts(t *testing.T) {
 		mustSubscribe(t, lead, c, mustRegister(t, lead, durable(c), Options{}).Epoch, Options{}, "f/"+c)
 	}
 	for _, n := range nodes {
-		poll.Until(t, "a snapshot is there", func() bool { l, err := n.store.node.snaps.List(); return err == nil && len(l) > 0 && l[0].Index > 20 })
+		poll.Until(t, "a snapshot is there", func() bool {
+			l, err := n.store.raftNode.snaps.List()
+			return err == nil && len(l) > 0 && l[0].Index > 20
+		})
 		before := n.rec.resets
 		n.crash()
 		n.start(small)
@@ -421,7 +424,7 @@ func TestSnapshotTurns(t *testing.T) {
 		if _, err := st.Apply(0, &metapb.Command{Op: &metapb.Command_PutMember{PutMember: &metapb.PutMember{Member: &metapb.Member{Id: uint64(id)}}}}); err != nil {
 			t.Fatal(err)
 		}
-		stores[id] = &Store{cfg: Config{NodeID: id}, node: &node{state: st}}
+		stores[id] = &Store{cfg: Config{NodeID: id}, raftNode: &raftNode{state: st}}
 	}
 	had := map[message.NodeID]int{}
 	for at := time.Unix(1e9, 0); at.Before(time.Unix(1e9+30, 0)); at = at.Add(time.Second) {
@@ -454,7 +457,7 @@ func TestStopWritesASnapshot(t *testing.T) {
 	}
 	n.stop()
 	n.start()
-	if l, err := n.store.node.snaps.List(); err != nil || len(l) != 1 {
+	if l, err := n.store.raftNode.snaps.List(); err != nil || len(l) != 1 {
 		t.Errorf("snapshots %v: %v", l, err)
 	}
 	if _, ok := n.store.View().Retained("", "t19"); !ok {
@@ -490,7 +493,7 @@ func TestLeaderFinishesAnInterruptedRemoval(t *testing.T) {
 		lead := leaderOf(t, nodes)
 		leaving := nodes[(slices.Index(nodes, lead)+1)%len(nodes)]
 		id := leaving.store.self()
-		if err := lead.store.runningNode().raft.RemoveServer(raft.ServerID(id.String()), 0, 0).Error(); err != nil {
+		if err := lead.store.currentRaftNode().raft.RemoveServer(raft.ServerID(id.String()), 0, 0).Error(); err != nil {
 			t.Fatal(err)
 		}
 		if time.Sleep(5 * time.Second); lead.store.IsMember(id) {

@@ -29,7 +29,7 @@ func (s *Store) IsOverlayFull() bool {
 }
 
 // isFull is IsOverlayFull for a caller that holds mu.
-func (p *proposer) isFull() bool { return p.cutOff && p.neededCount >= p.maxOverlay }
+func (p *proposer) isFull() bool { return p.isIsolated && p.neededCount >= p.maxOverlay }
 
 // compactQuietJournal is compactJournal for a journal that gets no new commands, perhaps because it is full.
 func (s *Store) compactQuietJournal() {
@@ -51,7 +51,7 @@ func (s *Store) compactJournal() {
 	s.committed().MarkSuperseded(journal, !slices.ContainsFunc(s.Members(), isOtherUp))
 	needless := state.ListNeedlessTombstones(journal)
 	s.mu.Lock()
-	s.localState.ForgetTombstones(needless)
+	s.provisional.ForgetTombstones(needless)
 	s.mu.Unlock()
 	s.journal.compactedSize = s.journal.size
 	if stored, hasChanged := s.proposer.removeSuperseded(journal); hasChanged {
@@ -61,7 +61,8 @@ func (s *Store) compactJournal() {
 	}
 }
 
-// listIfDue returns the commands of the queue if a compaction is due, and otherwise nil.
+// listIfDue returns the commands of the queue if a compaction is due, and otherwise nil. One is due when the overlay has doubled since
+// the last one or has reached its limit, when the file is large, or when it has grown at all and the pause is over.
 func (p *proposer) listIfDue(isFileLarge bool) []state.Journalled {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -71,7 +72,7 @@ func (p *proposer) listIfDue(isFileLarge bool) []state.Journalled {
 	if time.Since(p.compactedAt) >= pause {
 		due = p.neededCount + 1
 	}
-	if !p.cutOff || p.journalledCount < due && !isFileLarge {
+	if !p.isIsolated || p.journalledCount < due && !isFileLarge {
 		return nil
 	}
 	p.compactedAt = time.Now()

@@ -14,7 +14,7 @@ import (
 
 // lastMajorityContact returns the latest time at which a majority of the voters is known to have
 // received a request of this node. It is now if this node is the only voter.
-func (n *node) lastMajorityContact(now time.Time) time.Time {
+func (n *raftNode) lastMajorityContact(now time.Time) time.Time {
 	servers := n.servers()
 	n.trans.mu.Lock()
 	defer n.trans.mu.Unlock()
@@ -50,7 +50,7 @@ func isHeartbeat(req *raft.AppendEntriesRequest) bool {
 // logError returns why the log cannot be written at the moment, or nil. It may be called without a node. The
 // leader must then send no heartbeats, so that the other members elect another one: a change of members may
 // wait for the disk on the goroutine that would step down.
-func (n *node) logError() error {
+func (n *raftNode) logError() error {
 	if n == nil {
 		return nil
 	}
@@ -80,6 +80,6 @@ func (t *transport) isUnreachable(id raft.ServerID) bool {
 
 // isLeaderOf reports whether this node leads and has to send its log to the member.
 func (t *transport) isLeaderOf(id raft.ServerID) bool {
-	n := t.node.Load()
+	n := t.raftNode.Load()
 	return n != nil && n.raft.State() == raft.Leader && slices.ContainsFunc(n.servers(), func(s server) bool { return s.ID == id })
 }

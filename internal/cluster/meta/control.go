@@ -41,8 +41,9 @@ func (s *Store) AddMember(ctx context.Context, m state.Member) (JoinInfo, error)
 	return joinInfo(r), err
 }
 
-// Retire fails with state.ErrNotEmpty if this node still owns anything. jobs is the number in its store. It has to precede RemoveMember,
-// because Raft cannot undo the removal of a server. The previous release does not know the command.
+// Retire checks that this node can be removed without a loss, and fails with state.ErrNotEmpty if it still owns anything. jobs is the
+// number of jobs in its store. The call has to precede RemoveMember, because Raft cannot undo the removal of a server. It checks
+// nothing until the cluster is finalized.
 func (s *Store) Retire(ctx context.Context, jobs int64) error {
 	if !s.IsFinalized() {
 		return nil
@@ -74,9 +75,9 @@ func (s *Store) sendControl(ctx context.Context, r *metapb.ControlRequest) (*met
 		if err == nil || r.GetProbe() != nil || !isRetryable(err) {
 			return resp, err
 		}
-		if hasSlept := cadence.Sleep(pausing, sessionRetry); s.ctx.Err() != nil {
+		if hasSlept := cadence.Sleep(pausing, exchangeRetry); s.ctx.Err() != nil {
 			return nil, ErrClosed
-		} else if !hasSlept || s.isNetsplit() {
+		} else if !hasSlept || s.IsIsolated() {
 			return nil, fmt.Errorf("%w: %w", ErrNoQuorum, err)
 		}
 	}
@@ -99,7 +100,7 @@ func (s *Store) trySendControl(ctx context.Context, r *metapb.ControlRequest) (*
 		return nil, ErrJoining
 	}
 	leader := message.NodeID(0)
-	if n := s.runningNode(); n != nil {
+	if n := s.currentRaftNode(); n != nil {
 		leader = n.leader()
 	}
 	if leader == 0 || leader == s.self() || r.GetHops() >= maxHops {
@@ -165,8 +166,8 @@ func (l *leadership) addMember(ctx context.Context, m *state.Member) (*metapb.Co
 		pr.reportedAt = time.Now()
 	}
 	l.mu.Unlock()
-	if sv, known := l.node.server(m.ID); !known || sv.Address != raft.ServerAddress(m.Address) {
-		if err := l.node.setServer(raft.ServerID(m.ID.String()), raft.ServerAddress(m.Address), known && sv.Suffrage == raft.Voter); err != nil {
+	if sv, known := l.raftNode.server(m.ID); !known || sv.Address != raft.ServerAddress(m.Address) {
+		if err := l.raftNode.setServer(raft.ServerID(m.ID.String()), raft.ServerAddress(m.Address), known && sv.Suffrage == raft.Voter); err != nil {
 			return nil, fmt.Errorf("adding member %s: %w", m.ID, err)
 		}
 	}
@@ -181,11 +182,11 @@ func (l *leadership) addMember(ctx context.Context, m *state.Member) (*metapb.Co
 func (l *leadership) removeMember(ctx context.Context, id message.NodeID) (*metapb.ControlResponse, error) {
 	s := l.store
 	_, member := s.committed().Member(id)
-	_, server := l.node.server(id)
+	_, server := l.raftNode.server(id)
 	switch {
 	case !member && !server:
 		return nil, state.ErrNoMember
-	case id == s.self() && len(l.node.servers()) == 1:
+	case id == s.self() && len(l.raftNode.servers()) == 1:
 		return nil, ErrLastMember
 	case id == s.self():
 		if err := s.TransferLeadership(ctx); err != nil {
@@ -210,7 +211,7 @@ func (l *leadership) finishRemovals() {
 	}
 	defer l.reconfiguring.Release(1)
 	for _, m := range l.store.committed().Members() {
-		if _, isServer := l.node.server(m.ID); isServer {
+		if _, isServer := l.raftNode.server(m.ID); isServer {
 			continue
 		}
 		if err := l.dropMember(l.ctx, m.ID); err != nil {
@@ -221,8 +222,8 @@ func (l *leadership) finishRemovals() {
 
 // dropMember removes another node. The caller holds reconfiguring.
 func (l *leadership) dropMember(ctx context.Context, id message.NodeID) error {
-	if sv, ok := l.node.server(id); ok {
-		if err := l.node.awaitFuture(l.node.raft.RemoveServer(sv.ID, 0, barrierLimit)); err != nil {
+	if sv, ok := l.raftNode.server(id); ok {
+		if err := l.raftNode.awaitFuture(l.raftNode.raft.RemoveServer(sv.ID, 0, barrierLimit)); err != nil {
 			return fmt.Errorf("removing member %s: %w", id, err)
 		}
 	}

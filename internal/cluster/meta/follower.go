@@ -15,7 +15,7 @@ import (
 
 var errOtherCluster = errors.New("leader belongs to another cluster")
 
-// runFollower is the session with another node as the leader.
+// runFollower is the exchange with another node as the leader.
 func (s *Store) runFollower(ctx context.Context, leader message.NodeID) error {
 	conn, err := s.cfg.Dial(ctx, leader)
 	if err != nil {

@@ -43,7 +43,7 @@ func (l *leadership) noteFormerContact(id message.NodeID, silence int64) {
 	if silence <= 0 {
 		return
 	}
-	voters := l.node.voters()
+	voters := l.raftNode.voters()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if _, ok := l.formerContacts[id]; ok {

@@ -11,11 +11,11 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 )
 
-// This file makes a node the state machine of its Raft instance, which calls Apply, Snapshot and
+// The methods below make a raftNode the state machine of its Raft instance, which calls Apply, Snapshot and
 // Restore from one goroutine.
 
 // Apply implements raft.FSM.
-func (n *node) Apply(l *raft.Log) any {
+func (n *raftNode) Apply(l *raft.Log) any {
 	if l.Type != raft.LogCommand || n.failure.Load() != nil {
 		return nil
 	}
@@ -34,11 +34,10 @@ func (n *node) Apply(l *raft.Log) any {
 	return nil
 }
 
-// isSnapshotDue reports whether a snapshot is due: the log is larger than threshold and than half
-// of the last snapshot. After a crash the whole log is applied again, which takes several times as
-// long as reading a snapshot of the same size (BenchmarkRestore). over: the log is twice as large
-// as that, so the snapshot does not wait for the turn of this member.
-func (n *node) isSnapshotDue(threshold int64) (due, over bool) {
+// isSnapshotDue reports whether the log is larger than threshold, and than half of the last snapshot. After a crash the whole log is
+// applied again, which takes several times as long as reading a snapshot of the same size (BenchmarkRestore). isOverdue reports that
+// the log has twice that size, so the snapshot does not wait for the turn of this member.
+func (n *raftNode) isSnapshotDue(threshold int64) (isDue, isOverdue bool) {
 	logged, enough := n.loggedBytes.Load(), max(threshold, n.snapshotBytes.Load()/2)
 	if n.snapshotting.Load() {
 		return false, false
@@ -47,19 +46,19 @@ func (n *node) isSnapshotDue(threshold int64) (due, over bool) {
 }
 
 // Snapshot implements raft.FSM. It shares the state instead of copying it.
-func (n *node) Snapshot() (raft.FSMSnapshot, error) {
+func (n *raftNode) Snapshot() (raft.FSMSnapshot, error) {
 	if n.failure.Load() != nil {
 		return nil, errors.New("state machine has stopped")
 	}
 	n.store.mu.Lock()
 	defer n.store.mu.Unlock()
 	n.snapshotting.Store(true)
-	return &snapshot{node: n, state: n.state.Copy(), logged: n.loggedBytes.Load()}, nil
+	return &snapshot{raftNode: n, state: n.state.Copy(), logged: n.loggedBytes.Load()}, nil
 }
 
 // Restore implements raft.FSM. It reads the snapshot into a new state and then replaces the old
 // one.
-func (n *node) Restore(r io.ReadCloser) error {
+func (n *raftNode) Restore(r io.ReadCloser) error {
 	st, err := readSnapshot(r, n.store.payloads, n.store.View())
 	if err = errors.Join(err, r.Close()); err == nil {
 		err = n.store.checkLevel(st)
@@ -74,9 +73,9 @@ func (n *node) Restore(r io.ReadCloser) error {
 
 // snapshot is an immutable state that is being written to disk.
 type snapshot struct {
-	node   *node
-	state  *state.State
-	logged int64 // size of the log that the snapshot replaces
+	raftNode *raftNode
+	state    *state.State
+	logged   int64 // size of the log that the snapshot replaces
 }
 
 // Persist implements raft.FSMSnapshot. It runs beside Apply, at a limited rate so as not to delay
@@ -85,14 +84,14 @@ func (p *snapshot) Persist(sink raft.SnapshotSink) error {
 	var total, chunk int64
 	err := p.state.WriteSnapshot(sink, func(size int) error {
 		total, chunk = total+int64(size), chunk+int64(size)
-		if chunk < snapshotRate/100 || p.node.closing.Load() {
+		if chunk < snapshotRate/100 || p.raftNode.closing.Load() {
 			return nil
 		}
 		pause := time.Duration(chunk * int64(time.Second) / snapshotRate)
 		chunk = 0
 		select {
 		case <-time.After(pause):
-		case <-p.node.store.ctx.Done():
+		case <-p.raftNode.store.ctx.Done():
 		}
 		return nil
 	})
@@ -102,16 +101,16 @@ func (p *snapshot) Persist(sink raft.SnapshotSink) error {
 	if err := sink.Close(); err != nil {
 		return fmt.Errorf("writing snapshot: %w", err)
 	}
-	p.node.hasNewSnapshot.Store(true)
-	p.node.snapshotBytes.Store(total)
-	p.node.loggedBytes.Add(-p.logged)
+	p.raftNode.hasNewSnapshot.Store(true)
+	p.raftNode.snapshotBytes.Store(total)
+	p.raftNode.loggedBytes.Add(-p.logged)
 	return nil
 }
 
 // Release implements raft.FSMSnapshot. Raft calls it for a refused snapshot too.
 func (p *snapshot) Release() {
-	defer p.node.snapshotting.Store(false)
-	if err := p.node.trimLog(); err != nil {
-		p.node.store.log.Warn("could not delete old entries of the metadata log", "error", err)
+	defer p.raftNode.snapshotting.Store(false)
+	if err := p.raftNode.trimLog(); err != nil {
+		p.raftNode.store.log.Warn("could not delete old entries of the metadata log", "error", err)
 	}
 }

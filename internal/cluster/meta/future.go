@@ -9,11 +9,13 @@ import (
 
 // awaitFuture waits for the result of a Raft future. An instance that is stopped leaves some
 // futures without a result; the outcome is then unknown, as after a loss of leadership.
-func (n *node) awaitFuture(f raft.Future) error { return n.awaitFutureWithin(context.Background(), f) }
+func (n *raftNode) awaitFuture(f raft.Future) error {
+	return n.awaitFutureWithin(context.Background(), f)
+}
 
 // awaitFutureWithin is awaitFuture until ctx ends. A leader without a majority answers only when it
 // steps down.
-func (n *node) awaitFutureWithin(ctx context.Context, f raft.Future) error {
+func (n *raftNode) awaitFutureWithin(ctx context.Context, f raft.Future) error {
 	endWithInstance(f, n.trans.stopping)
 	done := make(chan error, 1)
 	go func() { done <- f.Error() }()

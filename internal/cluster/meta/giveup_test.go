@@ -17,7 +17,7 @@ func recoverWithoutSecond(t *testing.T) (a, b *testNode) {
 	nodes := cluster(t, 2, func(c *Config) { c.NetsplitGrace = time.Second })
 	a, b = nodes[0], nodes[1]
 	alone(t, b, a)
-	poll.Until(t, "it is cut off", a.store.isNetsplit)
+	poll.Until(t, "it is cut off", a.store.IsIsolated)
 	if _, err := a.store.Recover(t.Context(), []message.NodeID{b.id}); err != nil {
 		t.Fatal(err)
 	}

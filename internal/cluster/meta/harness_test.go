@@ -310,7 +310,7 @@ func cluster(t testing.TB, n int, tune ...func(*Config)) []*testNode {
 	}
 	for _, tn := range out { // the configuration of the leader may not be committed yet
 		poll.Until(t, "all vote", func() bool {
-			r := tn.store.node.raft
+			r := tn.store.raftNode.raft
 			return len(tn.store.Status().Voters) == min(n, MaxVoters) && r.CommitIndex() == r.LastIndex()
 		})
 	}

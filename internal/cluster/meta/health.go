@@ -58,7 +58,7 @@ const slowAfter = 5 * time.Second
 func (s *Store) IsSlow() bool { return s.monotonic()-s.stall.healthyAt.Load() > int64(slowAfter) }
 
 // LogError returns why the metadata log cannot be written at the moment, or nil.
-func (s *Store) LogError() error { return s.runningNode().logError() }
+func (s *Store) LogError() error { return s.currentRaftNode().logError() }
 
 // noteHealth records the times that StallError compares, at each step of the run loop.
 func (s *Store) noteHealth() {
@@ -68,7 +68,7 @@ func (s *Store) noteHealth() {
 	// Without a quorum, Raft may still be applying its log. With one, the oldest command would be
 	// applied within moments.
 	isReplaying := !hasLeader && applied != s.stall.raftApplied
-	healthy := s.Stage().IsCopying() || s.node.log.Err() != nil || isReplaying
+	healthy := s.Stage().IsCopying() || s.raftNode.log.Err() != nil || isReplaying
 	if hasLeader {
 		healthy = healthy || oldest == nil || oldest != s.stall.oldest
 	} else {
@@ -76,7 +76,7 @@ func (s *Store) noteHealth() {
 		othersLackLeader := otherLeaderAt == 0 || now-otherLeaderAt > int64(5*checkEvery)
 		isCutOff := s.cfg.IsCutOff != nil && s.cfg.IsCutOff()
 		hasOutsideCause := isCutOff || othersLackLeader
-		healthy = healthy || !s.node.isSoleVoter() && hasOutsideCause
+		healthy = healthy || !s.raftNode.isSoleVoter() && hasOutsideCause
 	}
 	s.stall.oldest, s.stall.raftApplied = oldest, applied
 	if healthy {

@@ -32,7 +32,7 @@ func TestStalled(t *testing.T) {
 		full.Store(false)
 		look(t, lone, "room again", false)
 		mustRegister(t, lone, durable("d"), Options{})
-		if err := lone.store.node.raft.Shutdown().Error(); err != nil {
+		if err := lone.store.raftNode.raft.Shutdown().Error(); err != nil {
 			t.Fatal(err)
 		}
 		look(t, lone, "a Raft instance that has ended", true)
@@ -42,7 +42,7 @@ func TestStalled(t *testing.T) {
 		lead := leaderOf(t, nodes)
 		rest := except(nodes, lead)
 		look(t, rest[0], "a follower", false)
-		if err := rest[0].store.node.raft.Shutdown().Error(); err != nil {
+		if err := rest[0].store.raftNode.raft.Shutdown().Error(); err != nil {
 			t.Fatal(err)
 		}
 		look(t, rest[0], "a follower whose Raft instance has ended, while the others have a leader", true)

@@ -108,13 +108,13 @@ func (s *Store) prepareJoin() error {
 	if err := s.writeJoinPhase(joinPrepared); err != nil {
 		return err
 	}
-	s.endLeaderSession()
+	s.endExchange()
 	s.applyMu.Lock()
-	s.keepView()
+	s.beginProvisional()
 	s.advanceStage(stage.SetAside)
 	s.setMode(joining)
 	s.finishChange()
-	if err := s.restartNode(s.setDirectoryAside); err != nil {
+	if err := s.restartRaft(s.setDirectoryAside); err != nil {
 		return errors.Join(fmt.Errorf("could not save this node's current metadata before the join: %w", err), s.abortJoin())
 	}
 	return nil
@@ -129,12 +129,12 @@ func (s *Store) setDirectoryAside() error {
 	return s.cfg.Disk.FS().Rename(s.path(raftDir), s.path(preJoinDir))
 }
 
-// restartNode stops the Raft instance, changes its directory, and starts it again. It belongs to the
+// restartRaft stops the Raft instance, changes its directory, and starts it again. It belongs to the
 // run loop.
-func (s *Store) restartNode(change func() error) error {
+func (s *Store) restartRaft(change func() error) error {
 	s.mu.Lock()
-	old := s.node
-	s.node, s.viewDelta = nil, nil
+	old := s.raftNode
+	s.raftNode, s.viewDelta = nil, nil
 	s.mu.Unlock()
 	if old != nil { // nil after a restart that has failed
 		if err := old.close(); err != nil {
@@ -144,17 +144,17 @@ func (s *Store) restartNode(change func() error) error {
 	if err := change(); err != nil {
 		return err
 	}
-	n, err := s.startNode(s.path(raftDir), false)
+	n, err := s.startRaft(s.path(raftDir), false)
 	if err != nil {
 		return err
 	}
 	s.mu.Lock()
-	s.node = n
+	s.raftNode = n
 	s.mu.Unlock()
 	for _, w := range []*watermark{&s.indexes.raftApplied, &s.indexes.urgent, &s.indexes.visible, &s.indexes.retained} {
 		w.reset(0)
 	}
-	s.loop.sessionRetryAt = time.Now()
+	s.loop.exchangeRetryAt = time.Now()
 	return nil
 }
 
@@ -213,19 +213,19 @@ func (s *Store) commitJoin(info JoinInfo) error {
 		return err
 	}
 	s.mu.Lock()
-	s.preJoinState = cmp.Or(s.preJoinState, s.localState.Copy()) // see setDirectoryAside
+	s.preJoinState = cmp.Or(s.preJoinState, s.provisional.Copy()) // see setDirectoryAside
 	s.mu.Unlock()
-	s.endCopying(stage.Commit) // the next session with the leader begins as a member
+	s.endCopying(stage.Commit) // the next exchange with the leader begins as a member
 	return nil
 }
 
 // endCopying lets this node find its leader again, and propose.
 func (s *Store) endCopying(outcome stage.Event) {
-	s.endLeaderSession()
+	s.endExchange()
 	s.advanceStage(outcome)
 	s.setMode(searching)
 	s.proposer.setPaused(false)
-	s.loop.sessionRetryAt = time.Now()
+	s.loop.exchangeRetryAt = time.Now()
 }
 
 // AbortJoin restores the old cluster of one. The caller has closed the connections to the other cluster.
@@ -238,8 +238,8 @@ func (s *Store) AbortJoin(ctx context.Context) error {
 
 // abortJoin is the part of AbortJoin that belongs to the run loop.
 func (s *Store) abortJoin() error {
-	s.endLeaderSession()
-	err := s.restartNode(func() error {
+	s.endExchange()
+	err := s.restartRaft(func() error {
 		defer refuseWaitingRequests(s.cfg.Transport) // they are from the other cluster, and would contradict the restored log
 		return s.restorePreJoinDir()
 	})

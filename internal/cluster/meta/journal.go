@@ -47,8 +47,8 @@ func findJournalStart(b []byte) string {
 
 var errJournal = errors.New("the file that holds the changes made during a netsplit has an unknown format")
 
-// journal keeps the commands that were answered without a quorum, until a quorum has committed
-// them.
+// journal is the file of the overlay. It keeps the commands that were answered without a quorum until a quorum has committed them, so
+// that they survive a restart. Store.applyMu guards it. It is unrelated to the journal of the message store.
 type journal struct {
 	fs    vfs.FS
 	path  string
@@ -221,7 +221,7 @@ func reviveJournal(commands []*metapb.Command, wall int64) []*op {
 		if w := c.GetRegister().GetWill(); w != nil {
 			w.Orphaned = true
 		}
-		out = append(out, &op{cmd: c, overlay: true, journalled: true})
+		out = append(out, &op{cmd: c, withoutQuorum: true, journalled: true})
 	}
 	ended, released := map[message.SessionID]bool{}, map[uint64]bool{}
 	for _, c := range slices.Backward(commands) { // the last registration of each session counts
@@ -243,7 +243,7 @@ func reviveJournal(commands []*metapb.Command, wall int64) []*op {
 		end.Stamp = c.GetStamp() + 1
 		end.Wall = wall
 		end.Overlay = true
-		out = append(out, &op{overlay: true, journalled: true, cmd: end})
+		out = append(out, &op{withoutQuorum: true, journalled: true, cmd: end})
 	}
 	return out
 }

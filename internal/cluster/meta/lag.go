@@ -34,8 +34,8 @@ const (
 	lagPoll       = 10 * time.Millisecond
 )
 
-// AwaitVoters returns when all voters that respond have applied an index. The wait only slows its caller down, so it also ends if
-// no leader answers, as one of the previous release does not.
+// AwaitVoters returns when all voters that respond have applied an index. Callers use it only to slow themselves down, so it also
+// returns if no leader answers the request.
 func (s *Store) AwaitVoters(ctx context.Context, index uint64) {
 	for {
 		resp, err := s.trySendControl(ctx, &metapb.ControlRequest{Action: &metapb.ControlRequest_AwaitVoters{AwaitVoters: index}})
@@ -45,7 +45,8 @@ func (s *Store) AwaitVoters(ctx context.Context, index uint64) {
 	}
 }
 
-// awaitVoters answers within the limit of a call. The answer has the index if the wait is over.
+// awaitVoters is the leader's side of AwaitVoters. It returns before the call times out: with the index if the voters have reached it,
+// and otherwise with an empty answer, after which the member asks again.
 func (l *leadership) awaitVoters(ctx context.Context, index uint64) (*metapb.ControlResponse, error) {
 	waiting, cancel := context.WithTimeout(ctx, controlLimit/2)
 	defer cancel()
@@ -56,7 +57,7 @@ func (l *leadership) awaitVoters(ctx context.Context, index uint64) (*metapb.Con
 }
 
 func (l *leadership) hasVoterBelow(index uint64) bool {
-	servers, now := l.node.servers(), time.Now()
+	servers, now := l.raftNode.servers(), time.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.ContainsFunc(servers, func(sv server) bool {

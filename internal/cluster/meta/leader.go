@@ -30,15 +30,22 @@ const (
 	replaceVoterAfter = 5 * time.Second
 )
 
-// memberProgress is the state of one member as the leader sees it: its lease, and how much of the
-// log it has applied.
+// memberProgress is what the leader knows about one other member: its lease, and how much of the log it has applied. onReport updates
+// it.
+//
+// The visible index does not pass applied while validUntil is in the future. A member that fails therefore delays each change of the
+// cluster by memberLease at most.
 type memberProgress struct {
-	// followedAt is the last report that has deserved a lease. The leader grants none while its majority is distant.
-	followedAt   time.Time
-	validUntil   time.Time // end of the lease
-	reportedAt   time.Time // time of the last report, or when the leader first listed the member
-	advancedAt   time.Time // time of the last report with progress, or with nothing left to apply
-	applied      uint64
+	// followedAt is the time of the last report that qualified for a lease, whether or not one was granted. The leader grants none while
+	// its own contact with a majority is older than grantWithin, and that must not cost the member its vote.
+	followedAt time.Time
+	validUntil time.Time // end of the lease
+	reportedAt time.Time // time of the last report, or when the leader first listed the member
+	advancedAt time.Time // time of the last report with progress, or with nothing left to apply
+	// applied is the index in the last report.
+	applied uint64
+	// lateCommands is proposerStatus.late in the last report. No tombstone is deleted while it is above 0, except beyond
+	// Config.MaxTombstones.
 	lateCommands uint64
 	released     uint64 // see ReleaseTombstones
 	// reported: the member has sent a report to this leader. requested: it asked for a lease, so it
@@ -53,12 +60,13 @@ type memberProgress struct {
 	isWitness bool
 }
 
-// leadership is the work of this node while it leads.
+// leadership is the state that only a leader has. runLeader creates one each time this node is elected, so nothing in it outlasts a
+// term.
 type leadership struct {
-	store   *Store
-	node    *node
-	batcher *batcher
-	ctx     context.Context
+	store    *Store
+	raftNode *raftNode
+	batcher  *batcher
+	ctx      context.Context
 
 	// reconfiguring is held from reading the configuration of Raft until the change that depends on it is complete, with the
 	// record of the member. A promotion or a new address would otherwise add a member again that has just been removed.
@@ -80,8 +88,8 @@ type leadership struct {
 	lastReleased uint64
 }
 
-// runLeader is the session with this node as the leader.
-func (s *Store) runLeader(ctx context.Context, n *node) error {
+// runLeader is the exchange with this node as the leader.
+func (s *Store) runLeader(ctx context.Context, n *raftNode) error {
 	if err := n.awaitFutureWithin(ctx, n.raft.Barrier(barrierLimit)); err != nil {
 		return err
 	}
@@ -89,7 +97,7 @@ func (s *Store) runLeader(ctx context.Context, n *node) error {
 		return nil
 	}
 	ctx, fail := context.WithCancelCause(ctx)
-	l := &leadership{store: s, node: n, ctx: ctx, progress: map[message.NodeID]*memberProgress{}, formerContacts: map[message.NodeID]time.Time{}}
+	l := &leadership{store: s, raftNode: n, ctx: ctx, progress: map[message.NodeID]*memberProgress{}, formerContacts: map[message.NodeID]time.Time{}}
 	l.batcher, l.reconfiguring = newBatcher(n), semaphore.NewWeighted(1)
 	l.updateMembers()
 	for _, pr := range l.progress {
@@ -149,7 +157,7 @@ func (l *leadership) run(ctx context.Context) {
 // could have reported. A member that has caught up becomes a voter, and a changed address is
 // corrected.
 func (l *leadership) updateMembers() {
-	servers, witnesses := l.node.servers(), l.store.listWitnesses()
+	servers, witnesses := l.raftNode.servers(), l.store.listWitnesses()
 	l.mu.Lock()
 	known := l.progress
 	l.progress = map[message.NodeID]*memberProgress{}
@@ -166,11 +174,11 @@ func (l *leadership) updateMembers() {
 	l.mu.Unlock()
 	if l.reconfiguring.TryAcquire(1) {
 		members := l.store.committed()
-		for _, sv := range l.node.servers() { // a removal may have ended since the first reading
+		for _, sv := range l.raftNode.servers() { // a removal may have ended since the first reading
 			l.updateServer(sv, members)
 		}
 		for range 2 * MaxVoters { // enough to replace every voter
-			if hasChanged := l.changeSeat(members); !hasChanged {
+			if hasChanged := l.changeVoters(members); !hasChanged {
 				break
 			}
 		}
@@ -182,28 +190,28 @@ func (l *leadership) updateMembers() {
 	l.mu.Unlock()
 }
 
-// changeSeat promotes or demotes one member if the seating asks for that.
-func (l *leadership) changeSeat(members *state.View) (hasChanged bool) {
-	change := l.describeSeats(members).planChange()
-	if change.reason == keepSeats {
+// changeVoters promotes or demotes one member if planChange asks for that.
+func (l *leadership) changeVoters(members *state.View) (hasChanged bool) {
+	change := l.describeConfiguration(members).planChange()
+	if change.reason == noChange {
 		return false
 	}
-	sv, ok := l.node.server(change.id)
+	sv, ok := l.raftNode.server(change.id)
 	if !ok {
 		return false
 	}
 	var err error
 	if change.isPromotion() {
-		err = l.node.setServer(sv.ID, sv.Address, true)
+		err = l.raftNode.setServer(sv.ID, sv.Address, true)
 	} else {
-		err = l.node.awaitFuture(l.node.raft.DemoteVoter(sv.ID, 0, barrierLimit))
+		err = l.raftNode.awaitFuture(l.raftNode.raft.DemoteVoter(sv.ID, 0, barrierLimit))
 	}
 	log := l.store.log.With("member", change.id)
 	if err != nil {
 		log.Warn("could not change a member's voting status in the Raft configuration", "voter", change.isPromotion(), "error", err)
 		return false
 	}
-	l.node.raft.Barrier(0) // see updateServer
+	l.raftNode.raft.Barrier(0) // see updateServer
 	switch change.reason {
 	case replaceSilent:
 		log.Warn("a voting member does not respond, so a non-voting member replaces it as a voter")
@@ -217,12 +225,12 @@ func (l *leadership) changeSeat(members *state.View) (hasChanged bool) {
 	return true
 }
 
-func (l *leadership) describeSeats(members *state.View) (seats seating) {
-	servers, now := l.node.servers(), time.Now()
+func (l *leadership) describeConfiguration(members *state.View) (c configuration) {
+	servers, now := l.raftNode.servers(), time.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, sv := range servers {
-		s := seat{id: sv.node, contact: lagging, isVoter: sv.Suffrage == raft.Voter, isLeader: sv.node == l.store.self()}
+		s := configMember{id: sv.node, contact: lagging, isVoter: sv.Suffrage == raft.Voter, isLeader: sv.node == l.store.self()}
 		if m, ok := members.Member(sv.node); ok {
 			s.zone = m.Zone
 		}
@@ -231,12 +239,12 @@ func (l *leadership) describeSeats(members *state.View) (seats seating) {
 		} else if s.isLeader {
 			s.contact = caughtUp
 		}
-		seats = append(seats, s)
+		c = append(c, s)
 	}
-	return seats
+	return c
 }
 
-// judgeContact is for another member. The caller holds mu.
+// judgeContact classifies how well another member follows this leader. The caller holds mu.
 func (l *leadership) judgeContact(pr *memberProgress, now time.Time) contact {
 	switch {
 	case now.Sub(pr.reportedAt) > replaceVoterAfter:
@@ -261,7 +269,7 @@ func (l *leadership) updateServer(sv server, members *state.View) {
 	} else if isMember && m.Address != "" {
 		addr = raft.ServerAddress(m.Address)
 	}
-	if addr != sv.Address && slices.ContainsFunc(l.node.servers(), func(o server) bool { return o.Address == addr && o.node != id }) {
+	if addr != sv.Address && slices.ContainsFunc(l.raftNode.servers(), func(o server) bool { return o.Address == addr && o.node != id }) {
 		// Members have swapped addresses, and Raft refuses an address twice. The cluster port also dials by id.
 		addr = raft.ServerAddress(id.String())
 	}
@@ -270,7 +278,7 @@ func (l *leadership) updateServer(sv server, members *state.View) {
 	isSilent := pr != nil && now.Sub(pr.reportedAt) > l.store.cfg.JoinTimeout
 	l.mu.Unlock()
 	// A joining node sends no report until it has caught up, which can take long on a slow line.
-	isSilent = isSilent && now.Sub(l.node.trans.findLastAnswer(sv.ID)) > l.store.cfg.JoinTimeout
+	isSilent = isSilent && now.Sub(l.raftNode.trans.findLastAnswer(sv.ID)) > l.store.cfg.JoinTimeout
 	isJoining := !isMember || m.Joining
 	switch {
 	case isSilent && sv.Suffrage != raft.Voter && isJoining:
@@ -282,19 +290,20 @@ func (l *leadership) updateServer(sv server, members *state.View) {
 	case addr == sv.Address:
 		return
 	}
-	if err := l.node.setServer(sv.ID, addr, sv.Suffrage == raft.Voter); err != nil {
+	if err := l.raftNode.setServer(sv.ID, addr, sv.Suffrage == raft.Voter); err != nil {
 		l.store.log.Warn("could not update a member's address in the Raft configuration", "member", id, "error", err)
 		return
 	}
-	l.node.raft.Barrier(0) // Raft takes no snapshot while the last applied entry is a configuration
+	l.raftNode.raft.Barrier(0) // Raft takes no snapshot while the last applied entry is a configuration
 }
 
-// onReport records the report of a member and returns whether it holds a lease. A member that has
-// lost its lease gets it back once it has applied the visible index.
-func (l *leadership) onReport(id message.NodeID, r *metapb.FromMember) bool {
+// onReport records the report of a member, and decides whether to grant or extend its lease. A member that has lost its lease gets it
+// back only when it has applied the visible index, because it would otherwise serve clients without changes that were already
+// acknowledged.
+func (l *leadership) onReport(id message.NodeID, r *metapb.FromMember) (isLeaseGranted bool) {
 	visible, applied := l.store.indexes.visible.load(), l.store.indexes.applied.load()
 	now := time.Now()
-	granting := now.Sub(l.node.lastMajorityContact(now)) < grantWithin
+	granting := now.Sub(l.raftNode.lastMajorityContact(now)) < grantWithin
 	l.mu.Lock()
 	pr := l.progress[id]
 	if pr == nil {
@@ -362,7 +371,7 @@ func (s *Store) WaitVisible(ctx context.Context, index uint64) error {
 		}
 		v, changed := s.indexes.visible.get()
 		isVisible := v >= index && (s.HasLease() || s.lease.resigned.Load())
-		if isVisible || s.isNetsplit() {
+		if isVisible || s.IsIsolated() {
 			return nil
 		}
 		select {

@@ -80,7 +80,7 @@ func TestRollingUpgrade(t *testing.T) {
 		if !errors.Is(err, state.ErrOldMember) {
 			t.Errorf("an older node joins: %v", err)
 		}
-		if n := len(leaderOf(t, nodes).store.leading.Load().node.servers()); n != 3 {
+		if n := len(leaderOf(t, nodes).store.leading.Load().raftNode.servers()); n != 3 {
 			t.Errorf("%d servers after a refused join", n)
 		}
 	})

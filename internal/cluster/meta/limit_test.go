@@ -55,13 +55,13 @@ func TestManyLongFilters(t *testing.T) {
 	if err != nil || len(existed) != len(subs) || slices.Contains(existed, false) {
 		t.Fatalf("existed: %d of %d, %v", len(existed), len(subs), err)
 	}
-	last, err := lead.store.node.log.LastIndex()
+	last, err := lead.store.raftNode.log.LastIndex()
 	if err != nil {
 		t.Fatal(err)
 	}
 	for i := range last {
 		var l raft.Log
-		if err := lead.store.node.log.GetLog(i+1, &l); err == nil && len(l.Data) > 2*maxBatchBytes {
+		if err := lead.store.raftNode.log.GetLog(i+1, &l); err == nil && len(l.Data) > 2*maxBatchBytes {
 			t.Errorf("entry %d has %d bytes", l.Index, len(l.Data))
 		}
 	}
@@ -160,7 +160,7 @@ func TestHopelessCommands(t *testing.T) {
 	retain := func(b []byte) *metapb.Command {
 		return &metapb.Command{Op: &metapb.Command_SetRetained{SetRetained: &metapb.SetRetained{Message: b}}}
 	}
-	p.prependJournalled([]*op{{cmd: retain(make([]byte, maxCommand+1)), overlay: true, journalled: true}})
+	p.prependJournalled([]*op{{cmd: retain(make([]byte, maxCommand+1)), withoutQuorum: true, journalled: true}})
 	done := make(chan state.Result, 1)
 	bad := &op{done: done, cmd: &metapb.Command{Op: &metapb.Command_DeleteRetained{DeleteRetained: &metapb.DeleteRetained{Topic: "\xff"}}}}
 	for _, o := range []*op{{cmd: retain([]byte("a"))}, bad, {cmd: retain([]byte("b"))}} {
@@ -189,7 +189,7 @@ func TestStoppedRaftAnswers(t *testing.T) {
 	s := tn.store
 	tn.crash()
 	for range 20 {
-		if err := s.node.awaitFuture(s.node.raft.ApplyLog(raft.Log{}, 0)); !errors.Is(err, raft.ErrRaftShutdown) {
+		if err := s.raftNode.awaitFuture(s.raftNode.raft.ApplyLog(raft.Log{}, 0)); !errors.Is(err, raft.ErrRaftShutdown) {
 			t.Fatal(err)
 		}
 	}

@@ -47,7 +47,8 @@ func (r *linkTable) get(id message.NodeID) linkState {
 	return r.members[id]
 }
 
-// hasMajority reports whether enough voters to elect a leader have a link in a state before limit.
+// hasMajority reports whether the links to a majority of the voters are in a state below limit. With lost it counts the voters that
+// are connected, and with ended those that may still be running.
 func (r *linkTable) hasMajority(voters []message.NodeID, limit linkState) bool {
 	fit := 0
 	for _, id := range voters {
@@ -96,9 +97,9 @@ func (s *Store) isSurvivor(voters []message.NodeID) bool {
 	return !s.links.hasMajority(voters, ended) && s.cfg.MayContinueAlone != nil && s.cfg.MayContinueAlone()
 }
 
-// checkElectable reports whether a majority is connected, and has been for long enough that it is
-// the turn of this node to stand for election. It records when there was no majority.
-func (s *Store) checkElectable(voters []message.NodeID, now time.Time) bool {
+// checkElectable reports whether this node may stand for election: a majority of the voters is connected, and has been for long enough
+// that it is this node's turn. As a side effect, it records the last time without such a majority.
+func (s *Store) checkElectable(voters []message.NodeID, now time.Time) (isElectable bool) {
 	if !s.links.hasMajority(voters, lost) && !s.hearsMajority(voters) {
 		s.election.noMajorityAt = now
 		return false

@@ -12,7 +12,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/raftlog"
 )
 
-// This file limits the log in bytes, on disk and in memory. Raft itself only counts entries.
+// The log is limited in bytes, on disk and in memory. Raft itself only counts entries.
 
 const (
 	// defaultTrailingBytes is the default of Config.TrailingBytes.
@@ -27,7 +27,7 @@ const (
 
 // trimLog deletes the entries behind the newest snapshot that exceed Config.TrailingBytes. A large state keeps more, so that a
 // member which has received one snapshot does not need the next one at once.
-func (n *node) trimLog() error {
+func (n *raftNode) trimLog() error {
 	list, err := n.snaps.List()
 	if err != nil || len(list) == 0 {
 		return err
@@ -57,7 +57,7 @@ type logCache struct {
 }
 
 // GetLog implements raft.LogStore. It omits the data of large commands that are only on disk. Raft reads up to 8,192 entries
-// ahead of the state machine whatever their size, which after a crash is the whole log. Raft passes commands only to node.Apply
+// ahead of the state machine whatever their size, which after a crash is the whole log. Raft passes commands only to raftNode.Apply
 // and transport.AppendEntries, and both call completeEntry.
 func (c *logCache) GetLog(index uint64, out *raft.Log) error {
 	if e := c.findEntry(index); e != nil {
@@ -72,7 +72,7 @@ func (c *logCache) GetLog(index uint64, out *raft.Log) error {
 }
 
 // completeEntry returns e with the data that logCache.GetLog has omitted.
-func (n *node) completeEntry(e *raft.Log) (*raft.Log, error) {
+func (n *raftNode) completeEntry(e *raft.Log) (*raft.Log, error) {
 	if e.Type != raft.LogCommand || len(e.Data) > 0 {
 		return e, nil
 	}
@@ -88,7 +88,7 @@ func (n *node) completeEntry(e *raft.Log) (*raft.Log, error) {
 
 // completeRequest completes the entries of a request, and removes those beyond maxAppendBytes. Raft continues behind the last
 // entry that the request has after the call.
-func (n *node) completeRequest(req *raft.AppendEntriesRequest) error {
+func (n *raftNode) completeRequest(req *raft.AppendEntriesRequest) error {
 	size := 0
 	for i, e := range req.Entries {
 		if size >= maxAppendBytes {

@@ -25,8 +25,8 @@ func TestLogBehindSnapshotIsLimitedInBytes(t *testing.T) {
 			}
 		}
 		time.Sleep(3 * checkEvery)
-		first, _ := lead.store.node.log.FirstIndex()
-		last, _ := lead.store.node.log.LastIndex()
+		first, _ := lead.store.raftNode.log.FirstIndex()
+		last, _ := lead.store.raftNode.log.LastIndex()
 		if kept := last - first + 1; kept < 4 || kept > 10 {
 			t.Errorf("the log has %d entries", kept)
 		}
@@ -54,7 +54,7 @@ func TestLargeEntriesAreReadOnlyWhenNeeded(t *testing.T) {
 			}
 		}
 		var e raft.Log
-		if err := (&logCache{Log: lead.store.node.log}).GetLog(last, &e); err != nil || len(e.Data) > 0 {
+		if err := (&logCache{Log: lead.store.raftNode.log}).GetLog(last, &e); err != nil || len(e.Data) > 0 {
 			t.Errorf("Raft gets %d bytes: %v", len(e.Data), err)
 		}
 		absent.net.rejoin(absent)

@@ -163,11 +163,11 @@ func TestFailedSnapshotDoesNotCount(t *testing.T) {
 	if _, err := n.store.SetRetained(t.Context(), m, Options{}); err != nil {
 		t.Fatal(err)
 	}
-	logged := n.store.node.loggedBytes.Load()
-	if err := n.store.node.raft.Snapshot().Error(); !errors.Is(err, syscall.ENOSPC) && err == nil {
+	logged := n.store.raftNode.loggedBytes.Load()
+	if err := n.store.raftNode.raft.Snapshot().Error(); !errors.Is(err, syscall.ENOSPC) && err == nil {
 		t.Fatal("a snapshot was written without room")
 	}
-	f := n.store.node
+	f := n.store.raftNode
 	if got := f.loggedBytes.Load(); got != logged || logged < 1<<20 {
 		t.Errorf("%d bytes count as logged after a failed snapshot, %d before", got, logged)
 	}

@@ -189,7 +189,7 @@ func TestUnfinishedJoinIsTakenBack(t *testing.T) {
 			return info
 		}
 		members := func() (out []message.NodeID) {
-			for _, sv := range a.store.node.servers() {
+			for _, sv := range a.store.raftNode.servers() {
 				id, _ := message.ParseNodeID(string(sv.ID))
 				if _, ok := a.store.Member(id); ok {
 					out = append(out, id)
@@ -208,7 +208,7 @@ func TestUnfinishedJoinIsTakenBack(t *testing.T) {
 		if diff := cmp.Diff([]message.NodeID{1, 3}, members()); diff != "" {
 			t.Errorf("after a join was given up: %s", diff)
 		}
-		if n := len(a.store.node.servers()); n != 2 {
+		if n := len(a.store.raftNode.servers()); n != 2 {
 			t.Errorf("%d servers in raft", n)
 		}
 		if err := slow.store.CommitJoin(t.Context(), info); err != nil {
@@ -336,7 +336,7 @@ func TestPromotionDoesNotUndoRemoval(t *testing.T) {
 		time.Sleep(time.Second)
 
 		lead.trans.DisconnectAll() // stops the log, but not the reports of the members
-		lead.store.node.raft.DemoteVoter(removed.store.node.id, 0, 0)
+		lead.store.raftNode.raft.DemoteVoter(removed.store.raftNode.id, 0, 0)
 		result := make(chan error, 1)
 		go func() { result <- lead.store.RemoveMember(t.Context(), removed.id) }()
 		time.Sleep(2 * updateEvery)
@@ -346,7 +346,7 @@ func TestPromotionDoesNotUndoRemoval(t *testing.T) {
 		}
 
 		time.Sleep(time.Second)
-		if sv, ok := lead.store.node.server(removed.id); ok {
+		if sv, ok := lead.store.raftNode.server(removed.id); ok {
 			t.Errorf("the removed member is in the configuration of Raft again, as a %v", sv.Suffrage)
 		}
 	})

@@ -11,8 +11,8 @@
 //	joining      join.go, merge.go          this node leaves its single-node cluster and joins another one
 //	recovery     recover.go                 the remaining members continue after a majority is lost
 //
-// A goroutine for each Store, the run loop (run.go), keeps one session with the current leader:
-// runLeader if this node leads, runFollower otherwise. The session carries the commands of this node to
+// A goroutine for each Store, the run loop (run.go), keeps one exchange with the current leader:
+// runLeader if this node leads, runFollower otherwise. The exchange carries the commands of this node to
 // the leader. Raft replicates them to every member in the same order, and applyEntry applies them.
 // Package state defines the effect of each command. DESIGN.md explains the design.
 package meta
@@ -154,7 +154,8 @@ type Options struct {
 	Writer Writer
 }
 
-// Writer identifies a connection. What it retains never replaces what a later connection of the same client has retained.
+// Writer identifies the connection that sets or deletes a retained message. Its write never replaces that of a later connection of the
+// same client, even if it arrives later.
 type Writer struct {
 	ClientID string
 	Stamp    uint64 // of its registration

@@ -19,7 +19,7 @@ const (
 	searching mode = iota
 	// following: the leader, which may be this node, has confirmed its quorum.
 	following
-	// isolated: there is a netsplit. Permitted changes are journalled and applied to localState.
+	// isolated: there is a netsplit. Permitted changes are journalled and applied to the provisional view.
 	isolated
 	// joining: this node is an empty replica of another cluster, whose leader it has not found yet.
 	joining

@@ -31,22 +31,23 @@ const (
 	snapshotKeep = 2
 )
 
-// node is a running Raft instance with its disk and the committed state.
-type node struct {
+// raftNode is a running Raft instance with its log, its snapshots and the committed state. A Store has one at a time, and replaces it
+// when the node joins a cluster or recovers one.
+type raftNode struct {
 	store *Store
 	id    raft.ServerID
 	raft  *raft.Raft
 	log   *raftlog.Log
 	snaps raft.SnapshotStore
 	trans *transport
-	// state is guarded by Store.mu.
+	// state is the committed state. It is guarded by Store.mu, and is replaced as a whole when a snapshot is restored.
 	state *state.State
 	// loggedBytes is the size of the entries applied since the last snapshot on disk, snapshotBytes
 	// the size of that snapshot. A failed snapshot changes neither, so the next one is due at once.
 	loggedBytes, snapshotBytes atomic.Int64
 	snapshotting               atomic.Bool // from Snapshot to Release
 	closing                    atomic.Bool // snapshots are written at full speed
-	// failure is why a command could not be applied. No later one is.
+	// failure is the reason why a command could not be applied. Once it is set, no later command is applied and no snapshot is taken.
 	failure atomic.Pointer[error]
 	// bootstrapped: the directory was empty, so this start began a cluster of one.
 	bootstrapped bool
@@ -63,15 +64,15 @@ func HasState(fs vfs.FS, dir string) bool {
 	return slices.ContainsFunc([]string{raftDir, preJoinDir, repairedDir}, func(name string) bool { return atomicfile.Exists(fs, filepath.Join(dir, name)) })
 }
 
-// startNode starts Raft on a directory. In an empty directory it begins a cluster of one if
+// startRaft starts Raft on a directory. In an empty directory it begins a cluster of one if
 // bootstrap is set; otherwise the node waits for a leader.
-func (s *Store) startNode(dir string, bootstrap bool) (_ *node, err error) {
+func (s *Store) startRaft(dir string, bootstrap bool) (_ *raftNode, err error) {
 	hl := logging.HCLog(slog.New(logging.LimitRepeated(s.log.Handler())).With("part", "raft"))
 	l, err := openLog(dir, raftlog.Config{FS: s.cfg.Disk.FS(), Logger: s.log.With("part", "raft"), Latency: s.counters.latency.fsync})
 	if err != nil {
 		return nil, err
 	}
-	n := &node{store: s, id: raft.ServerID(s.cfg.NodeID.String()), state: state.New(s.payloads), timeout: waitFor(s.cfg.LeaderTimeout), log: l}
+	n := &raftNode{store: s, id: raft.ServerID(s.cfg.NodeID.String()), state: state.New(s.payloads), timeout: waitFor(s.cfg.LeaderTimeout), log: l}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, n.close())
@@ -125,7 +126,7 @@ type server struct {
 }
 
 // servers returns the latest configuration of Raft.
-func (n *node) servers() (list []server) {
+func (n *raftNode) servers() (list []server) {
 	for _, sv := range n.raft.GetConfiguration().Configuration().Servers {
 		if id, err := message.ParseNodeID(string(sv.ID)); err == nil {
 			list = append(list, server{sv, id})
@@ -135,7 +136,7 @@ func (n *node) servers() (list []server) {
 }
 
 // server returns the entry of a node in the latest configuration of Raft.
-func (n *node) server(id message.NodeID) (server, bool) {
+func (n *raftNode) server(id message.NodeID) (server, bool) {
 	for _, sv := range n.servers() {
 		if sv.node == id {
 			return sv, true
@@ -145,7 +146,7 @@ func (n *node) server(id message.NodeID) (server, bool) {
 }
 
 // setServer adds a member to the configuration of Raft, or changes its address or its vote.
-func (n *node) setServer(id raft.ServerID, address raft.ServerAddress, votes bool) error {
+func (n *raftNode) setServer(id raft.ServerID, address raft.ServerAddress, votes bool) error {
 	add := n.raft.AddNonvoter
 	if votes {
 		add = n.raft.AddVoter
@@ -154,7 +155,7 @@ func (n *node) setServer(id raft.ServerID, address raft.ServerAddress, votes boo
 }
 
 // voters returns the members that vote, in the order of the configuration of Raft.
-func (n *node) voters() (list []message.NodeID) {
+func (n *raftNode) voters() (list []message.NodeID) {
 	for _, sv := range n.servers() {
 		if sv.Suffrage == raft.Voter {
 			list = append(list, sv.node)
@@ -164,12 +165,12 @@ func (n *node) voters() (list []message.NodeID) {
 }
 
 // isSoleVoter reports whether this node is the only voter, which elects itself within milliseconds.
-func (n *node) isSoleVoter() bool {
+func (n *raftNode) isSoleVoter() bool {
 	return slices.Equal(n.voters(), []message.NodeID{n.store.self()})
 }
 
 // leader returns the leader, or 0 if this node has none.
-func (n *node) leader() message.NodeID {
+func (n *raftNode) leader() message.NodeID {
 	_, id := n.raft.LeaderWithID()
 	leader, err := message.ParseNodeID(string(id))
 	if err != nil || id == n.id && n.raft.State() != raft.Leader {
@@ -179,7 +180,7 @@ func (n *node) leader() message.NodeID {
 }
 
 // close stops Raft and closes its disk. The transport of the caller stays open.
-func (n *node) close() error {
+func (n *raftNode) close() error {
 	var errs []error
 	n.closing.Store(true)
 	if n.trans != nil {

@@ -40,9 +40,9 @@ func (s *Store) verifyIncarnation() {
 	}
 	s.mu.RLock()
 	var o state.Origin
-	caughtUp := s.mode == following && s.node != nil && s.node.state.Index() >= s.currentFrom
+	caughtUp := s.mode == following && s.raftNode != nil && s.raftNode.state.Index() >= s.currentFrom
 	if caughtUp {
-		o, _ = s.node.state.Origin(s.self())
+		o, _ = s.raftNode.state.Origin(s.self())
 	}
 	s.mu.RUnlock()
 	switch used := max(o.Incarnation, o.Fenced); {
@@ -64,7 +64,7 @@ func (p *proposer) setVerified() {
 
 // checkHistory returns ErrOtherHistory if a request of a leader would replace an entry that this node has
 // applied, or has another entry with the same index and term.
-func (n *node) checkHistory(req *raft.AppendEntriesRequest) error {
+func (n *raftNode) checkHistory(req *raft.AppendEntriesRequest) error {
 	if len(req.Entries) == 0 || req.Term < n.raft.CurrentTerm() {
 		return nil
 	}

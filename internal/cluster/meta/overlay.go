@@ -8,13 +8,13 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 )
 
-// setCutOff begins or ends the time without a quorum. At the beginning it fails the ops that may
-// not go to the journal. Those that were never sent to a leader are removed; the outcome of the others
-// is unknown.
-func (p *proposer) setCutOff(off bool) {
+// setIsolated begins or ends a netsplit. At the beginning it fails the ops that need a quorum. It removes those that were never sent
+// to a leader. The others keep their places, because a log may have them, so they can still take effect although their callers got
+// ErrNoQuorum.
+func (p *proposer) setIsolated(off bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.cutOff, p.compactedAt = off, time.Now()
+	p.isIsolated, p.compactedAt = off, time.Now()
 	if !off {
 		p.neededCount = 0
 		latch.Signal(p.batchReady)
@@ -22,7 +22,7 @@ func (p *proposer) setCutOff(off bool) {
 	}
 	kept := p.ops[:0:0]
 	for i, o := range p.ops {
-		if !o.overlay && !o.journalled {
+		if !o.withoutQuorum && !o.journalled {
 			awaited := p.finish(o, state.Result{Err: ErrNoQuorum})
 			if i >= p.everSent && o.cmd.GetBootstrap() == nil {
 				continue
@@ -41,7 +41,7 @@ func (p *proposer) setCutOff(off bool) {
 func (p *proposer) unjournalledOps(seen uint64) []*op {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.cutOff {
+	if !p.isIsolated {
 		return nil
 	}
 	var out []*op
@@ -49,7 +49,7 @@ func (p *proposer) unjournalledOps(seen uint64) []*op {
 		if o.journalled {
 			break
 		}
-		if o.overlay {
+		if o.withoutQuorum {
 			o.cmd.Overlay = true
 			p.setIncarnation(o.cmd)
 			if r := o.cmd.GetRegister(); r != nil {
@@ -65,7 +65,7 @@ func (p *proposer) unjournalledOps(seen uint64) []*op {
 	return out
 }
 
-// answerJournalled delivers the results of ops that were journalled and applied to localState. It returns the
+// answerJournalled delivers the results of ops that were journalled and applied to the provisional view. It returns the
 // positions of those that no caller awaited.
 func (p *proposer) answerJournalled(ops []*op, results []state.Result) (abandoned []int) {
 	p.mu.Lock()

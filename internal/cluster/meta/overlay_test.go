@@ -16,7 +16,7 @@ func TestCommandThatWasSentBeforeANetsplitIsMergedAfterIt(t *testing.T) {
 	p := newProposer(&Config{NodeID: 1, Incarnation: 1, MaxOverlay: 10, Logger: slog.New(slog.DiscardHandler)}, new(clock))
 	p.setVerified()
 	register := &metapb.Command{Op: &metapb.Command_Register{Register: &metapb.Register{Client: "c", Durable: true}}}
-	if err := p.enqueue(&op{cmd: register, overlay: true}); err != nil {
+	if err := p.enqueue(&op{cmd: register, withoutQuorum: true}); err != nil {
 		t.Fatal(err)
 	}
 	takeCommand := func() *metapb.Command {
@@ -27,9 +27,9 @@ func TestCommandThatWasSentBeforeANetsplitIsMergedAfterIt(t *testing.T) {
 		return c
 	}
 	first := takeCommand() // for a leader that has failed
-	p.setCutOff(true)
+	p.setIsolated(true)
 	p.answerJournalled(p.unjournalledOps(7), make([]state.Result, 1))
-	p.setCutOff(false)
+	p.setIsolated(false)
 	p.resend()
 	if again := takeCommand(); !again.GetOverlay() || again.GetRegister().GetSeenIndex() != 7 || again.GetSequence() != first.GetSequence() {
 		t.Errorf("the command %v was sent again as %v", first, again)

@@ -61,7 +61,7 @@ func TestDamagedPayloadDoesNotReachTheSnapshot(t *testing.T) {
 		t.Fatal(err)
 	}
 	runtime.GC()
-	if err := n.store.node.raft.Snapshot().Error(); err == nil {
+	if err := n.store.raftNode.raft.Snapshot().Error(); err == nil {
 		t.Error("a snapshot was written from damaged payloads")
 	}
 	n.stop()

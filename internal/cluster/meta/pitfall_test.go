@@ -120,11 +120,11 @@ func removedFollower(t *testing.T) {
 	if err := lead.store.RemoveMember(t.Context(), away.id); err != nil {
 		t.Fatal(err)
 	}
-	term := lead.store.node.raft.CurrentTerm()
+	term := lead.store.raftNode.raft.CurrentTerm()
 	time.Sleep(10 * time.Second) // the leader sends it nothing any more
 	away.start()
 	<-away.removed
-	if now := lead.store.node.raft.CurrentTerm(); now != term || !lead.store.Status().Leads {
+	if now := lead.store.raftNode.raft.CurrentTerm(); now != term || !lead.store.Status().Leads {
 		t.Errorf("a removed node disturbed the leader: term %d became %d", term, now)
 	}
 }
@@ -303,7 +303,7 @@ func divergentFollower(t *testing.T) {
 	time.Sleep(2 * checkEvery)
 	mustRegister(t, lead, durable("last"), Options{})
 	time.Sleep(2 * checkEvery)
-	if err := lead.store.node.log.GetLog(50, new(raft.Log)); !errors.Is(err, raft.ErrLogNotFound) {
+	if err := lead.store.raftNode.log.GetLog(50, new(raft.Log)); !errors.Is(err, raft.ErrLogNotFound) {
 		t.Fatalf("the log still has an entry that a snapshot has replaced: %v", err)
 	}
 	old.net.rejoin(old)
@@ -323,7 +323,7 @@ func visibleAtOnce(t *testing.T) {
 	follower := except(nodes, lead)[0]
 	for i := range 10 {
 		time.Sleep(time.Duration(i) * 7 * time.Millisecond)
-		last := lead.store.node.raft.LastIndex()
+		last := lead.store.raftNode.raft.LastIndex()
 		reg := mustRegister(t, lead, durable(fmt.Sprint("c", i)), Options{})
 		begin := time.Now()
 		if err := follower.store.indexes.applied.wait(t.Context(), nil, reg.Index); err != nil {
@@ -332,7 +332,7 @@ func visibleAtOnce(t *testing.T) {
 		if d := time.Since(begin); d > time.Millisecond {
 			t.Errorf("a follower applied it %v later", d)
 		}
-		if n := lead.store.node.raft.LastIndex() - last; n != 1 { // each entry is a write on every disk
+		if n := lead.store.raftNode.raft.LastIndex() - last; n != 1 { // each entry is a write on every disk
 			t.Errorf("%d log entries for one command", n)
 		}
 	}
@@ -395,7 +395,7 @@ func formerLeases(t *testing.T) {
 		lead := leaderOf(t, nodes)
 		rest := except(nodes, lead)
 		lead.net.disconnect(lead) // the leader still runs, and serves its clients
-		begin, term := time.Now(), lead.store.node.raft.CurrentTerm()
+		begin, term := time.Now(), lead.store.raftNode.raft.CurrentTerm()
 		index, err := rest[0].store.SetRoutes(t.Context(), "", []string{fmt.Sprint(i)}, Options{}) // members report it at once
 		if err == nil {
 			err = rest[0].store.WaitVisible(t.Context(), index)
@@ -407,7 +407,7 @@ func formerLeases(t *testing.T) {
 			t.Errorf("visible after %v, while the former leader has a lease", time.Since(begin))
 		}
 		limit := 2 * time.Second
-		if rest[0].store.node.raft.CurrentTerm() > term+1 { // two candidates have both lost the first election
+		if rest[0].store.raftNode.raft.CurrentTerm() > term+1 { // two candidates have both lost the first election
 			limit = 4 * time.Second
 		}
 		if d := time.Since(begin); d > limit {
@@ -449,7 +449,7 @@ func appliedOnce(t *testing.T) {
 
 func snapshotWhenIdle(t *testing.T) {
 	for _, n := range cluster(t, 3) {
-		if err := n.store.node.raft.Snapshot().Error(); err != nil {
+		if err := n.store.raftNode.raft.Snapshot().Error(); err != nil {
 			t.Errorf("node %d: %v", n.id, err)
 		}
 	}

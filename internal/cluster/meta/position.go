@@ -22,7 +22,7 @@ func (s *Store) LastEntry() Position { return s.findPosition((*raft.Raft).LastIn
 func (s *Store) LastAppliedEntry() Position { return s.findPosition((*raft.Raft).AppliedIndex) }
 
 func (s *Store) findPosition(index func(*raft.Raft) uint64) Position {
-	if n := s.runningNode(); n != nil {
+	if n := s.currentRaftNode(); n != nil {
 		return n.positionAt(index(n.raft))
 	}
 	return Position{}
@@ -31,19 +31,19 @@ func (s *Store) findPosition(index func(*raft.Raft) uint64) Position {
 // HasEntry reports whether the log of this node has an entry. It is false for an entry that is only in a
 // snapshot.
 func (s *Store) HasEntry(p Position) bool {
-	n := s.runningNode()
+	n := s.currentRaftNode()
 	return n != nil && p.Term != 0 && n.positionAt(p.Index) == p
 }
 
-// runningNode returns the Raft instance, nil for moments of a join.
-func (s *Store) runningNode() *node {
+// currentRaftNode returns the Raft instance, or nil while that is being restarted.
+func (s *Store) currentRaftNode() *raftNode {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.node
+	return s.raftNode
 }
 
 // positionAt returns the entry at an index. Its term is 0 if it is unknown.
-func (n *node) positionAt(index uint64) Position {
+func (n *raftNode) positionAt(index uint64) Position {
 	var l raft.Log
 	if err := n.log.GetLog(index, &l); err == nil {
 		return Position{Term: l.Term, Index: index}

@@ -57,7 +57,7 @@ func (s *Store) probeMember(id message.NodeID, hello *metapb.Hello) {
 func (l *leadership) answerProbe(ctx context.Context, h *metapb.Hello) (*metapb.ControlResponse, error) {
 	id := message.NodeID(h.GetNode())
 	st := l.store.committed() // first, so that the answer never appears newer than it is
-	_, server := l.node.server(id)
+	_, server := l.raftNode.server(id)
 	if m, ok := st.Member(id); ok && server && h.GetAddress() != "" && m.Address != h.GetAddress() {
 		n := *m
 		n.Address = h.GetAddress()

@@ -35,8 +35,5 @@ func (s *Store) Accounts() (t *account.Table, isCurrent bool) {
 	hasLease := s.HasLease()
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.activeState().Accounts(), hasLease && s.mode == following && s.localState == nil
+	return s.activeState().Accounts(), hasLease && s.mode == following && s.provisional == nil
 }
-
-// IsIsolated reports whether this node has found no leader within Config.NetsplitGrace.
-func (s *Store) IsIsolated() bool { return s.isNetsplit() }

@@ -14,14 +14,14 @@ import (
 
 // serveProvisional makes the view that is read until a leader has confirmed its quorum. Raft
 // restores only the snapshot, and applies the log once there is a leader; a cluster of two with one
-// member down never has one. So localState gets the whole log on disk, and the journal of the
+// member down never has one. So the provisional view gets the whole log on disk, and the journal of the
 // former process.
 func (s *Store) serveProvisional(revived []*op) error {
 	s.mu.Lock()
-	st := s.node.state.Copy()
+	st := s.raftNode.state.Copy()
 	s.mu.Unlock()
 	from := st.Index()
-	term, err := replayLog(s.node.log, st)
+	term, err := replayLog(s.raftNode.log, st)
 	if err != nil {
 		return err
 	}
@@ -40,8 +40,8 @@ func (s *Store) serveProvisional(revived []*op) error {
 	s.applyMu.Lock()
 	defer s.finishChange()
 	s.mu.Lock()
-	s.localState = st
-	if len(revived) == 0 && s.node.state.Index() == from {
+	s.provisional = st
+	if len(revived) == 0 && s.raftNode.state.Index() == from {
 		s.viewDelta = &viewDelta{index: st.Index(), term: term, confirmed: st.Index() == from}
 	}
 	v := &st.Copy().View

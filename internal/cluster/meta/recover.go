@@ -50,7 +50,7 @@ func (s *Store) HasLostRegistration(id message.SessionID, e message.Epoch) bool 
 
 // beginRecovery is the part of Recover that belongs to the run loop.
 func (s *Store) beginRecovery(g message.Generation, gone []message.NodeID) error {
-	old := s.node
+	old := s.raftNode
 	switch {
 	case s.readStatus().Merging:
 		return ErrJoining
@@ -59,15 +59,15 @@ func (s *Store) beginRecovery(g message.Generation, gone []message.NodeID) error
 	case old == nil:
 		return ErrClosed
 	}
-	s.endLeaderSession()
+	s.endExchange()
 	s.applyMu.Lock()
-	s.keepView()
+	s.beginProvisional()
 	s.finishChange()
 	entries, err := s.newGenerationEntries(old, g, gone)
 	if err != nil {
 		return err
 	}
-	serr := s.restartNode(func() error {
+	serr := s.restartRaft(func() error {
 		err = s.appendEntries(old.raft.LastIndex(), old.raft.CurrentTerm(), entries)
 		return nil // without the entries, the former generation goes on
 	})
@@ -81,7 +81,7 @@ func (s *Store) beginRecovery(g message.Generation, gone []message.NodeID) error
 
 // newGenerationEntries returns the first log entries of a generation: the configuration of Raft and
 // the command for the state machine.
-func (s *Store) newGenerationEntries(old *node, g message.Generation, gone []message.NodeID) ([]*raft.Log, error) {
+func (s *Store) newGenerationEntries(old *raftNode, g message.Generation, gone []message.NodeID) ([]*raft.Log, error) {
 	var left raft.Configuration
 	for _, sv := range old.servers() {
 		if slices.Contains(gone, sv.node) {

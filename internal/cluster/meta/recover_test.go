@@ -28,7 +28,7 @@ func TestRecover(t *testing.T) {
 		mustRegister(t, a, durable("before"), Options{})
 		mustRegister(t, b, durable("theirs"), Options{})
 		alone(t, b, a)
-		poll.Until(t, "it is cut off", func() bool { return a.store.isNetsplit() })
+		poll.Until(t, "it is cut off", func() bool { return a.store.IsIsolated() })
 		mustRegister(t, a, durable("overlay"), Options{WithoutQuorum: true})
 		if _, err := a.store.Recover(t.Context(), []message.NodeID{b.id}); err != nil {
 			t.Fatal(err)

@@ -146,8 +146,8 @@ type repairService struct {
 	store *Store
 }
 
-// findNode returns the Raft instance if the caller is a member. It uses the view, because without a leader nothing may be committed yet.
-func (g repairService) findNode(ctx context.Context) (*node, error) {
+// findRaftNode returns the Raft instance if the caller is a member. It uses the view, because without a leader nothing may be committed yet.
+func (g repairService) findRaftNode(ctx context.Context) (*raftNode, error) {
 	s := g.store
 	if s.cfg.Caller != nil {
 		id, _ := s.cfg.Caller(ctx)
@@ -155,7 +155,7 @@ func (g repairService) findNode(ctx context.Context) (*node, error) {
 			return nil, status.Errorf(codes.PermissionDenied, "node %s is not a member of this cluster", id)
 		}
 	}
-	n := s.runningNode()
+	n := s.currentRaftNode()
 	if n == nil || s.Stage().IsCopying() || s.Stage().IsGivenUp() {
 		return nil, status.Error(codes.Unavailable, "the node is changing its cluster")
 	}
@@ -163,7 +163,7 @@ func (g repairService) findNode(ctx context.Context) (*node, error) {
 }
 
 func (g repairService) DescribeLog(ctx context.Context, _ *metapb.DescribeLogRequest) (*metapb.DescribeLogResponse, error) {
-	n, err := g.findNode(ctx)
+	n, err := g.findRaftNode(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -177,7 +177,7 @@ func (g repairService) DescribeLog(ctx context.Context, _ *metapb.DescribeLogReq
 }
 
 func (g repairService) FetchLog(_ *metapb.FetchLogRequest, stream metapb.Repair_FetchLogServer) error {
-	n, err := g.findNode(stream.Context())
+	n, err := g.findRaftNode(stream.Context())
 	if err != nil {
 		return err
 	}
@@ -198,7 +198,7 @@ func (g repairService) FetchLog(_ *metapb.FetchLogRequest, stream metapb.Repair_
 }
 
 // sendSnapshot returns the index of the snapshot, or 0 if there is none.
-func (n *node) sendSnapshot(stream metapb.Repair_FetchLogServer) (uint64, error) {
+func (n *raftNode) sendSnapshot(stream metapb.Repair_FetchLogServer) (uint64, error) {
 	inv := readInventory(n.store.cfg.Disk.FS(), n.store.path(raftDir))
 	list, err := n.snaps.List()
 	if err != nil || len(list) == 0 {

@@ -10,7 +10,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// ownLease is the lease of this node: until it ends, changes of other members wait for this node.
+// ownLease is the lease of this node. While it lasts, the changes of other members become visible only when this node has applied
+// them.
 type ownLease struct {
 	until    atomic.Int64 // end of the lease, on the clock of monotonic; 0 without a leader
 	resigned atomic.Bool  // Resign was called
@@ -24,11 +25,11 @@ type ownLease struct {
 func (s *Store) Resign(ctx context.Context) error {
 	s.lease.resigned.Store(true)
 	s.indexes.urgent.wake() // the next report returns the lease
-	if n := s.runningNode(); n == nil || n.isSoleVoter() || !s.readStatus().Quorum {
+	if n := s.currentRaftNode(); n == nil || n.isSoleVoter() || !s.readStatus().Quorum {
 		return nil
 	}
 	if l := s.leading.Load(); l != nil {
-		if len(l.node.listSuccessors()) == 0 {
+		if len(l.raftNode.listSuccessors()) == 0 {
 			return nil
 		}
 	}
@@ -50,18 +51,18 @@ func (s *Store) TransferLeadership(ctx context.Context) error {
 	if l == nil {
 		return nil
 	}
-	next := l.node.listSuccessors()
+	next := l.raftNode.listSuccessors()
 	if len(next) == 0 {
 		return nil
 	}
-	if dataNodes := l.node.listDataSuccessors(); len(dataNodes) > 0 {
+	if dataNodes := l.raftNode.listDataSuccessors(); len(dataNodes) > 0 {
 		next = dataNodes
 	}
-	return l.node.transferTo(ctx, next[0])
+	return l.raftNode.transferTo(ctx, next[0])
 }
 
 // transferTo makes a successor the leader. Raft refuses all commands meanwhile.
-func (n *node) transferTo(ctx context.Context, next follower) error {
+func (n *raftNode) transferTo(ctx context.Context, next follower) error {
 	if err := n.awaitFutureWithin(ctx, n.raft.LeadershipTransferToServer(next.id, next.address)); err != nil {
 		n.dropSuccessor(next.id)
 		return fmt.Errorf("could not hand leadership over to node %s: %w", next.id, err)
@@ -71,7 +72,7 @@ func (n *node) transferTo(ctx context.Context, next follower) error {
 
 // listSuccessors returns the voters that answer this node and have accepted entries from it in the present
 // term, those with the longest log first.
-func (n *node) listSuccessors() (list []follower) {
+func (n *raftNode) listSuccessors() (list []follower) {
 	term, servers := n.raft.CurrentTerm(), n.servers()
 	n.trans.mu.Lock()
 	defer n.trans.mu.Unlock()
@@ -87,7 +88,7 @@ func (n *node) listSuccessors() (list []follower) {
 
 // dropSuccessor keeps a voter off the list of successors until it accepts entries again. Raft blocks forever in a second
 // transfer to a member that has not reacted to the first, and then refuses all changes whenever this node leads.
-func (n *node) dropSuccessor(id raft.ServerID) {
+func (n *raftNode) dropSuccessor(id raft.ServerID) {
 	n.trans.mu.Lock()
 	defer n.trans.mu.Unlock()
 	n.trans.follower(id).hasFailedTransfer = true
@@ -98,7 +99,7 @@ func (n *node) dropSuccessor(id raft.ServerID) {
 // they miss its heartbeats. Only the voter with the longest log is asked, once per term, because
 // two candidates would disturb each other. It belongs to the run loop.
 func (s *Store) yieldLeadership() {
-	n := s.node
+	n := s.raftNode
 	cause := n.log.Err()
 	if cause == nil {
 		return

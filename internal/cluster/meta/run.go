@@ -17,44 +17,45 @@ import (
 
 // Times of the run loop.
 const (
-	runInterval  = 25 * time.Millisecond
-	calmInterval = 100 * time.Millisecond // while the leader answers: each step wakes the process
-	sessionRetry = 50 * time.Millisecond
-	checkEvery   = time.Second
-	retryJournal = time.Second
+	runInterval   = 25 * time.Millisecond
+	calmInterval  = 100 * time.Millisecond // while the leader answers: each step wakes the process
+	exchangeRetry = 50 * time.Millisecond
+	checkEvery    = time.Second
+	retryJournal  = time.Second
 	// snapshotTurn is how long each member may begin a snapshot before it is the turn of the next
 	// member.
 	snapshotTurn = 10 * time.Second
 )
 
-// leaderSession is the exchange with one leader, which may be this node itself.
-type leaderSession struct {
+// exchange is the goroutine that passes the commands and reports of this node to one leader, which may be this node itself. It runs
+// runLeader or runFollower. At most one exists at a time.
+type exchange struct {
 	leader message.NodeID
 	cancel context.CancelFunc
 	done   chan struct{}
 }
 
 // runLoop has the fields of the run loop, which is the only goroutine that starts and stops Raft
-// instances and sessions with a leader.
+// instances and exchanges with a leader.
 type runLoop struct {
-	calls   chan func() // functions of other goroutines that have to run on the loop
-	session *leaderSession
-	// lastLeader is the leader of the session that ended last. Only another attempt with that one has to wait.
+	calls    chan func() // functions of other goroutines that have to run on the loop
+	exchange *exchange
+	// lastLeader is the leader of the exchange that ended last. Only another attempt with that one has to wait.
 	lastLeader message.NodeID
-	// sessionRetryAt and journalRetryAt are the next attempts after an error.
-	sessionRetryAt, journalRetryAt time.Time
-	checkedAt                      time.Time   // last check for probes and snapshots
-	probing                        atomic.Bool // probeMembers is in progress, on goroutines of its own
+	// exchangeRetryAt and journalRetryAt are the next attempts after an error.
+	exchangeRetryAt, journalRetryAt time.Time
+	checkedAt                       time.Time   // last check for probes and snapshots
+	probing                         atomic.Bool // probeMembers is in progress, on goroutines of its own
 }
 
-// run is the run loop. It keeps one session with the current leader, and journals commands while
+// run is the run loop. It keeps one exchange with the current leader, and journals commands while
 // there is none.
 func (s *Store) run() {
-	defer s.endLeaderSession()
+	defer s.endExchange()
 	for {
 		var ended chan struct{}
-		if s.loop.session != nil {
-			ended = s.loop.session.done
+		if s.loop.exchange != nil {
+			ended = s.loop.exchange.done
 		}
 		select {
 		case <-s.ctx.Done():
@@ -64,16 +65,16 @@ func (s *Store) run() {
 		case fn := <-s.loop.calls:
 			fn()
 		case <-ended:
-			s.endLeaderSession()
+			s.endExchange()
 		}
 		s.runStep(time.Now())
 		s.election.silence.interval = s.cfg.Offset.Until(s.chooseInterval())
 	}
 }
 
-// wakeForLeader makes the run loop act on a new leader at once, because no change is written until it does. It is the
-// filter of a Raft observer without a channel, so it accepts nothing.
-func (s *Store) wakeForLeader(o *raft.Observation) bool {
+// wakeForLeader makes the run loop act on a new leader at once, because no change is written until it does. Raft calls it as the
+// filter of an observer. That observer has no channel, so the filter lets no observation pass.
+func (s *Store) wakeForLeader(o *raft.Observation) (isPassedOn bool) {
 	if change, ok := o.Data.(raft.LeaderObservation); ok && change.LeaderID != "" {
 		latch.Signal(s.proposer.wakeLoop)
 		s.changes.Wake()
@@ -106,19 +107,19 @@ func (s *Store) runOnLoop(ctx context.Context, fn func() error) error {
 // runStep compares the leader, the quorum and the queue with the last step, and starts the work
 // that follows.
 func (s *Store) runStep(now time.Time) {
-	if s.ctx.Err() != nil || s.node == nil {
+	if s.ctx.Err() != nil || s.raftNode == nil {
 		return
 	}
 	leader := s.watchLeader(now)
 	s.yieldLeadership()
-	if s.loop.session != nil && s.loop.session.leader != leader {
-		s.endLeaderSession()
+	if s.loop.exchange != nil && s.loop.exchange.leader != leader {
+		s.endExchange()
 	}
-	isSessionDue := leader != s.loop.lastLeader || now.After(s.loop.sessionRetryAt)
-	if s.loop.session == nil && leader != 0 && isSessionDue {
-		s.startLeaderSession(leader)
+	isSessionDue := leader != s.loop.lastLeader || now.After(s.loop.exchangeRetryAt)
+	if s.loop.exchange == nil && leader != 0 && isSessionDue {
+		s.startExchange(leader)
 	}
-	// During a netsplit the announcement of a new incarnation would be applied to localState, where it would end the
+	// During a netsplit the announcement of a new incarnation would be applied to the provisional view, where it would end the
 	// connections that the journal is about to register again.
 	if s.proposer.status().fenced && s.mode != isolated {
 		s.replaceFenced()
@@ -128,7 +129,7 @@ func (s *Store) runStep(now time.Time) {
 		s.setMode(searching) // the wait for a leader begins again
 	}
 	waited := now.Sub(s.modeSince)
-	if s.mode == searching && (waited > s.cfg.NetsplitGrace || s.isSurvivor(s.node.voters())) {
+	if s.mode == searching && (waited > s.cfg.NetsplitGrace || s.isSurvivor(s.raftNode.voters())) {
 		s.enterNetsplit()
 	}
 	s.journalPending()
@@ -140,14 +141,14 @@ func (s *Store) runStep(now time.Time) {
 		s.proposeLevel()
 	}
 	s.compactQuietJournal()
-	s.node.updateInventory()
-	if err := s.node.log.Err(); errors.Is(err, pebbledb.ErrDamaged) {
+	s.raftNode.updateInventory()
+	if err := s.raftNode.log.Err(); errors.Is(err, pebbledb.ErrDamaged) {
 		s.fatal(err)
 	}
 	if (s.mode == searching || s.mode == isolated) && waited > checkEvery {
 		s.probeMembers()
 	}
-	if due, urgent := s.node.isSnapshotDue(s.cfg.SnapshotBytes); urgent || due && s.isSnapshotTurn(now) {
+	if due, urgent := s.raftNode.isSnapshotDue(s.cfg.SnapshotBytes); urgent || due && s.isSnapshotTurn(now) {
 		s.startSnapshot()
 	}
 }
@@ -164,7 +165,7 @@ func (s *Store) isSnapshotTurn(now time.Time) bool {
 
 // startSnapshot lets Raft write a snapshot in the background.
 func (s *Store) startSnapshot() {
-	n := s.node
+	n := s.raftNode
 	f := n.raft.Snapshot()
 	s.wg.Go(func() {
 		if err := n.awaitFuture(f); err != nil && s.ctx.Err() == nil {
@@ -184,22 +185,22 @@ func (s *Store) replaceFenced() {
 	}
 }
 
-// reincarnate numbers the commands of this node anew, under an incarnation that its origin in the
-// committed state does not have yet.
+// reincarnate chooses an incarnation that is higher than all that the committed state knows of this node, which o describes. It has
+// that number stored, and renumbers the queued commands; see proposer.reincarnate.
 func (s *Store) reincarnate(o state.Origin, onlyJournalled bool) {
 	incarnation := max(s.proposer.status().incarnation, o.Incarnation, o.Fenced) + 1
 	s.cfg.OnIncarnation(incarnation)
 	s.proposer.reincarnate(incarnation, onlyJournalled)
 }
 
-// startLeaderSession starts the exchange with a leader.
-func (s *Store) startLeaderSession(leader message.NodeID) {
+// startExchange starts the exchange with a leader.
+func (s *Store) startExchange(leader message.NodeID) {
 	ctx, cancel := context.WithCancel(s.ctx)
-	ss := &leaderSession{leader: leader, cancel: cancel, done: make(chan struct{})}
-	s.loop.session = ss
-	n := s.node
+	e := &exchange{leader: leader, cancel: cancel, done: make(chan struct{})}
+	s.loop.exchange = e
+	n := s.raftNode
 	s.wg.Go(func() {
-		defer close(ss.done)
+		defer close(e.done)
 		defer cancel()
 		var err error
 		if leader == s.self() {
@@ -213,16 +214,16 @@ func (s *Store) startLeaderSession(leader message.NodeID) {
 	})
 }
 
-// endLeaderSession ends the exchange with the leader. The next leader gets all commands that are
+// endExchange ends the exchange with the leader. The next leader gets all commands that are
 // not applied.
-func (s *Store) endLeaderSession() {
-	if s.loop.session == nil {
+func (s *Store) endExchange() {
+	if s.loop.exchange == nil {
 		return
 	}
-	s.loop.session.cancel()
-	<-s.loop.session.done
-	s.loop.lastLeader = s.loop.session.leader
-	s.loop.session, s.loop.sessionRetryAt = nil, time.Now().Add(sessionRetry)
+	s.loop.exchange.cancel()
+	<-s.loop.exchange.done
+	s.loop.lastLeader = s.loop.exchange.leader
+	s.loop.exchange, s.loop.exchangeRetryAt = nil, time.Now().Add(exchangeRetry)
 	switch s.mode {
 	case following:
 		s.setMode(searching)
@@ -233,7 +234,7 @@ func (s *Store) endLeaderSession() {
 	s.lease.until.Store(0)
 }
 
-// confirmLeader records that the leader of the present session has confirmed its quorum. The
+// confirmLeader records that the leader of the present exchange has confirmed its quorum. The
 // committed state is current once this node has applied index, which the leader had applied then.
 func (s *Store) confirmLeader(ctx context.Context, index uint64) error {
 	return s.runOnLoop(ctx, func() error {
@@ -242,12 +243,12 @@ func (s *Store) confirmLeader(ctx context.Context, index uint64) error {
 		s.mu.Lock()
 		s.currentFrom = index
 		s.mu.Unlock()
-		s.proposer.setCutOff(false)
+		s.proposer.setIsolated(false)
 		if s.mode == joining {
 			s.setMode(admitted)
 		} else {
 			if s.mode == isolated {
-				s.log.Info("quorum is back", "leader", s.loop.session.leader)
+				s.log.Info("quorum is back", "leader", s.loop.exchange.leader)
 			}
 			s.setMode(following)
 			s.cfg.Observer.Quorum(true)
@@ -260,26 +261,26 @@ func (s *Store) confirmLeader(ctx context.Context, index uint64) error {
 }
 
 // enterNetsplit notes that no leader has a quorum. From here on the node reads and writes
-// localState.
+// the provisional view.
 func (s *Store) enterNetsplit() {
 	s.applyMu.Lock()
 	defer s.finishChange()
-	s.keepView()
+	s.beginProvisional()
 	s.mu.Lock()
-	s.localState.SetLocal()
+	s.provisional.SetLocal()
 	s.mu.Unlock()
 	s.setMode(isolated)
 	s.log.Warn("no metadata leader with quorum")
-	s.proposer.setCutOff(true)
+	s.proposer.setIsolated(true)
 	s.cfg.Observer.Quorum(false)
 }
 
-// keepView makes reads continue from the present state, whatever happens to the committed one. The caller
-// holds applyMu.
-func (s *Store) keepView() {
+// beginProvisional makes reads continue from a copy of the present state, whatever happens to the committed one. It does nothing if
+// there is a provisional view already. The caller holds applyMu.
+func (s *Store) beginProvisional() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.localState == nil {
-		s.localState = s.node.state.Copy()
+	if s.provisional == nil {
+		s.provisional = s.raftNode.state.Copy()
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// This file decides which members vote. It has no locks, clock or I/O.
+// planChange decides which members vote. It needs no locks, clock or I/O.
 //
 // No step lowers the number of failures that the cluster survives. A vote therefore moves to another zone by a promotion and then a
 // demotion: six voters survive two failures, as five do, whereas four survive only one.
@@ -27,8 +27,8 @@ const (
 	caughtUp
 )
 
-// seat is one member as the leader sees it.
-type seat struct {
+// configMember is one member of the Raft configuration, with the facts that decide whether it should vote.
+type configMember struct {
 	id message.NodeID
 	// zone is empty if the member has none, or has not reported it yet.
 	zone              string
@@ -36,77 +36,78 @@ type seat struct {
 	isVoter, isLeader bool
 }
 
-// seatChange is one change of the Raft configuration.
-type seatChange struct {
+// configChange is one change of the Raft configuration.
+type configChange struct {
 	id     message.NodeID
-	reason seatReason
+	reason changeReason
 }
 
-type seatReason byte
+// changeReason says why a member is promoted or demoted.
+type changeReason byte
 
 const (
-	keepSeats seatReason = iota
-	// fillSeat and balanceZones promote a member.
-	fillSeat
+	noChange changeReason = iota
+	// addVoter and balanceZones promote a member.
+	addVoter
 	balanceZones
 	// replaceSilent and endSurplus demote one.
 	replaceSilent
 	endSurplus
 )
 
-func (c seatChange) isPromotion() bool { return c.reason == fillSeat || c.reason == balanceZones }
+func (c configChange) isPromotion() bool { return c.reason == addVoter || c.reason == balanceZones }
 
-// seating has all members in the order of the Raft configuration.
-type seating []seat
+// configuration has all members in the order of the Raft configuration, or a selection of them.
+type configuration []configMember
 
 // planChange returns the next change, or the zero value.
-func (s seating) planChange() seatChange {
-	voters := s.filter(func(m seat) bool { return m.isVoter })
-	candidates := s.filter(func(m seat) bool { return !m.isVoter && m.contact == caughtUp })
+func (s configuration) planChange() configChange {
+	voters := s.filter(func(m configMember) bool { return m.isVoter })
+	candidates := s.filter(func(m configMember) bool { return !m.isVoter && m.contact == caughtUp })
 	if len(voters) < MaxVoters {
 		if len(candidates) == 0 {
-			return seatChange{}
+			return configChange{}
 		}
-		return seatChange{voters.findLeastRepresented(candidates).id, fillSeat}
+		return configChange{voters.findLeastRepresented(candidates).id, addVoter}
 	}
 	weakest, hasSurplus := voters.findMostDispensable(), len(voters) > MaxVoters
-	followers := len(voters.filter(func(m seat) bool { return m.contact >= inContact }))
+	followers := len(voters.filter(func(m configMember) bool { return m.contact >= inContact }))
 	switch {
 	case weakest.contact == silent && (hasSurplus || len(candidates) > 0):
-		return seatChange{weakest.id, replaceSilent}
+		return configChange{weakest.id, replaceSilent}
 	case followers < MaxVoters: // a new leader does not know yet which voters are running
-		return seatChange{}
+		return configChange{}
 	case hasSurplus:
-		return seatChange{weakest.id, endSurplus}
+		return configChange{weakest.id, endSurplus}
 	}
-	return voters.planBalance(candidates.filter(func(m seat) bool { return m.zone != "" }))
+	return voters.planBalance(candidates.filter(func(m configMember) bool { return m.zone != "" }))
 }
 
 // planBalance promotes a candidate if a zone has a majority of these voters. A difference of one vote would only move that majority
 // to the zone of the candidate.
-func (s seating) planBalance(candidates seating) seatChange {
+func (s configuration) planBalance(candidates configuration) configChange {
 	if len(candidates) == 0 {
-		return seatChange{}
+		return configChange{}
 	}
 	best := s.findLeastRepresented(candidates)
-	isCrowded := func(m seat) bool {
+	isCrowded := func(m configMember) bool {
 		votes := s.countIn(m.zone)
 		return m.zone != "" && 2*votes > len(s) && votes >= s.countIn(best.zone)+2
 	}
 	if slices.ContainsFunc(s, isCrowded) {
-		return seatChange{best.id, balanceZones}
+		return configChange{best.id, balanceZones}
 	}
-	return seatChange{}
+	return configChange{}
 }
 
 // findLeastRepresented returns the first candidate from a zone with the fewest of these voters.
-func (s seating) findLeastRepresented(candidates seating) seat {
-	return slices.MinFunc(candidates, func(a, b seat) int { return cmp.Compare(s.countIn(a.zone), s.countIn(b.zone)) })
+func (s configuration) findLeastRepresented(candidates configuration) configMember {
+	return slices.MinFunc(candidates, func(a, b configMember) int { return cmp.Compare(s.countIn(a.zone), s.countIn(b.zone)) })
 }
 
 // findMostDispensable returns a voter that does not follow, or else one from a zone with the most of these voters. It is never the leader.
-func (s seating) findMostDispensable() seat {
-	return slices.MinFunc(s, func(a, b seat) int {
+func (s configuration) findMostDispensable() configMember {
+	return slices.MinFunc(s, func(a, b configMember) int {
 		return cmp.Or(
 			cmp.Compare(fields.Flag(a.isLeader), fields.Flag(b.isLeader)),
 			cmp.Compare(min(a.contact, inContact), min(b.contact, inContact)),
@@ -115,11 +116,11 @@ func (s seating) findMostDispensable() seat {
 	})
 }
 
-func (s seating) filter(matches func(seat) bool) seating {
-	return slices.DeleteFunc(slices.Clone(s), func(m seat) bool { return !matches(m) })
+func (s configuration) filter(matches func(configMember) bool) configuration {
+	return slices.DeleteFunc(slices.Clone(s), func(m configMember) bool { return !matches(m) })
 }
 
-func (s seating) countIn(zone string) (n int) {
+func (s configuration) countIn(zone string) (n int) {
 	for _, m := range s {
 		if m.zone == zone {
 			n++

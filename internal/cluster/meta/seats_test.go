@@ -10,12 +10,12 @@ import (
 )
 
 // countTolerated returns how many further voters may fail.
-func (s seating) countTolerated() int {
-	voters := s.filter(func(m seat) bool { return m.isVoter })
-	return len(voters.filter(func(m seat) bool { return m.contact >= inContact })) - len(voters)/2 - 1
+func (s configuration) countTolerated() int {
+	voters := s.filter(func(m configMember) bool { return m.isVoter })
+	return len(voters.filter(func(m configMember) bool { return m.contact >= inContact })) - len(voters)/2 - 1
 }
 
-func (s seating) survivesLossOf(zone string) bool {
+func (s configuration) survivesLossOf(zone string) bool {
 	rest := slices.Clone(s)
 	for i := range rest {
 		if rest[i].zone == zone {
@@ -25,11 +25,11 @@ func (s seating) survivesLossOf(zone string) bool {
 	return rest.countTolerated() >= 0
 }
 
-// settleSeats applies changes until there is none, and checks each of them.
-func settleSeats(t *rapid.T, s seating) {
+// settleVoters applies changes until there is none, and checks each of them.
+func settleVoters(t *rapid.T, s configuration) {
 	for steps := 0; ; steps++ {
 		change, before := s.planChange(), slices.Clone(s)
-		if change.reason == keepSeats {
+		if change.reason == noChange {
 			return
 		}
 		m := &s[change.id-1]
@@ -49,11 +49,11 @@ func settleSeats(t *rapid.T, s seating) {
 	}
 }
 
-func drawSeating(t *rapid.T, zones []string, contacts []contact) seating {
-	s := make(seating, rapid.IntRange(1, 12).Draw(t, "members"))
+func drawConfiguration(t *rapid.T, zones []string, contacts []contact) configuration {
+	s := make(configuration, rapid.IntRange(1, 12).Draw(t, "members"))
 	voters := rapid.IntRange(1, MaxVoters+1).Draw(t, "voters")
 	for i := range s {
-		s[i] = seat{
+		s[i] = configMember{
 			id: message.NodeID(i + 1), isVoter: i < voters,
 			zone: rapid.SampledFrom(zones).Draw(t, "zone"), contact: rapid.SampledFrom(contacts).Draw(t, "contact"),
 		}
@@ -63,29 +63,29 @@ func drawSeating(t *rapid.T, zones []string, contacts []contact) seating {
 	return s
 }
 
-func TestSeatChangesEndAndNeverWeakenTheCluster(t *testing.T) {
+func TestVoterChangesEndAndNeverWeakenTheCluster(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		for range 20 {
-			settleSeats(t, drawSeating(t, []string{"a", "a", "b", "c", ""}, []contact{caughtUp, caughtUp, caughtUp, inContact, lagging, silent}))
+			settleVoters(t, drawConfiguration(t, []string{"a", "a", "b", "c", ""}, []contact{caughtUp, caughtUp, caughtUp, inContact, lagging, silent}))
 		}
 	})
 }
 
-func TestSeatsSurviveAnyZoneIfSomeLayoutDoes(t *testing.T) {
+func TestVotersSurviveAnyZoneIfSomeLayoutDoes(t *testing.T) {
 	zones := []string{"a", "b", "c", "d"}
 	rapid.Check(t, func(t *rapid.T) {
 		for range 20 {
-			s := drawSeating(t, zones, []contact{caughtUp})
-			settleSeats(t, s)
-			if voters := s.filter(func(m seat) bool { return m.isVoter }); len(voters) != min(len(s), MaxVoters) {
+			s := drawConfiguration(t, zones, []contact{caughtUp})
+			settleVoters(t, s)
+			if voters := s.filter(func(m configMember) bool { return m.isVoter }); len(voters) != min(len(s), MaxVoters) {
 				t.Fatalf("%d voters in %+v", len(voters), s)
 			}
-			safeSeats := 0
+			safeVotes := 0
 			for _, zone := range zones {
-				safeSeats += min(s.countIn(zone), MaxVoters/2)
+				safeVotes += min(s.countIn(zone), MaxVoters/2)
 			}
 			for _, zone := range zones {
-				if safeSeats >= MaxVoters && !s.survivesLossOf(zone) {
+				if safeVotes >= MaxVoters && !s.survivesLossOf(zone) {
 					t.Fatalf("%+v does not survive the loss of zone %s", s, zone)
 				}
 			}

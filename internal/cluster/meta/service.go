@@ -46,15 +46,15 @@ func (g *service) Forward(stream metapb.Meta_ForwardServer) error {
 	if h.GetCluster() != 0 && h.GetCluster() != cluster {
 		return status.Error(codes.FailedPrecondition, errOtherCluster.Error())
 	}
-	if _, ok := l.node.server(id); !ok {
+	if _, ok := l.raftNode.server(id); !ok {
 		return status.Error(codes.PermissionDenied, state.ErrNoMember.Error())
 	}
 	l.noteFormerContact(id, h.GetSilence())
-	if err := l.node.awaitFuture(l.node.raft.Barrier(barrierLimit)); err != nil {
+	if err := l.raftNode.awaitFuture(l.raftNode.raft.Barrier(barrierLimit)); err != nil {
 		return status.Error(codes.Unavailable, err.Error())
 	}
 	err = stream.Send(&metapb.FromLeader{Welcome: &metapb.Welcome{
-		Commit: s.indexes.raftApplied.load(), Term: l.node.raft.CurrentTerm(), Cluster: cluster, Member: true,
+		Commit: s.indexes.raftApplied.load(), Term: l.raftNode.raft.CurrentTerm(), Cluster: cluster, Member: true,
 	}})
 	if err != nil {
 		return err
@@ -90,7 +90,7 @@ func (l *leadership) serveMember(stream metapb.Meta_ForwardServer, id message.No
 		}
 	})
 	for {
-		if _, ok := l.node.server(id); !ok {
+		if _, ok := l.raftNode.server(id); !ok {
 			return status.Error(codes.PermissionDenied, state.ErrNoMember.Error())
 		}
 		v, changed := l.store.indexes.visible.get()

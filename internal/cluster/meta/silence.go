@@ -60,12 +60,12 @@ func (q *silenceTimer) measure(contactAt, now time.Time) time.Duration {
 // another leader when the present one has been silent for Config.LeaderTimeout, or has ended. It
 // belongs to the run loop.
 func (s *Store) watchLeader(now time.Time) message.NodeID {
-	limit, leader, voters := s.cfg.LeaderTimeout, s.node.leader(), s.node.voters()
+	limit, leader, voters := s.cfg.LeaderTimeout, s.raftNode.leader(), s.raftNode.voters()
 	electable := s.checkElectable(voters, now)
-	s.noteTerm(s.node.raft.CurrentTerm())
+	s.noteTerm(s.raftNode.raft.CurrentTerm())
 	timeout, contactAt := waitFor(limit), now
 	if leader != s.self() {
-		contactAt = s.node.raft.LastContact()
+		contactAt = s.raftNode.raft.LastContact()
 	}
 	silent := s.election.silence.measure(contactAt, now)
 	if leader != s.self() {
@@ -76,7 +76,7 @@ func (s *Store) watchLeader(now time.Time) message.NodeID {
 		case leader != 0 && silent < limit+rank*electionTurn:
 			timeout = waitFor(backstop * limit)
 		case leader == 0:
-			timeout = s.node.ballot.chooseTimeouts(limit, &s.links)
+			timeout = s.raftNode.ballot.chooseTimeouts(limit, &s.links)
 		}
 		// The last heartbeats that the voters got from an ended leader differ by up to one heartbeat.
 		heartbeat := limit / 5
@@ -88,9 +88,9 @@ func (s *Store) watchLeader(now time.Time) message.NodeID {
 		}
 	}
 	if leader != 0 {
-		s.node.ballot.forget()
+		s.raftNode.ballot.forget()
 	}
-	if err := s.node.setTimeout(timeout); err != nil {
+	if err := s.raftNode.setTimeout(timeout); err != nil {
 		s.log.Warn("could not change the Raft timeout", "timeout", timeout.follower, "error", err)
 	}
 	if s.isSurvivor(voters) {
@@ -117,7 +117,7 @@ func (s *Store) electionRank(voters []message.NodeID, except message.NodeID) (ra
 // leader timeout. The other voters accept that even if they do not know yet that the leader has
 // ended.
 func (s *Store) replaceEndedLeader(now time.Time) {
-	n := s.node
+	n := s.raftNode
 	if !slices.Contains(n.voters(), s.self()) || now.Sub(s.election.candidateAt) < s.cfg.LeaderTimeout {
 		return
 	}

@@ -44,7 +44,7 @@ func TestPausesChangeNoLeader(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			nodes := cluster(t, size)
 			lead := leaderOf(t, nodes)
-			term := lead.store.node.raft.CurrentTerm()
+			term := lead.store.raftNode.raft.CurrentTerm()
 			for i := range 40 {
 				n := nodes[i%size]
 				n.net.disconnect(n)
@@ -52,7 +52,7 @@ func TestPausesChangeNoLeader(t *testing.T) {
 				n.net.rejoin(n)
 				time.Sleep(time.Duration(400+i*37%300) * time.Millisecond)
 			}
-			if now := lead.store.node.raft.CurrentTerm(); now != term || !lead.store.Status().Leads {
+			if now := lead.store.raftNode.raft.CurrentTerm(); now != term || !lead.store.Status().Leads {
 				t.Errorf("%d nodes: term %d became %d", size, term, now)
 			}
 		})

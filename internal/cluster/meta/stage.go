@@ -15,7 +15,7 @@ const givenUpFile = "given.up"
 func (s *Store) Stage() stage.Stage { return stage.Stage(s.stage.Load()) }
 
 // advanceStage is the only function that changes the stage of an open store. It reports whether the event had an effect.
-func (s *Store) advanceStage(e stage.Event) bool {
+func (s *Store) advanceStage(e stage.Event) (hasChanged bool) {
 	for {
 		from := s.Stage()
 		to := from.Next(e)

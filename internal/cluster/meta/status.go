@@ -10,23 +10,23 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// activeState returns the state that is read: localState if there is one, otherwise the committed
+// activeState returns the state that is read: the provisional view if there is one, otherwise the committed
 // state. The caller holds mu.
 func (s *Store) activeState() *state.State {
-	if s.localState != nil {
-		return s.localState
+	if s.provisional != nil {
+		return s.provisional
 	}
-	return s.node.state
+	return s.raftNode.state
 }
 
-// committed returns an immutable copy of the committed state. It is empty for moments of a join.
+// committed returns an immutable copy of the committed state. It is empty while Raft is being restarted.
 func (s *Store) committed() *state.View {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.node == nil {
+	if s.raftNode == nil {
 		return &state.New(nil).View
 	}
-	return &s.node.state.Copy().View
+	return &s.raftNode.state.Copy().View
 }
 
 // View returns an immutable copy of the current state.
@@ -86,7 +86,7 @@ func (s *Store) Cluster() message.ClusterID {
 
 // readCluster returns zeros before open has set node, because other members may call that early. The caller holds mu.
 func (s *Store) readCluster() (message.ClusterID, message.Generation) {
-	if s.node == nil && s.localState == nil {
+	if s.raftNode == nil && s.provisional == nil {
 		return 0, message.Generation{}
 	}
 	return s.activeState().Cluster()
@@ -99,8 +99,8 @@ func (s *Store) Membership() (message.ClusterID, message.Generation, []*state.Me
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	st := s.activeState()
-	if s.preJoinState != nil && s.node != nil && s.node.state.ClusterID() != 0 {
-		st = s.node.state
+	if s.preJoinState != nil && s.raftNode != nil && s.raftNode.state.ClusterID() != 0 {
+		st = s.raftNode.state
 	}
 	cluster, generation := st.Cluster()
 	return cluster, generation, st.Members()
@@ -176,8 +176,8 @@ func (s *Store) WaitApplied(ctx context.Context, index uint64) error {
 // Incarnation returns the incarnation of this node's commands.
 func (s *Store) Incarnation() uint32 { return s.proposer.status().incarnation }
 
-// HasLease reports whether this node holds a lease: a change then becomes visible only after this
-// node has applied it. Without a quorum it is true.
+// HasLease reports whether this node holds a lease, so that a change becomes visible only after this node has applied it. It is also
+// true during a netsplit, because no leader could grant one, and the netsplit settings then decide what the node may do.
 func (s *Store) HasLease() bool { return s.HasLeaseFor(0) }
 
 // HasLeaseFor reports whether the lease lasts for d even without further contact with the leader.
@@ -187,15 +187,15 @@ func (s *Store) HasLeaseFor(d time.Duration) bool {
 	}
 	if l := s.leading.Load(); l != nil {
 		now := time.Now()
-		if now.Add(d).Sub(l.node.lastMajorityContact(now)) < formerLease {
+		if now.Add(d).Sub(l.raftNode.lastMajorityContact(now)) < formerLease {
 			return true
 		}
 	}
-	return s.lease.until.Load() > s.monotonic()+int64(d) || s.isNetsplit()
+	return s.lease.until.Load() > s.monotonic()+int64(d) || s.IsIsolated()
 }
 
-// isNetsplit reports whether the node has given up the search for a leader.
-func (s *Store) isNetsplit() bool {
+// IsIsolated reports whether this node is in a netsplit: it has found no leader within Config.NetsplitGrace.
+func (s *Store) IsIsolated() bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.mode == isolated
@@ -206,7 +206,7 @@ func (s *Store) readStatus() Status {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	st := Status{
-		Quorum: s.mode.hasLeader(), Provisional: s.localState != nil,
+		Quorum: s.mode.hasLeader(), Provisional: s.provisional != nil,
 		Merging: s.Stage().IsCopying() || s.preJoinState != nil,
 	}
 	if s.mode == isolated {
@@ -220,7 +220,7 @@ func (s *Store) readStatus() Status {
 // happens with every log entry, so a condition must be cheap. The lease, the Voters and the loss of a Leader change without it.
 func (s *Store) Changes() *latch.Changes { return &s.changes }
 
-// finishChange releases applyMu.
+// finishChange releases applyMu, and wakes the goroutines that wait for Changes.
 func (s *Store) finishChange() {
 	s.applyMu.Unlock()
 	s.changes.Wake()
@@ -230,7 +230,7 @@ func (s *Store) finishChange() {
 func (s *Store) Status() Status {
 	st := s.readStatus()
 	st.Overlay = s.proposer.status().journalled
-	if n := s.runningNode(); n != nil && s.ctx.Err() == nil {
+	if n := s.currentRaftNode(); n != nil && s.ctx.Err() == nil {
 		st.Leader = n.leader()
 		st.Leads = st.Leader == s.self()
 		st.Voters = slices.Sorted(slices.Values(n.voters()))

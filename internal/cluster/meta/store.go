@@ -26,7 +26,11 @@ import (
 // the only voter.
 const openWait = 10 * time.Second
 
-// Store is one node's replica of the metadata. Each part with a type of its own is documented there.
+// Store is one node's copy of the metadata, and its means to change that. Its methods may be called from any goroutine.
+//
+// A Store has up to three states. The committed state (raftNode.state) is the result of the Raft log, and is the same on all members.
+// The provisional view is read in its place while no leader has confirmed that the committed state is current. preJoinState is what
+// the node had before it joined its present cluster. activeState chooses between the first two for every read.
 type Store struct {
 	cfg     Config
 	log     *slog.Logger
@@ -42,26 +46,28 @@ type Store struct {
 	// applyMu serialises changes of the view and calls of the observer, and guards journal. It is
 	// taken before mu.
 	applyMu sync.Mutex
-	journal *journal // commands answered without a quorum
-	changes latch.Changes
+	journal *journal      // commands answered without a quorum
+	changes latch.Changes // see Changes
 
 	// mu guards the fields up to preJoinState, and all states.
 	mu        stateLock
 	mode      mode
 	modeSince time.Time
-	// node is the Raft instance with the committed state, nil for moments of a join.
-	node *node
-	// localState is a copy of the metadata that this node reads while the state that Raft has committed
-	// (node.state) may be outdated: after the start, and from the beginning of a netsplit, a join or a forced
-	// recovery. Changes that are accepted without a quorum are written to the journal and applied to this copy.
-	// It is nil otherwise. readCommittedIfCurrent drops it once the node follows a leader with a quorum, and
-	// the committed state has all commands of the journal and has reached currentFrom.
-	localState *state.State
+	// raftNode is the Raft instance, which has the committed state. It is nil while a join or a forced recovery restarts Raft.
+	raftNode *raftNode
+	// provisional is the provisional view. It exists after the start, and from the beginning of a netsplit, a join or a forced recovery,
+	// because the committed state may then be outdated. Changes that are accepted without a quorum are written to the journal and applied
+	// to this copy only. readCommittedIfCurrent drops it once the node follows a leader with a quorum, and the committed state has all
+	// commands of the journal and has reached currentFrom.
+	//
+	// Invariant: it is not nil in the modes isolated, joining and admitted.
+	provisional *state.State
 	// currentFrom is the index that the leader had applied when it confirmed its quorum to this node.
 	currentFrom uint64
-	// viewDelta has the changes since the provisional view.
+	// viewDelta collects the committed changes that follow the provisional view. If it is nil when that view is dropped, the observer gets
+	// a Reset.
 	viewDelta *viewDelta
-	// preJoinState is the state that is to be merged after a join.
+	// preJoinState is the state from before a join. It is not nil from CommitJoin until Merge has proposed its content to the new cluster.
 	preJoinState *state.State
 
 	// The parts below have locks of their own, or are atomic.
@@ -100,16 +106,17 @@ func Open(cfg Config) (*Store, error) {
 		return nil, errors.Join(err, s.closeDisk())
 	}
 	s.wg.Go(s.run)
-	if s.node.isSoleVoter() {
+	if s.raftNode.isSoleVoter() {
 		s.awaitOwnLog()
 	}
-	if failure := s.node.failure.Load(); failure != nil { // with a part of the log, the node would delete the queues of all later sessions
+	if failure := s.raftNode.failure.Load(); failure != nil { // with a part of the log, the node would delete the queues of all later sessions
 		return nil, errors.Join(*failure, s.Close())
 	}
 	return s, nil
 }
 
-// awaitOwnLog returns when the log is applied and the observer knows the result, or when no entry was applied for openWait.
+// awaitOwnLog returns when the log is applied and the observer knows the result, or when no entry was applied for openWait. It polls,
+// because the lack of progress raises no change.
 func (s *Store) awaitOwnLog() {
 	last, at := uint64(0), time.Now()
 	cadence.Await(s.ctx, time.Millisecond, func() bool {
@@ -170,13 +177,13 @@ func (s *Store) open() error {
 		return err
 	}
 	s.journal = j
-	s.localState = state.New(s.payloads) // until serveProvisional has read the disk, or this node leads
-	n, err := s.startNode(filepath.Join(s.cfg.Dir, raftDir), true)
+	s.provisional = state.New(s.payloads) // until serveProvisional has read the disk, or this node leads
+	n, err := s.startRaft(filepath.Join(s.cfg.Dir, raftDir), true)
 	if err != nil {
 		return err
 	}
 	s.mu.Lock()
-	s.node = n
+	s.raftNode = n
 	s.mu.Unlock()
 	_, wall := s.clock.nextStamp()
 	revived := reviveJournal(commands, wall)
@@ -216,8 +223,8 @@ func (s *Store) Close() error {
 	s.changes.Wake()
 	s.wg.Wait()
 	s.proposer.failAll(ErrClosed)
-	if s.node != nil {
-		s.node.updateInventory()
+	if s.raftNode != nil {
+		s.raftNode.updateInventory()
 	}
 	return s.closeDisk()
 }
@@ -225,7 +232,7 @@ func (s *Store) Close() error {
 // writeFinalSnapshot writes a snapshot at full speed if the next start would otherwise have to
 // apply much of the log.
 func (s *Store) writeFinalSnapshot() {
-	n := s.runningNode()
+	n := s.currentRaftNode()
 	if n == nil || n.loggedBytes.Load() < stopSnapshotBytes {
 		return
 	}
@@ -238,8 +245,8 @@ func (s *Store) writeFinalSnapshot() {
 // closeDisk stops Raft and closes the journal.
 func (s *Store) closeDisk() error {
 	var errs []error
-	if s.node != nil {
-		errs = append(errs, s.node.close())
+	if s.raftNode != nil {
+		errs = append(errs, s.raftNode.close())
 	}
 	if s.journal != nil {
 		errs = append(errs, s.journal.close())

@@ -16,10 +16,10 @@ func (s *Store) NodeDownHere(ctx context.Context, node message.NodeID, incarnati
 func (s *Store) LastCommitted() uint64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if s.node == nil {
+	if s.raftNode == nil {
 		return 0
 	}
-	return s.node.state.Index()
+	return s.raftNode.state.Index()
 }
 
 // AwaitObserved returns when the observer has seen every change that a read has returned before the call.

@@ -33,7 +33,7 @@ func (s *Store) raftConfig(hl hclog.Logger) *raft.Config {
 	c.MaxAppendEntries = maxAppendEntries
 	c.BatchApplyCh = true
 	c.TrailingLogs = s.cfg.trailingLogs
-	// The run loop starts snapshots by the size of the log; see node.isSnapshotDue.
+	// The run loop starts snapshots by the size of the log; see raftNode.isSnapshotDue.
 	c.SnapshotInterval, c.SnapshotThreshold = 24*time.Hour, math.MaxInt64
 	c.ShutdownOnRemove = false
 	c.NoLegacyTelemetry = true
@@ -48,7 +48,7 @@ func waitFor(d time.Duration) timeouts { return timeouts{d, d} }
 
 // setTimeout changes how long Raft waits for a leader. A shorter timeout takes effect at once: if
 // the leader has been silent for longer, the follower asks for pre-votes.
-func (n *node) setTimeout(t timeouts) error {
+func (n *raftNode) setTimeout(t timeouts) error {
 	if n.timeout == t {
 		return nil
 	}

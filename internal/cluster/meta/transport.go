@@ -20,11 +20,11 @@ type preVoter interface {
 
 // transport connects the caller's transport to one Raft instance. The caller's transport outlives
 // the instance, which would otherwise close it. transport also accepts requests from this node
-// itself, delays requests to unreachable members (contact.go), and informs the others of the commit
-// index (commitindex.go).
+// itself, delays requests to unreachable members (awaitContact), and informs the others of the commit
+// index (announceCommit).
 type transport struct {
 	preVoter
-	node     atomic.Pointer[node] // set once Raft runs
+	raftNode atomic.Pointer[raftNode] // set once Raft runs
 	rpcs     chan raft.RPC
 	stopping chan struct{} // closed when Raft is about to be stopped
 	wg       latch.Tasks
@@ -51,7 +51,7 @@ type follower struct {
 	lastAccepted raft.AppendEntriesRequest
 	// knownCommit is the commit index that the member has received.
 	knownCommit uint64
-	notifying   bool
+	notifying   bool // a goroutine of notify is sending the commit index
 }
 
 // follower returns the record of a member. The caller holds mu.
@@ -74,8 +74,8 @@ func newTransport(t raft.Transport) (*transport, error) {
 }
 
 // attach passes requests to a running Raft instance from now on.
-func (t *transport) attach(n *node) {
-	t.node.Store(n)
+func (t *transport) attach(n *raftNode) {
+	t.raftNode.Store(n)
 	t.wg.Go(t.forwardRPCs)
 }
 
@@ -88,7 +88,7 @@ func (t *transport) forwardRPCs() {
 				rpc.Respond(nil, err)
 				continue
 			}
-			if t.node.Load().standInsteadOfWitness(rpc) {
+			if t.raftNode.Load().standInsteadOfWitness(rpc) {
 				continue
 			}
 			rpc = t.wrapSnapshot(rpc)
@@ -122,7 +122,7 @@ func (t *transport) checkRequest(rpc raft.RPC) error {
 	if !ok {
 		return nil
 	}
-	n := t.node.Load()
+	n := t.raftNode.Load()
 	err := n.checkHistory(req)
 	if err != nil {
 		n.store.fatal(err)
@@ -135,10 +135,10 @@ func (t *transport) Consumer() <-chan raft.RPC { return t.rpcs }
 
 // AppendEntries implements raft.Transport.
 func (t *transport) AppendEntries(id raft.ServerID, at raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	if err := t.node.Load().logError(); err != nil {
+	if err := t.raftNode.Load().logError(); err != nil {
 		return err
 	}
-	if err := t.node.Load().completeRequest(req); err != nil {
+	if err := t.raftNode.Load().completeRequest(req); err != nil {
 		return err
 	}
 	sent := time.Now()

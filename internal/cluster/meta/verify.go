@@ -45,7 +45,7 @@ func replacesSnapshot(latest, listed *raft.SnapshotMeta) bool {
 }
 
 // updateInventory writes the inventory if it has changed. After an error the next call tries again. It belongs to the run loop.
-func (n *node) updateInventory() {
+func (n *raftNode) updateInventory() {
 	inv := n.inventory
 	inv.Node, inv.Servers = n.id, n.raft.GetConfiguration().Configuration().Servers
 	hasNewSnapshot := n.hasNewSnapshot.Swap(false)
@@ -81,7 +81,7 @@ func RecordedID(disk vfs.FS, dir string) string {
 
 // Verify reads the log and the newest snapshot. After pebbledb.ErrDamaged, the Store has to be closed and repaired.
 func (s *Store) Verify(pace pebbledb.Pace) error {
-	n := s.runningNode()
+	n := s.currentRaftNode()
 	if n == nil {
 		return ErrJoining
 	}
@@ -94,7 +94,7 @@ func (s *Store) Verify(pace pebbledb.Pace) error {
 			s.log.Warn("a damaged metadata snapshot was replaced from memory; check the disk", "error", damage)
 		}
 	}
-	if s.runningNode() != n {
+	if s.currentRaftNode() != n {
 		return ErrJoining
 	}
 	return err
@@ -102,7 +102,7 @@ func (s *Store) Verify(pace pebbledb.Pace) error {
 
 // TableBytes returns the sum of the sizes that Verify would pass to its Pace.
 func (s *Store) TableBytes() int64 {
-	if n := s.runningNode(); n != nil {
+	if n := s.currentRaftNode(); n != nil {
 		if db := n.log.Database(); db != nil {
 			return db.TableBytes()
 		}
@@ -111,7 +111,7 @@ func (s *Store) TableBytes() int64 {
 }
 
 // verify also runs at each start, because Raft panics when it cannot read an entry.
-func (n *node) verify(pace pebbledb.Pace) error {
+func (n *raftNode) verify(pace pebbledb.Pace) error {
 	db := n.log.Database()
 	if db == nil {
 		return ErrClosed

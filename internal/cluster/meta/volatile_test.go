@@ -42,7 +42,7 @@ func TestWhatACrashMayTakeAlong(t *testing.T) {
 			t.Fatal(err)
 		}
 		had, err := left.LastIndex()
-		last, err2 := n.store.node.log.LastIndex()
+		last, err2 := n.store.raftNode.log.LastIndex()
 		if err := errors.Join(err, err2, left.Close()); err != nil {
 			t.Fatal(err)
 		}

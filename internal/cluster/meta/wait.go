@@ -7,7 +7,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/latch"
 )
 
-// watermark is an index that goroutines can wait for.
+// watermark is an index that goroutines can wait for. It only rises, except that reset starts it over for another log or view.
 type watermark struct {
 	mu      sync.Mutex
 	value   uint64

@@ -69,7 +69,7 @@ func (s *Store) CheckRole() error {
 // A witness must be able to win an election, because it may be the only running voter with a committed entry. But it must not stay
 // the leader: clients would wait for it, and two data nodes without a link would both have a majority. Its first entry is committed
 // only when another voter has the whole log, so it usually finds a successor before it has accepted any command.
-func (s *Store) passLeadership(ctx context.Context, n *node) bool {
+func (s *Store) passLeadership(ctx context.Context, n *raftNode) (hasEnded bool) {
 	next := n.listDataSuccessors()
 	if len(next) == 0 || s.monotonic() < s.nextPassAt.Load() {
 		return false
@@ -85,7 +85,7 @@ func (s *Store) passLeadership(ctx context.Context, n *node) bool {
 }
 
 // listDataSuccessors is listSuccessors without the witnesses.
-func (n *node) listDataSuccessors() []follower {
+func (n *raftNode) listDataSuccessors() []follower {
 	return slices.DeleteFunc(n.listSuccessors(), func(f follower) bool {
 		id, err := message.ParseNodeID(string(f.id))
 		return err != nil || n.store.IsWitness(id)
@@ -96,7 +96,7 @@ func (n *node) listDataSuccessors() []follower {
 //
 // Raft refuses a pre-vote while the voter still has a leader, so the voter that gives its leader up last wins. That is the witness, which
 // would then need a second election to pass the leadership on.
-func (n *node) standInsteadOfWitness(rpc raft.RPC) bool {
+func (n *raftNode) standInsteadOfWitness(rpc raft.RPC) (hasRefused bool) {
 	req, ok := rpc.Command.(*raft.RequestPreVoteRequest)
 	if !ok {
 		return false
@@ -113,7 +113,7 @@ func (n *node) standInsteadOfWitness(rpc raft.RPC) bool {
 // RequestPreVote implements raft.WithPreVote. It asks a witness that has refused once more when standInsteadOfWitness shows that
 // it has given its leader up. Raft would only do so after an election timeout.
 func (t *transport) RequestPreVote(id raft.ServerID, at raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	stood, n := t.witnessStood.Next(), t.node.Load()
+	stood, n := t.witnessStood.Next(), t.raftNode.Load()
 	if n != nil && !n.store.cfg.IsWitness && n.ballot.letsOthersStand(n.store.cfg.LeaderTimeout) {
 		resp.Term = req.Term // a refusal
 		return nil
@@ -136,7 +136,7 @@ func (t *transport) RequestPreVote(id raft.ServerID, at raft.ServerAddress, req 
 
 // canWinVoteOf reports whether this node and a witness that asks for a pre-vote are a majority without a leader, and this node has
 // all entries of the witness.
-func (n *node) canWinVoteOf(asker message.NodeID, req *raft.RequestPreVoteRequest) bool {
+func (n *raftNode) canWinVoteOf(asker message.NodeID, req *raft.RequestPreVoteRequest) bool {
 	s := n.store
 	if s.cfg.IsWitness || n.raft.State() != raft.Candidate || len(n.voters()) > 3 || n.log.Err() != nil {
 		return false
