@@ -18,8 +18,8 @@ import (
 // handled only when this node knows that the connection still has its session, or has found that it cannot ask anybody.
 
 const (
-	// vouchEvery is the time between two looks at the lease, and vouchFor is how long each of them is valid.
-	vouchEvery, vouchFor = 250 * time.Millisecond, 400 * time.Millisecond
+	// leaseCheckEvery is the time between two looks at the lease, and leaseCheckValid is how long each of them is valid.
+	leaseCheckEvery, leaseCheckValid = 250 * time.Millisecond, 400 * time.Millisecond
 	// probeGather is the time in which connections gather for one probe, and probeTimeout the time that the members have to answer it.
 	probeGather, probeTimeout = 50 * time.Millisecond, 500 * time.Millisecond
 	// maxLinkWait limits the wait for links to members that answer probes. The netsplit settings then decide, as behind a cut.
@@ -28,13 +28,15 @@ const (
 	knowledgePoll = 20 * time.Millisecond
 )
 
-// Verifier checks that connections still have their sessions. It implements session.Verifier.
+// Verifier checks that a connection still has its session before a packet that follows a silence is handled. It implements
+// session.Verifier. On a healthy node that costs two atomic reads, because watchKnowledge checks the lease in advance.
 type Verifier struct {
 	node     *local.Node
 	failover *failover.Failover
 	grace    time.Duration // netsplit_grace
 
-	// This node has been failover.Informed without a break from informedSince on, and stays so until informedUntil.
+	// This node has been failover.Informed without a break since informedSince, and its lease guarantees that until informedUntil. While
+	// the node is informed, it learns of each registration on another node before that client gets its CONNACK.
 	informedSince, informedUntil monotonic.Atomic
 
 	mu   sync.Mutex // guards next
@@ -47,17 +49,17 @@ type inquiry struct {
 	result failover.Knowledge
 }
 
-// watchKnowledge runs until the node stops. It spares the packets of a healthy node all further checks.
+// watchKnowledge extends informedUntil for as long as this node is informed and has a lease. It runs until the node stops.
 func (v *Verifier) watchKnowledge() {
-	for isRunning := true; isRunning; isRunning = cadence.Sleep(v.node.Context(), vouchEvery) {
+	for isRunning := true; isRunning; isRunning = cadence.Sleep(v.node.Context(), leaseCheckEvery) {
 		now := time.Now() // first, because the process may stall at any line
-		if !v.node.Meta.HasLeaseFor(vouchFor) || v.failover.JudgeKnowledge() != failover.Informed {
+		if !v.node.Meta.HasLeaseFor(leaseCheckValid) || v.failover.JudgeKnowledge() != failover.Informed {
 			continue
 		}
 		if checked := monotonic.Now(); !v.isInformedAt(checked) {
 			v.informedSince.Store(checked)
 		}
-		v.informedUntil.Store(monotonic.Of(now.Add(vouchFor)))
+		v.informedUntil.Store(monotonic.Of(now.Add(leaseCheckValid)))
 	}
 }
 
@@ -66,7 +68,8 @@ func (v *Verifier) isInformedAt(now monotonic.Instant) bool {
 	return until != 0 && now < until
 }
 
-// MayHaveMissedTakeover implements session.Verifier. A client that was heard during the present outage can evidently reach this node.
+// MayHaveMissedTakeover implements session.Verifier. It returns false for a client that was heard during the present outage, because
+// that client can evidently reach this node, and has had no reason to connect elsewhere.
 func (v *Verifier) MayHaveMissedTakeover(since monotonic.Instant) bool {
 	if v.isInformedAt(monotonic.Now()) {
 		return since < v.informedSince.Load()
@@ -136,7 +139,8 @@ func (v *Verifier) joinInquiry() *inquiry {
 	return v.next
 }
 
-// awaitKnowledge returns when waiting longer would tell this node no more about its sessions.
+// awaitKnowledge returns when waiting longer would tell this node no more about its sessions: it has caught up, or has had no lease
+// for netsplit_grace, or has found that no majority answers.
 func (v *Verifier) awaitKnowledge() (k failover.Knowledge) {
 	began, probedAt := time.Now(), time.Time{}
 	cadence.Await(v.node.Context(), knowledgePoll, func() bool {
@@ -161,7 +165,7 @@ func (v *Verifier) awaitKnowledge() (k failover.Knowledge) {
 }
 
 // probeMajority reports whether a majority of the voters can be reached now.
-func (v *Verifier) probeMajority() bool {
+func (v *Verifier) probeMajority() (isReachable bool) {
 	ctx, cancel := context.WithTimeout(v.node.Context(), probeTimeout)
 	defer cancel()
 	var probing sync.WaitGroup

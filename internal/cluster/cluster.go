@@ -45,7 +45,10 @@ const (
 	administrative packet.Reason = 0x98
 )
 
-// Cluster is the part of one node in the cluster. Its methods may be called from any goroutine.
+// Cluster keeps the sessions of one node in line with the metadata. Its methods may be called from any goroutine.
+//
+// It has two directions. Package session calls Register and OnConnectionEnded, which propose changes. The metadata calls Apply with
+// the changes of all nodes, and the Cluster then closes connections, and opens, hands over or deletes queues.
 type Cluster struct {
 	// Membership adds, removes and describes members.
 	Membership *membership.Membership
@@ -73,7 +76,8 @@ type Cluster struct {
 	reconciling       *semaphore.Weighted // locked by reconcile
 	willReconcile     atomic.Bool         // see reconcileLater
 	hasUnreadSessions atomic.Bool         // see HasUnreadSessions
-	// awaitsStore: the metadata is new, and must not get the sessions of a store that may still be replaced.
+	// awaitsStore is true after a start with wiped metadata, until the holder has compared the message store with its replica. reconcile
+	// registers no stored session meanwhile, because that store may still be replaced.
 	awaitsStore atomic.Bool
 	reconciled  chan struct{} // closed once this start is announced and reconcile has run
 }

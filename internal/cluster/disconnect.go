@@ -14,7 +14,7 @@ import (
 )
 
 // DisconnectIf closes the connections of a session on this node if they have the given epoch, and reports whether there were any.
-func (c *Cluster) DisconnectIf(id message.SessionID, epoch message.Epoch) bool {
+func (c *Cluster) DisconnectIf(id message.SessionID, epoch message.Epoch) (wasConnected bool) {
 	return c.cfg.Sessions.Disconnect(id, session.DisconnectOptions{Reason: administrative, Only: func(e message.Epoch) bool { return e == epoch }})
 }
 

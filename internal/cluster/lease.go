@@ -91,11 +91,11 @@ func (p *publishPauser) hasLease() bool { return p.node.Meta.HasLeaseFor(2 * lea
 
 // updateStale reports whether this node may lack subscriptions that other members have
 // acknowledged. Once stale, it stays so until it has a lease again.
-func (p *publishPauser) updateStale(already bool) bool {
+func (p *publishPauser) updateStale(wasStale bool) (isStale bool) {
 	st := p.node.Meta.Status()
 	switch {
 	case !st.NetsplitSince.IsZero(): // allow_publish_during_netsplit decides as soon as the router has noticed
-		return already && time.Since(st.NetsplitSince) < leaseTick
+		return wasStale && time.Since(st.NetsplitSince) < leaseTick
 	case p.hasLease():
 		p.isBehind.Store(false)
 		return false
@@ -104,5 +104,5 @@ func (p *publishPauser) updateStale(already bool) bool {
 	mayLeadUnseen := func(id message.NodeID) bool {
 		return id != p.node.Self && !isReached(id) && !p.node.Port.IsRefusing(id)
 	}
-	return already || p.isBehind.Load() || !p.node.HasMajority(st.Voters, isReached) || slices.ContainsFunc(st.Voters, mayLeadUnseen)
+	return wasStale || p.isBehind.Load() || !p.node.HasMajority(st.Voters, isReached) || slices.ContainsFunc(st.Voters, mayLeadUnseen)
 }

@@ -79,8 +79,9 @@ func (c *Cluster) onSessionChanged(e state.SessionChanged) {
 	}
 }
 
-// awaitFetchedJobs precedes the deletion of a queue. A journal that is not merged yet may show that another node has fetched the
-// jobs in it, which must then not return to their groups.
+// awaitFetchedJobs precedes the deletion of a queue, whose jobs would return to their groups. It waits until this node has the changes
+// that other members have made without a majority. They may show that another node has fetched those jobs, which would then be done
+// twice.
 func (c *Cluster) awaitFetchedJobs(id message.SessionID) {
 	q, _ := c.cfg.Queues.Info(id)
 	if q.Durable && q.State != queue.Online && q.Pending+q.Inflight > 0 {

@@ -22,15 +22,15 @@ func (c *Cluster) FindAwaited(m queue.Candidate) message.NodeID {
 	return c.receiver.FindAwaited(m.Session, m.Issued)
 }
 
-// CollectMessages returns true when no other node has a message for a session of this node that has no subscriptions any more. It calls
-// onReachable once before, when only those of unreachable nodes are missing. It returns false if ctx ends first.
-func (c *Cluster) CollectMessages(ctx context.Context, id message.SessionID, onReachable func()) bool {
+// CollectMessages waits until no other node has a message for a session of this node, which must have no subscriptions any more. It
+// calls onReachable once, when the reachable nodes have sent theirs. It returns false if ctx ends first.
+func (c *Cluster) CollectMessages(ctx context.Context, id message.SessionID, onReachable func()) (isDone bool) {
 	isComplete := func() bool {
 		s, isKnown := c.cfg.Meta.Session(id)
 		hasSources := isKnown && len(s.Sources) > 0
 		return c.gaps.FlushSession(ctx, id) && !hasSources
 	}
-	isDone := isComplete()
+	isDone = isComplete()
 	onReachable()
 	for !isDone && c.gaps.AwaitAllNodes(ctx) {
 		isDone = isComplete()

@@ -23,7 +23,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// mover gives sessions without a connection to other members, because their node leaves, is down or was removed.
+// mover gives sessions without a connection to other members, because their node leaves, is down or was removed. The node that decides
+// calls Adopt on each new owner, which registers the session and fetches its queue.
 type mover struct {
 	cfg      *Config
 	node     *local.Node

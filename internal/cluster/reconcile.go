@@ -16,7 +16,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
-// This file compares the queues and connections of this node with the registry, when events alone cannot keep them in line.
+// Events keep the queues and connections of this node in line with the metadata. After a start, a netsplit or a join, the node
+// has missed events, so it compares everything instead.
 
 // syncWithView updates members, connections and queues after the view was replaced or confirmed.
 func (c *Cluster) syncWithView() {

@@ -16,16 +16,19 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
-// replacedConnections are the connections that a registration on another node has replaced, and that their nodes may not
-// have closed yet. That registration waits for them only if its client still does. It may have been committed after its
-// CONNECT was refused, and then the next registration has to wait instead.
+// replacedConnections has the connections that a registration on another node has replaced, and that their nodes may not have closed
+// yet.
+//
+// A registration normally waits for that itself. But suppose that a client is connected to node A, and that its CONNECT to node B
+// times out after the registration was committed. When the client tries B again, the metadata shows B as the previous owner, although
+// A may still have the first connection. The second registration finds that connection here, and waits for it.
 type replacedConnections struct {
 	node *local.Node
 
 	mu sync.Mutex // guards the fields below
-	// at has the index of the replacement. It is nil unless forgetClosed runs.
+	// at has, for each session, the index of the registration that has replaced its connection. It is nil unless forgetClosed is running.
 	at     map[message.SessionID]uint64
-	latest uint64
+	latest uint64 // the highest index in at
 }
 
 // record records a change of a session if it replaces a connection on another node.

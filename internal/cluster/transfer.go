@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -52,13 +51,14 @@ func (s transferService) checkClaim(ctx context.Context, claim *clusterpb.Claim)
 	if !c.canApply(ctx, claim.GetEpoch()) {
 		return nil, c.newUninformedError()
 	}
-	c.awaitJournal(ctx, remote.Node, claim)
+	c.awaitOverlayMerge(ctx, remote.Node, claim)
 	return c.sender.CheckClaim(ctx, remote.Node, claim)
 }
 
-// awaitJournal waits for a registration that the other of two members has made without a majority. Its call shows that the two reach
-// each other again, so the merge is about to begin. After a refusal it would serve its client without the queue.
-func (c *Cluster) awaitJournal(ctx context.Context, owner message.NodeID, claim *clusterpb.Claim) {
+// awaitOverlayMerge waits for a registration that the other node of a pair has made without a majority. Its call shows that the two
+// reach each other again, so the merge is about to begin. If this node refused the call instead, the other one would serve its client
+// without the queue.
+func (c *Cluster) awaitOverlayMerge(ctx context.Context, owner message.NodeID, claim *clusterpb.Claim) {
 	if claim.GetEpoch() < state.OverlayIndex(0) || len(c.cfg.Meta.Members()) != 2 {
 		return
 	}
@@ -86,12 +86,13 @@ func (s transferService) ReadQueue(ctx context.Context, req *clusterpb.ReadQueue
 		return nil, err
 	}
 	resp, err := s.c.sender.ReadQueue(ctx, req, isTheirs)
-	return resp, withholdIfEnding(ctx, err)
+	return resp, delayIfEnding(ctx, err)
 }
 
-// withholdIfEnding leaves a call unanswered if this node is about to end, which is the only cause of queue.ErrClosed here.
-// After an error, the owner would serve its client without the queue. When the link is down, it asks the holder of the replica instead.
-func withholdIfEnding(ctx context.Context, err error) error {
+// delayIfEnding leaves a call unanswered if this node is about to end, which is the only cause of queue.ErrClosed here. If the owner
+// got the error, it would serve its client without the queue. Instead it waits until the link is down, and then asks the holder of the
+// replica.
+func delayIfEnding(ctx context.Context, err error) error {
 	if errors.Is(err, queue.ErrClosed) {
 		<-ctx.Done()
 	}
@@ -106,7 +107,7 @@ func (s transferService) DeleteQueue(ctx context.Context, req *clusterpb.DeleteQ
 	if err != nil {
 		return nil, err
 	}
-	return &clusterpb.DeleteQueueResponse{}, withholdIfEnding(ctx, s.c.sender.DeleteQueue(ctx, req, isTheirs))
+	return &clusterpb.DeleteQueueResponse{}, delayIfEnding(ctx, s.c.sender.DeleteQueue(ctx, req, isTheirs))
 }
 
 func (s transferService) ReportTaken(ctx context.Context, req *clusterpb.ReportTakenRequest) (*clusterpb.ReportTakenResponse, error) {
@@ -129,21 +130,15 @@ func (s transferService) AnnounceClosing(ctx context.Context, _ *clusterpb.Annou
 	return &clusterpb.AnnounceClosingResponse{}, nil
 }
 
-// applyPoll is the time between two checks for a netsplit in canApply.
-const applyPoll = 50 * time.Millisecond
-
 // canApply waits until this node has applied the registration with an epoch's index. It returns false as soon as this
 // node detects a netsplit instead, so that the client of the caller does not wait in vain.
 func (c *Cluster) canApply(ctx context.Context, index uint64) bool {
-	for index < state.OverlayIndex(0) && c.cfg.Meta.Applied() < index {
-		if ctx.Err() != nil || c.ctx.Err() != nil || !c.cfg.Meta.Status().NetsplitSince.IsZero() {
-			return false
-		}
-		step, cancel := context.WithTimeout(ctx, applyPoll)
-		_ = c.cfg.Meta.WaitApplied(step, index) // the conditions of the loop cover its errors
-		cancel()
-	}
-	return true
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(c.ctx, cancel)()
+	isApplied := func() bool { return index >= state.OverlayIndex(0) || c.cfg.Meta.Applied() >= index }
+	c.cfg.Meta.Changes().Await(ctx, func() bool { return isApplied() || c.cfg.Meta.IsIsolated() })
+	return isApplied()
 }
 
 func (c *Cluster) newUninformedError() error {

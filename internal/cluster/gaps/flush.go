@@ -36,12 +36,13 @@ const (
 	skipped
 )
 
-// flusher closes the gap of one node.
+// flusher is the goroutine that closes the gap of one node. It flushes the node until a flush has succeeded during which the gap was
+// not opened again.
 type flusher struct {
 	*Tracker
 	*upstream
 	node message.NodeID
-	// failingSince is the beginning of the first of the attempts for which messages have waited in vain, or zero.
+	// failingSince is the time since which messages have waited without any attempt having an outcome, or zero.
 	failingSince time.Time
 }
 
@@ -70,8 +71,8 @@ func (f *flusher) run() {
 	}
 }
 
-// awaitTurn returns false if this node stops.
-func (f *flusher) awaitTurn(ctx context.Context) bool {
+// awaitTurn waits until the next flush is due, and this node accepts offers. It returns false if this node stops.
+func (f *flusher) awaitTurn(ctx context.Context) (isRunning bool) {
 	f.mu.Lock()
 	isWanted := len(f.waiting) > 0
 	f.mu.Unlock()
@@ -85,6 +86,7 @@ func (f *flusher) awaitTurn(ctx context.Context) bool {
 	return f.cfg.Failover.Await(ctx, phase.Phase.AcceptsOffers) == nil && ctx.Err() == nil
 }
 
+// beginFlush precedes each attempt. isWanted reports that a message waits for it.
 func (f *flusher) beginFlush() (isWanted, wasSkipped bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -92,6 +94,7 @@ func (f *flusher) beginFlush() (isWanted, wasSkipped bool) {
 	return len(f.waiting) > 0, f.isSkipped
 }
 
+// finishFlush records the outcome of an attempt, and has the queues that waited check their early messages again.
 func (f *flusher) finishFlush(began ticket.Time, result outcome) (isClosed bool) {
 	f.failingSince = time.Time{}
 	f.mu.Lock()

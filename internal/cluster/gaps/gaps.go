@@ -1,8 +1,12 @@
 // Package gaps tells the queues of this node when an older message may still be in an outbox of some node.
 //
 // The messages that one node has accepted for a session arrive in order. A message can therefore overtake another one only if its
-// publisher has changed nodes. Each event that can stand for such a change opens the ticket.Gap of a node, and a flush of that node or of
-// its replica closes it. See "The order in a session" in ../../engine/DESIGN.md.
+// publisher has changed nodes. For example, a client publishes m1 on node A, reconnects to node B, and publishes m2. The subscriber is on
+// B, so m2 is in its queue at once, while m1 may still be in the outbox of A.
+//
+// The end of the connection on A therefore opens the ticket.Gap of A on every node, and m2 waits. B then flushes A: it asks A, or the
+// holder of its replica, to offer all its entries and to answer afterwards. The answer closes the gap, and the queue sends m1 and m2.
+// See "The order in a session" in ../../engine/DESIGN.md.
 package gaps
 
 import (
@@ -43,7 +47,8 @@ type Config struct {
 
 // Tracker has the gaps of all data nodes, including this one. Its methods may be called from any goroutine.
 type Tracker struct {
-	cfg     Config
+	cfg Config
+	// anyOpen is true if the gap of some node is open. Queues read it for each message, without taking mu.
 	anyOpen atomic.Bool
 
 	mu    sync.Mutex // guards nodes and their fields; no other lock is taken under it
@@ -53,11 +58,12 @@ type Tracker struct {
 // upstream is a node that offers entries to this one. One flusher runs for it while its gap is open.
 type upstream struct {
 	gap ticket.Gap
-	// waiting has the sessions that hold a message for it, the first one since waitingSince.
+	// waiting has the sessions with an early message that waits for this node. waitingSince is when the first one began to wait.
 	waiting      map[message.SessionID]struct{}
 	waitingSince time.Time
-	// urged ends the pause of the flusher.
-	urged     chan struct{}
+	// urged ends the pause before the next flush.
+	urged chan struct{}
+	// isSkipped says that the last flush was given up, and counted. Further attempts then fail at once instead of after handover.MaxStall.
 	isSkipped bool
 	// isWhole says that the last flush has brought all entries.
 	isWhole bool
@@ -89,7 +95,7 @@ func (t *Tracker) OpenAll() {
 	}
 }
 
-// OnArrival has all nodes flushed for a queue that has come from another node, whose gaps this one does not know.
+// OnArrival flushes all nodes for a queue that has come from another node, because this node does not know which gaps were open there.
 func (t *Tracker) OnArrival(q *queue.Queue) {
 	q.SetArrival(t.advanceClock())
 	t.flushAll()

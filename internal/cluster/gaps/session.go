@@ -36,7 +36,7 @@ func (t *Tracker) FlushSession(ctx context.Context, id message.SessionID) (isWho
 }
 
 // AwaitAllNodes pauses until another FlushSession can succeed. It returns false if ctx ends first.
-func (t *Tracker) AwaitAllNodes(ctx context.Context) bool {
+func (t *Tracker) AwaitAllNodes(ctx context.Context) (areRunning bool) {
 	isDown := func(m *state.Member) bool { return !t.cfg.IsRunning(m.ID) }
 	return cadence.Pause(ctx, returnPoll) && cadence.Await(ctx, returnPoll, func() bool { return !slices.ContainsFunc(t.cfg.Meta.DataNodes(), isDown) })
 }

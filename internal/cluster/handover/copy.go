@@ -15,7 +15,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// This file fetches the messages of a source that is down from the replica of its store.
+// The messages of a source that is down are fetched from the replica of its store.
 
 // StandIns serve the queues of nodes that are down. Implemented by standin.Service.
 type StandIns interface {
@@ -72,7 +72,7 @@ func (r *Receiver) pullCopy(ctx context.Context, s *state.Session, node, holder 
 	return nil
 }
 
-// findSilentUntil returns queue.OpenRequest.SilentUntil.
+// findSilentUntil returns queue.OpenRequest.SilentUntil: the latest stamp at which one of the tenures of listSilent ended, or 0.
 func (r *Receiver) findSilentUntil(s *state.Session, drained []message.NodeID) (until uint64) {
 	for _, src := range r.listSilent(s, drained) {
 		until = max(until, src.UntilStamp)
@@ -80,7 +80,8 @@ func (r *Receiver) findSilentUntil(s *state.Session, drained []message.NodeID) (
 	return until
 }
 
-// listSilent returns the tenures whose nodes may have delivered more than this one knows. The drained sources have handed over their own queues.
+// listSilent returns the tenures whose nodes may have delivered messages without this node knowing. It leaves out this node, the
+// drained sources, those that were read from an exact replica, and those that are accounted for.
 func (r *Receiver) listSilent(s *state.Session, drained []message.NodeID) []state.Source {
 	return slices.DeleteFunc(slices.Clone(s.Sources), func(src state.Source) bool {
 		q, _ := s.CopiedFrom(src.Node)

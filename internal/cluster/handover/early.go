@@ -24,7 +24,7 @@ const MaxStall = 30 * time.Second
 // endOfTime is later than every ticket.
 const endOfTime = ticket.Time(math.MaxUint64)
 
-// patience says whether messages wait for a source.
+// patience says whether early messages wait for a source. To skip a source is to stop waiting, which gives up the order.
 type patience uint8
 
 const (
@@ -35,12 +35,15 @@ const (
 	sourceStalled
 )
 
-// reading is the progress of one source. Guarded by Receiver.mu.
+// reading is how far a transfer has read one source. It is guarded by Receiver.mu.
 type reading struct {
-	// merged is the end of the merged pages. reached follows it when the queue has been told, but never is endOfTime, because a source
-	// can have more than its replica.
-	merged, reached ticket.Time
-	patience        patience
+	// merged is the time up to which the entries of the source are no longer in doubt. It is endOfTime after the last page. A page from
+	// a replica that may be outdated does not raise it.
+	merged ticket.Time
+	// reached is the end of the last page, outdated or not. Entries up to that time do not wait for this source. It does not become
+	// endOfTime, because a source can have more than its replica.
+	reached  ticket.Time
+	patience patience
 	// idleSince is the time from which messages have waited without progress, or zero.
 	idleSince time.Time
 }
@@ -55,7 +58,7 @@ func (r *Receiver) FindAwaited(id message.SessionID, issued ticket.Time) message
 	if t == nil { // a merge of the metadata has added the sources, and their transfer is about to begin
 		return findNode(listSources(s, r.cfg.Self), r.cfg.Failover.IsExpected)
 	}
-	return findNode(t.undrained(s), func(node message.NodeID) bool { return t.judgeSource(s, node, issued) })
+	return findNode(t.listUndrained(s), func(node message.NodeID) bool { return t.judgeSource(s, node, issued) })
 }
 
 func findNode(nodes []message.NodeID, match func(message.NodeID) bool) message.NodeID {
@@ -65,7 +68,8 @@ func findNode(nodes []message.NodeID, match func(message.NodeID) bool) message.N
 	return 0
 }
 
-// judgeSource reports whether a ticket waits for a source, which it skips if need be.
+// judgeSource reports whether the entry with a ticket time has to wait for a source. As a side effect, it skips a source that cannot
+// answer or has made no progress for MaxStall, and counts that decision.
 func (t *transfer) judgeSource(s *state.Session, node message.NodeID, issued ticket.Time) (isAwaited bool) {
 	cfg := &t.r.cfg
 	if !s.AwaitsNode(node) && !cfg.Nodes.IsUp(node) { // its replica was merged
@@ -152,7 +156,8 @@ func (t *transfer) isHolding() bool {
 	})
 }
 
-// countWithheld counts once that this node serves new messages after its start, while stored ones wait for its missing holder.
+// countWithheld counts, once for each process, that the order has yielded: this node serves a session after its start, while stored
+// messages of that session wait for the absent holder.
 func (r *Receiver) countWithheld(q *queue.Queue) {
 	if !r.cfg.Failover.MayHaveSources() {
 		return

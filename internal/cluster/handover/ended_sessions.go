@@ -17,13 +17,17 @@ import (
 // ErrEnded means that the client had ended the session on its former node before it connected here.
 var ErrEnded = errors.New("the session was ended by its client")
 
-// EndingSessions are the durable sessions of this node whose end is being recorded in the metadata. A client that
-// reconnects at once must not find the session that it has ended [MQTT-3.1.2-23].
+// EndingSessions has the durable sessions of this node whose end is being recorded in the metadata. A client that reconnects at once
+// must not find the session that it has ended [MQTT-3.1.2-23].
+//
+// If the client reconnects to another node, that registration can be committed first, and resume the session. The end is then late.
+// This node remembers it, and answers the new owner's request for the queue with the news that the session has ended.
 type EndingSessions struct {
 	mu   sync.Mutex // guards all fields
 	ends map[message.SessionID]*sessionEnd
 }
 
+// sessionEnd is the end of one session, which the connection with epoch has asked for.
 type sessionEnd struct {
 	epoch    message.Epoch
 	recorded chan struct{} // closed when the metadata has the end

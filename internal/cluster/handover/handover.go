@@ -139,7 +139,8 @@ type Config struct {
 // returned to it.
 func (c *Config) isReachable(node message.NodeID) bool { return node == c.Self || c.Nodes.IsUp(node) }
 
-// Situation changes when a source stops or returns. A request that has failed meanwhile is made again at once.
+// Situation describes a source and this node at one moment. If it differs before and after a request that has failed, the source has
+// stopped or returned, or this node has had to catch up. The request is then made again at once.
 type Situation struct {
 	IsSourceUp bool
 	CatchUps   uint64

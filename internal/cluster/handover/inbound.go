@@ -9,9 +9,11 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// ExpectsInbound reports whether a source of a session has not handed over its inbound packet identifiers, and is likely to do so. That is
-// a source that has a link or has only just lost it, even if it has failed to answer, or one whose replica can be asked.
-// With trustsMajority it is also one that the cluster considers up, or whose exact replica is on such a node.
+// ExpectsInbound reports whether a resent QoS 2 packet should wait for a source, because that has not handed over its inbound packet
+// identifiers and is likely to do so.
+//
+// That is the case if the source has a link or has only just lost it, even if it has failed to answer, and if its replica can be
+// asked. With trustsMajority, it is also enough that the cluster considers the source up, or the holder of its exact replica.
 func (r *Receiver) ExpectsInbound(id message.SessionID, trustsMajority bool) bool {
 	s, ok := r.cfg.Metadata.Session(id)
 	if !ok || s.Owner != r.cfg.Self {

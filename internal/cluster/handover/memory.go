@@ -9,8 +9,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// This file limits the memory of all transfers from one node.
-
 // Most queues are short, so a transfer begins with a small page, which needs little memory. Each further page may be
 // pageGrowth times as long, up to Config.PageEntries.
 const (
@@ -24,7 +22,8 @@ const maxShare = 64 << 20
 // entryBytes is about the most memory that an entry without a large message takes while its page is decoded and merged.
 const entryBytes = 2 * message.LargeSize
 
-// server is a node from which pages are read. Each has its own limits, so one that hangs does not delay the others.
+// server is a node from which pages are read: a source, or the holder of its replica. All transfers from that node share its memory
+// limits. Each server has its own, so one that hangs does not delay the others.
 type server struct {
 	id message.NodeID
 	// A transfer takes memory for the entries of a page first, and for their large messages afterwards.

@@ -11,16 +11,12 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// This file opens the queues of sessions that have moved to this node. Open does so for a client that is
-// connecting, openExpected for a session whose client has given up, or that a leaving node has moved.
-
 // Result is the result of Open.
 type Result struct {
 	Queue *queue.Queue
-	// ReportAsNew: the client has to be told that it has no session, so that it discards its messages
-	// in flight.
+	// ReportAsNew says that CONNACK must have session present = 0, so that the client discards its messages in flight.
 	ReportAsNew bool
-	// PreviousIncomplete: the previous owner has not handed over all its messages in time, whether it answered or not.
+	// PreviousIncomplete says that the previous owner has not handed over all its messages in time, whether it has answered or not.
 	PreviousIncomplete bool
 	Wait               *Wait // nil if there was no source
 }
@@ -71,12 +67,12 @@ func (r *Receiver) fetchForClient(ctx context.Context, result *Result, reg state
 	return err
 }
 
-// awaitSources waits until a transfer has asked every source or is settled, or limit fires.
+// awaitSources waits until a transfer has asked every source or is almost done, or limit fires.
 func (r *Receiver) awaitSources(ctx context.Context, t *transfer, limit <-chan time.Time) (answers firstAnswers, err error) {
 	select {
 	case answers = <-t.asked:
 		err = answers.err()
-	case <-t.settled.Done():
+	case <-t.almostDone.Done():
 	case <-limit:
 		t.updateMissing() // a silent source must not hold back what the others have handed over
 		answers.missing = t.listMissing()

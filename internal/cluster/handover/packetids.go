@@ -10,10 +10,12 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// choosePacketIDs selects the half of the packet identifiers for new messages of a session. Missing nodes
-// hand over their messages in flight later, with the identifiers that these already have; the client would
-// take a new message with the same identifier for a repetition. If missing nodes have used both halves,
-// the client has to discard its messages in flight: forget.
+// choosePacketIDs selects the half of the packet identifiers for the new messages of a session that has missing sources.
+//
+// For example, node A has sent a QoS 2 message with identifier 5, and is now unreachable. The client still remembers 5. If this node
+// gave 5 to a new message, the client would take that for a repetition and drop it. So this node uses the half that A did not use. If
+// missing nodes have used both halves, no identifier is safe. forget is then true, and the client has to discard its messages in
+// flight.
 func (r *Receiver) choosePacketIDs(ctx context.Context, q *queue.Queue, reg state.Registration, a firstAnswers) (forget bool, err error) {
 	id, missing := q.ID(), a.missing
 	s, ok := r.cfg.Metadata.Session(id)

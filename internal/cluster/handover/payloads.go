@@ -12,7 +12,7 @@ import (
 )
 
 // A page omits its large messages. The owner asks only for those that it needs and does not have, so a message that waits for many
-// sessions crosses the link once. This file has both sides of that.
+// sessions crosses the link once.
 
 // fillPage gives a page the omitted messages that its merge needs. req is the request that has returned the page.
 func (r *Receiver) fillPage(ctx context.Context, from *server, req *clusterpb.ReadQueueRequest, page *queue.Page) error {

@@ -90,7 +90,7 @@ func (t *transfer) pullQueue(ctx context.Context, s *state.Session, node message
 	if _, err := r.cfg.Nodes.TransferClient(node).DeleteQueue(ctx, &clusterpb.DeleteQueueRequest{Claim: claimOf(s), Token: q.token}); err != nil {
 		return missing, err
 	}
-	t.markSettled(node)
+	t.markAlmostDone(node)
 	return deleted, r.removeSource(ctx, s, node)
 }
 

@@ -11,19 +11,24 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
-// Receiver fetches the messages of sessions that this node owns from their sources. Its methods may
-// be called from any goroutine.
+// Receiver fetches the messages of sessions that this node owns from their sources. Its methods may be called from any goroutine.
+//
+// A session that has moved here first needs a queue. Open creates it for a client that is connecting, and openExpected for a session
+// without a client. A transfer then fetches the messages into that queue.
 type Receiver struct {
 	cfg Config
 	ctx context.Context
 
-	mu            sync.Mutex                 // guards the fields below
-	registrations map[message.SessionID]int  // running ones; each opens the queue itself
-	opening       map[message.SessionID]bool // openExpected opens the queue
-	opened        *sync.Cond                 // opening has changed
-	transfers     map[message.SessionID]*transfer
-	nodeBack      latch.Broadcast // woken by Retry
-	servers       map[message.NodeID]*server
+	mu sync.Mutex // guards the fields below
+	// registrations counts the calls of BeginRegistration that have not ended. Each of their callers opens the queue itself.
+	registrations map[message.SessionID]int
+	// opening has the sessions whose queues are being opened without a client. A new registration waits for that; see beginOpening.
+	opening map[message.SessionID]bool
+	opened  *sync.Cond // opening has changed
+	// transfers has at most one transfer for each session. It may belong to an earlier registration, so use findTransfer.
+	transfers map[message.SessionID]*transfer
+	retried   latch.Broadcast // woken by Retry
+	servers   map[message.NodeID]*server
 
 	watchOnce    sync.Once     // see watchReplicas
 	withheldOnce sync.Once     // see countWithheld
@@ -91,7 +96,7 @@ func (r *Receiver) FetchFrom(node message.NodeID) {
 func (r *Receiver) Retry() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.nodeBack.Wake()
+	r.retried.Wake()
 }
 
 // Cancel stops fetching the messages of a session that was deleted or has moved to another node. It does

@@ -20,13 +20,15 @@ type Sender struct{ cfg Config }
 // NewSender returns a Sender.
 func NewSender(cfg Config) *Sender { return &Sender{cfg} }
 
-// SessionOf returns the session of a claim.
+// SessionOf returns the session of a claim. A claim is part of each request to a source. It names the session, and the registration by
+// which the calling node owns it.
 func SessionOf(c *clusterpb.Claim) message.SessionID {
 	return message.SessionID{Mountpoint: c.GetMountpoint(), ClientID: c.GetClientId()}
 }
 
-// CheckClaim waits until this node has applied the registration of a session's owner. It returns a test that is true until the
-// session has another registration.
+// CheckClaim waits until this node has applied the registration in a claim, and fails unless the caller owns the session. The session
+// can move again at any moment, so the queue calls isTheirs under its lock before it is frozen or deleted. That function returns true
+// until the session has another registration.
 func (s *Sender) CheckClaim(ctx context.Context, owner message.NodeID, c *clusterpb.Claim) (isTheirs func() bool, err error) {
 	if err := AwaitRegistration(ctx, s.cfg.Metadata, c.GetEpoch()); err != nil {
 		return nil, err

@@ -12,8 +12,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// This file has one round of a transfer: it asks each source or its replica, and draws the conclusions from the answers.
-
 // askSources asks all sources at the same time, which the merge allows. complete reports that nothing is left to fetch.
 func (t *transfer) askSources(ctx context.Context, s *state.Session, first bool) (a firstAnswers, complete bool) {
 	r, nodes := t.r, listSources(s, t.r.cfg.Self)
@@ -74,7 +72,7 @@ func (t *transfer) updateMissing() {
 	if !ok {
 		return
 	}
-	if slices.ContainsFunc(t.listUnmerged(s), t.r.isGivenUp) { // it can still join again with its disk
+	if slices.ContainsFunc(t.listUnmerged(s), t.r.isLost) { // it can still join again with its disk
 		t.r.cfg.Queues.RecordSplitBrain(t.id)
 	}
 	t.r.cfg.Queues.SetSilent(t.id, t.r.findSilentUntil(s, t.listDrained()), t.r.cfg.isCurrent(s))
@@ -110,16 +108,17 @@ func (t *transfer) findKnownSession() (*state.Session, bool) {
 
 // listUnmerged returns the tenures for which neither the node nor its replica has handed over all messages.
 func (t *transfer) listUnmerged(s *state.Session) []state.Source {
-	undrained := t.undrained(s)
+	undrained := t.listUndrained(s)
 	return slices.DeleteFunc(slices.Clone(s.Sources), func(src state.Source) bool { return src.Copied || !slices.Contains(undrained, src.Node) })
 }
 
 // listAwaited returns the missing tenures on members, and on removed nodes with a replica.
 func (t *transfer) listAwaited(s *state.Session) []state.Source {
-	return slices.DeleteFunc(t.listUnmerged(s), t.r.isGivenUp)
+	return slices.DeleteFunc(t.listUnmerged(s), t.r.isLost)
 }
 
-func (r *Receiver) isGivenUp(src state.Source) bool {
+// isLost reports whether the messages of a source cannot be fetched any more, because its node was removed and has no usable replica.
+func (r *Receiver) isLost(src state.Source) bool {
 	return !r.cfg.Metadata.IsMember(src.Node) && !r.hasReplica(src.Node)
 }
 
@@ -163,9 +162,9 @@ func (t *transfer) markDrained(node message.NodeID) {
 	}
 }
 
-// markSettled follows the deletion of a source's queue. If the session has no other source, its client is served while the metadata
+// markAlmostDone follows the deletion of a source's queue. If the session has no other source, its client is served while the metadata
 // records that, which saves it two fsyncs in a row. If that command is lost, the source is asked again and has nothing.
-func (t *transfer) markSettled(node message.NodeID) {
+func (t *transfer) markAlmostDone(node message.NodeID) {
 	s, ok := t.findKnownSession()
 	if !ok || len(s.Sources) != 1 || !s.HasSource(node) {
 		return
@@ -174,13 +173,13 @@ func (t *transfer) markSettled(node message.NodeID) {
 	t.r.mu.Lock()
 	defer t.r.mu.Unlock()
 	if !t.isOutdated {
-		t.settled.Close()
+		t.almostDone.Close()
 	}
 }
 
-// undrained returns the sources of a session that have not handed over all their messages. Those of this node
+// listUndrained returns the sources of a session that have not handed over all their messages. Those of this node
 // are here already.
-func (t *transfer) undrained(s *state.Session) (missing []message.NodeID) {
+func (t *transfer) listUndrained(s *state.Session) (missing []message.NodeID) {
 	t.r.mu.Lock()
 	defer t.r.mu.Unlock()
 	for _, src := range s.Sources {
@@ -192,10 +191,10 @@ func (t *transfer) undrained(s *state.Session) (missing []message.NodeID) {
 	return missing
 }
 
-// listMissing is undrained for the present sources.
+// listMissing is listUndrained for the present sources.
 func (t *transfer) listMissing() []message.NodeID {
 	if s, ok := t.r.cfg.Metadata.Session(t.id); ok {
-		return t.undrained(s)
+		return t.listUndrained(s)
 	}
 	return nil
 }

@@ -12,7 +12,7 @@ import (
 // removes a tenure. A page from a replica that may be outdated says so itself.
 
 // recordSplitBrain reports whether the metadata shows a split brain, and if so records it in the queue.
-func (r *Receiver) recordSplitBrain(id message.SessionID) bool {
+func (r *Receiver) recordSplitBrain(id message.SessionID) (hadSplitBrain bool) {
 	s, ok := r.cfg.Metadata.Session(id)
 	if !ok {
 		return false

@@ -13,7 +13,7 @@ import (
 )
 
 // transferState is the progress of a transfer. Before the transfer the session is expected: this node owns it and has
-// not opened its queue (opening.go). After it the session is complete.
+// not opened its queue. After it the session is complete.
 type transferState int
 
 const (
@@ -34,11 +34,11 @@ type transfer struct {
 	epoch message.Epoch
 	stop  context.CancelFunc
 	asked chan firstAnswers // receives one value, once every source was asked
-	// settled is closed if the only step left is to remove the last source from the metadata; see markSettled.
-	settled latch.Latch
+	// almostDone is closed if the only step left is to remove the last source from the metadata. A waiting client is then served.
+	almostDone latch.Latch
 	// stored is closed after the first attempt that did not fail at this node's store, or at the end of the transfer.
 	stored latch.Latch
-	// progress is woken then, and when listMissing may have another result.
+	// progress is woken when stored is closed, and when listMissing may have another result.
 	progress latch.Changes
 
 	// The fields below are guarded by Receiver.mu.
@@ -46,17 +46,25 @@ type transfer struct {
 	state transferState
 	// incompleteSince is the time at which state last became incomplete.
 	incompleteSince time.Time
-	// answeredAt has the sources that were asked. The time is zero until the answer.
+	// answeredAt has the time of the last answer of each source that was asked. It is zero while a request is running.
 	answeredAt map[message.NodeID]time.Time
-	hasInbound map[message.NodeID]bool // see recordInbound
-	// linkedAt and lacksReplica are for ExpectsInbound.
-	linkedAt     map[message.NodeID]time.Time
+	// hasInbound has the sources whose first page is merged. That page has the packet identifiers of the QoS 2 messages that the client
+	// has published.
+	hasInbound map[message.NodeID]bool
+	// linkedAt is the last time at which ExpectsInbound saw a link to each source.
+	linkedAt map[message.NodeID]time.Time
+	// lacksReplica has the sources for which the last attempt found no usable replica.
 	lacksReplica map[message.NodeID]bool
-	readings     map[message.NodeID]reading
-	// drained are the sources that have handed over all their messages.
-	drained  []message.NodeID
-	hasAsked bool // every source was asked once
-	// isOutdated: the metadata or a source has changed while the sources were being asked, so they are asked again.
+	// readings has the progress of each source, which decides whether a message is early.
+	readings map[message.NodeID]reading
+	// drained has the sources that have handed over all their messages. They may still be listed in the metadata.
+	drained []message.NodeID
+	// hasAsked says that every source was asked once, so a waiting client has been served or is about to be.
+	hasAsked bool
+	// isOutdated says that the metadata or a source has changed while the sources were being asked for the first time. They are then asked
+	// again before the client is served.
+	//
+	// Invariant: hasAsked and isOutdated are never both true.
 	isOutdated bool
 }
 
@@ -152,19 +160,19 @@ func (t *transfer) end() {
 func (t *transfer) run(ctx context.Context) {
 	pause := firstPause
 	for {
-		answers, nodeBack, isOver := t.askUntilCurrent(ctx, pause == firstPause)
+		answers, retried, isOver := t.askUntilCurrent(ctx, pause == firstPause)
 		t.reportAsked(answers)
 		if isOver || ctx.Err() != nil { // ctx ends if the transfer is replaced or cancelled, or if the node stops
 			return
 		}
-		if answers.onlyRemoved && t.endUnlessWoken(nodeBack) {
+		if answers.onlyRemoved && t.endUnlessWoken(retried) {
 			return
 		}
 		t.becomeIncomplete(answers)
 		if slices.ContainsFunc(answers.missing, t.r.cfg.Nodes.IsUp) {
 			pause = min(pause, 2*firstPause) // nothing announces that a disk works again
 		}
-		if wasWoken := t.awaitRetry(ctx, answers, nodeBack, pause); wasWoken {
+		if wasWoken := t.awaitRetry(ctx, answers, retried, pause); wasWoken {
 			pause = firstPause // the node may not be the missing source
 		} else {
 			pause = backoff.Next(pause, firstPause, maxPause)
@@ -175,9 +183,9 @@ func (t *transfer) run(ctx context.Context) {
 	}
 }
 
-// askUntilCurrent asks all sources, and again if the answers are outdated. nodeBack is closed by any Retry since the last
+// askUntilCurrent asks all sources, and again if the answers are outdated. retried is closed by any Retry since the last
 // questions began. isOver reports that nothing is left to fetch, or that the session has another registration.
-func (t *transfer) askUntilCurrent(ctx context.Context, first bool) (_ firstAnswers, nodeBack <-chan struct{}, isOver bool) {
+func (t *transfer) askUntilCurrent(ctx context.Context, first bool) (_ firstAnswers, retried <-chan struct{}, isOver bool) {
 	for {
 		s, ok := t.r.cfg.Metadata.Session(t.id)
 		if !ok || s.Owner != t.r.cfg.Self || !s.HasEpoch(t.epoch) {
@@ -186,16 +194,16 @@ func (t *transfer) askUntilCurrent(ctx context.Context, first bool) (_ firstAnsw
 		if len(s.Sources) > 0 {
 			t.r.watchOnce.Do(t.r.watchReplicas)
 		}
-		nodeBack = t.r.nextRetry() // before the questions, or a node that returns during them would be missed
+		retried = t.r.nextRetry() // before the questions, or a node that returns during them would be missed
 		answers, complete := t.askSources(ctx, s, first)
 		if isCurrent := t.finishAsking(); isCurrent {
-			return answers, nodeBack, complete
+			return answers, retried, complete
 		}
 	}
 }
 
 // awaitRetry waits until the missing sources are to be asked again. It reports whether Retry has ended the pause.
-func (t *transfer) awaitRetry(ctx context.Context, a firstAnswers, nodeBack <-chan struct{}, pause time.Duration) (wasWoken bool) {
+func (t *transfer) awaitRetry(ctx context.Context, a firstAnswers, retried <-chan struct{}, pause time.Duration) (wasWoken bool) {
 	isStoreWorking := func() bool { return t.r.cfg.Txns.Admit() == nil }
 	if a.storeErr != nil && !isStoreWorking() { // new messages would overtake as soon as the store works again
 		cadence.Await(ctx, storePoll, isStoreWorking)
@@ -207,7 +215,7 @@ func (t *transfer) awaitRetry(ctx context.Context, a firstAnswers, nodeBack <-ch
 			step = min(left, wantedPause)
 		}
 		select {
-		case <-nodeBack:
+		case <-retried:
 			return true
 		case <-time.After(step):
 		case <-ctx.Done():
@@ -221,7 +229,7 @@ func (t *transfer) awaitRetry(ctx context.Context, a firstAnswers, nodeBack <-ch
 }
 
 // finishAsking records that every source was asked, unless the answers are outdated.
-func (t *transfer) finishAsking() bool {
+func (t *transfer) finishAsking() (isCurrent bool) {
 	t.r.mu.Lock()
 	defer t.r.mu.Unlock()
 	t.hasAsked, t.isOutdated = !t.isOutdated, false
@@ -229,7 +237,7 @@ func (t *transfer) finishAsking() bool {
 }
 
 // outdate has the sources asked again before a waiting client is served. It returns false if it is too late for that.
-func (t *transfer) outdate() bool {
+func (t *transfer) outdate() (isInTime bool) {
 	t.r.mu.Lock()
 	defer t.r.mu.Unlock()
 	t.isOutdated = !t.hasAsked
@@ -244,13 +252,14 @@ func (r *Receiver) Restart(s *state.Session) {
 	}
 }
 
-// endUnlessWoken ends a transfer that could only wait for removed nodes, which may never return. FetchFrom
-// starts a new one if they do. It returns false if FetchFrom may have counted on this transfer.
-func (t *transfer) endUnlessWoken(nodeBack <-chan struct{}) bool {
+// endUnlessWoken ends a transfer that could only wait for removed nodes, which may never return. If one does, FetchFrom calls Retry,
+// and starts a transfer for each session that has none. After a Retry, this transfer must therefore continue, because FetchFrom may
+// have found it and started no other.
+func (t *transfer) endUnlessWoken(retried <-chan struct{}) (hasEnded bool) {
 	t.r.mu.Lock()
 	defer t.r.mu.Unlock()
 	select {
-	case <-nodeBack:
+	case <-retried:
 		return false
 	default:
 	}
@@ -264,7 +273,7 @@ func (t *transfer) endUnlessWoken(nodeBack <-chan struct{}) bool {
 func (r *Receiver) nextRetry() <-chan struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.nodeBack.Next()
+	return r.retried.Next()
 }
 
 // becomeIncomplete follows each attempt after which a source is left. The state lasts during further attempts.

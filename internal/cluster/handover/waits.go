@@ -9,7 +9,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// This file reports the sessions that have waited for a source for longer than waits.Brief.
+// The remaining functions report the sessions that have waited for a source for longer than waits.Brief.
 
 // AddOrderWaits adds the sessions that hold a message for a source that makes no progress.
 func (r *Receiver) AddOrderWaits(list *waits.List) {

@@ -36,7 +36,7 @@ type transport struct {
 	followers map[raft.ServerID]*follower
 }
 
-// follower is the contact with another member, and the state of its log.
+// follower is what the transport of a leader has learned about another member from the requests that Raft sends to it.
 type follower struct {
 	id      raft.ServerID
 	address raft.ServerAddress

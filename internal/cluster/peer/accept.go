@@ -100,7 +100,7 @@ func (p *Port) acceptHandshake(raw net.Conn) *conn {
 	own, l := p.Identity(), p.link(h.id.Node)
 	mayBeNewLeader := l == nil && Kind(h.kind) == KindRaft && p.cfg.MayLackMembers != nil && p.cfg.MayLackMembers()
 	st := checkDialer(own, p.versions, h, l != nil || mayBeNewLeader)
-	if st == statusOK && p.withholds(Kind(h.kind), h.id.Node) {
+	if st == statusOK && p.isForbidden(Kind(h.kind), h.id.Node) {
 		st = statusWithdrawn
 		if l != nil { // the old address may be the reason
 			l.recordDialer(h.id.Address, raw.RemoteAddr())

@@ -7,8 +7,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// This file encodes each Frame.
-
 // optionQoS has the only bits of the options of typeDirect that are in use. typeAddressed has no options any more.
 const optionQoS = 0x03
 

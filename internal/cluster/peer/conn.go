@@ -65,7 +65,7 @@ func (p *Port) isStale(c *conn) bool {
 	if isIsolated := p.isIsolated.Load(); isIsolated || c.kind == KindGRPC {
 		return isIsolated
 	}
-	if p.withholds(c.kind, c.peer.Node) || c.own.Cluster != p.id.Cluster || c.own.Generation != p.id.Generation {
+	if p.isForbidden(c.kind, c.peer.Node) || c.own.Cluster != p.id.Cluster || c.own.Generation != p.id.Generation {
 		return true
 	}
 	return c.kind == KindLink && (c.own.Incarnation != p.id.Incarnation || p.link(c.peer.Node) == nil)

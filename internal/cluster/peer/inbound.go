@@ -17,7 +17,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/netio"
 )
 
-// inboundLink is one connection of a sending node.
+// inboundLink is the receiving end of one connection of another node's link. Whatever has to outlive the connection is in sender.
 type inboundLink struct {
 	p        *Port
 	conn     *conn
@@ -39,8 +39,8 @@ type inboundLink struct {
 
 	// Guarded by the lock of the sender.
 
-	ackSent     uint64
-	refusedSent int
+	ackSent     uint64 // the last acknowledgement on this connection
+	refusedSent int    // how many of sender.refusals were written to this connection
 }
 
 // serveLink receives the frames of a member until the connection fails.

@@ -18,7 +18,8 @@ func (p *Port) SetIsolated(isIsolated bool) {
 	p.closeConns(p.isStale)
 }
 
-// SetWithdrawn is SetIsolated, except that new calls are possible. With them, the node finds out when it can return.
+// SetWithdrawn closes all connections, and then allows only calls, or ends that. The other nodes take a withdrawn node for down, and
+// take over its work. It uses the calls to find out when it can return.
 func (p *Port) SetWithdrawn(isWithdrawn bool) {
 	if p.isWithdrawn.Swap(isWithdrawn) == isWithdrawn {
 		return
@@ -49,15 +50,16 @@ func (p *Port) IsOneWay(node message.NodeID) bool {
 	return l != nil && l.dialState.Load() == dialPending && p.IsHeard(node)
 }
 
-// CompleteCut is SetWithdrawn for one member, until this node can connect to it again.
+// CompleteCut closes and refuses the connections of a member to which this node cannot connect, except for calls. Raft would otherwise
+// take a cut in one direction for a working connection. It lasts until this node can connect to the member again.
 func (p *Port) CompleteCut(node message.NodeID) {
 	if l := p.link(node); l != nil && l.dialState.CompareAndSwap(dialPending, dialOneWay) {
 		p.closeConns(p.isStale)
 	}
 }
 
-// withholds reports whether SetWithdrawn or CompleteCut forbids a connection.
-func (p *Port) withholds(kind Kind, node message.NodeID) bool {
+// isForbidden reports whether SetWithdrawn or CompleteCut forbids a connection.
+func (p *Port) isForbidden(kind Kind, node message.NodeID) bool {
 	l := p.link(node)
 	isOneWay := l != nil && l.dialState.Load() == dialOneWay
 	return kind != KindGRPC && (p.isWithdrawn.Load() || isOneWay)

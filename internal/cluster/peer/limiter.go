@@ -49,7 +49,7 @@ func newHandshakeLimiter(log *slog.Logger, m *metrics.Registry) *handshakeLimite
 
 // acquire reserves a handshake for a connection from host and reports whether the limits allow it.
 // One host gets at most half of all handshakes, so that it cannot exclude other hosts.
-func (d *handshakeLimiter) acquire(host string) bool {
+func (d *handshakeLimiter) acquire(host string) (isAllowed bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.running >= maxHandshakes || d.byHost[host] >= maxHandshakes/2 {

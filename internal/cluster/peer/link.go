@@ -27,9 +27,15 @@ const (
 	quietStart = 2 * time.Second
 )
 
-// link transfers frames to one member. Its buffer outlives connections. Each frame has a sequence number. ackedSeq, writtenSeq
-// and nextSeq never fall. A new connection sets sentSeq back to the last frame that the member has, so that later ones are
-// sent again.
+// link is the sending end of the traffic to one member. It keeps a connection open, and buffers each frame until the member has
+// acknowledged it. The buffer outlives connections.
+//
+// Each frame has a sequence number. For example, frames 1 to 9 are queued, 1 to 7 are written, and 1 to 4 are acknowledged. nextSeq is
+// then 10, sentSeq and writtenSeq are 7, and ackedSeq is 4. The buffer has 5 to 9, and cursor is 3. The connection breaks, and on the
+// next one the member reports that it has received 6. sentSeq goes back to 6, so 7 is sent again. writtenSeq stays 7, which records
+// that the member may have seen that frame.
+//
+// Invariant: ackedSeq <= sentSeq < nextSeq. ackedSeq, writtenSeq and nextSeq never fall.
 type link struct {
 	p        *Port
 	node     message.NodeID
@@ -55,7 +61,7 @@ type link struct {
 	mu     sync.Mutex
 	member Member // as in the metadata
 	route  route
-	bytes  int
+	bytes  int          // the sum of the sizes in buffer
 	sent   sentPayloads // on the current connection
 	// compressor has the history of the current connection.
 	compressor compressor

@@ -35,8 +35,8 @@ func (e *queuedFrame) needsConnection() bool {
 	return e.frameType == typeDirect || e.isEnvelope()
 }
 
-// answerEarly accepts a message for clean sessions that waits for the next connection. Its publisher would otherwise wait for as
-// long as the member is down.
+// answerEarly detaches the reply from a frame that waits for the next connection, and returns it with a nil error, which stands for
+// CodeAccepted. The frame stays in the buffer. Its publisher would otherwise wait for as long as the member is down.
 func (e *queuedFrame) answerEarly() failure {
 	f := failure{reply: e.reply}
 	e.reply = ReplyFunc(nil)
@@ -79,7 +79,7 @@ func (l *link) filterBuffer(fate func(*queuedFrame) (keep bool, err error)) (fai
 	return failed
 }
 
-// failure is a frame whose Reply has to be called once locks are released.
+// failure is a Reply that has to be called once the locks are released. err is nil for the result of answerEarly.
 type failure struct {
 	reply Reply
 	msg   *message.Message

@@ -5,7 +5,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// StateOf says whether another member is there. Any other node is liveness.Unreachable.
+// StateOf says whether another member is running and reachable. A node that is not a member is liveness.Unreachable.
 func (p *Port) StateOf(node message.NodeID) liveness.State {
 	l := p.link(node)
 	if l == nil {
@@ -29,7 +29,8 @@ func (p *Port) IsHeard(node message.NodeID) bool {
 	return in != nil && in.conn.ctx.Err() == nil && in.lastReceived.isRecent()
 }
 
-// IsRefusing returns that field of liveness.Signs. Unlike an announced stop, it ends when the member starts behind a cut.
+// IsRefusing reports whether the watch has shown that the process of a member has ended, and its host still refuses connections.
+// Unlike an announced stop, that ends when the member starts again behind a cut.
 func (p *Port) IsRefusing(node message.NodeID) bool {
 	l := p.link(node)
 	return l != nil && l.hasEnded.Load()

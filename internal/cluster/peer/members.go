@@ -7,9 +7,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
-// This file has the nodes that the port knows: a link to each other member, and the addresses of
-// former members that can still be called.
-
 // SetMembers sets the members of the cluster; the list may include this node. The port keeps one
 // link to each other member. The link to a removed member is closed, and its frames fail with
 // ErrClosed.

@@ -115,8 +115,8 @@ func New(c Config) (*Port, error) {
 	return p, nil
 }
 
-// spawn starts a goroutine that Close waits for; false if the port is closed.
-func (p *Port) spawn(fn func()) bool {
+// spawn starts a goroutine that Close waits for. It does nothing if the port is closed.
+func (p *Port) spawn(fn func()) (isStarted bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.ctx.Err() != nil {

@@ -160,7 +160,8 @@ func (l *link) followSource() {
 	}
 }
 
-// needsDetour is false if the name already leads to the source, so that the link is down for another reason.
+// needsDetour reports whether it is worth greeting the member at detour. It is not if the announced name already leads there, because
+// the link is then down for another reason.
 func (l *link) needsDetour(r route, detour string) bool {
 	isReached := l.dialState.Load() == dialWorks && r.reached == detour
 	isNew := detour != "" && detour != r.detour && detour == r.findSourceAddress()

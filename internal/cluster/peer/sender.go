@@ -11,7 +11,11 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 )
 
-// sender is the record of the frames from one node. It outlives connections.
+// sender is what this node knows about the frames that it has received from one other node. It is the counterpart of that node's link,
+// and outlives connections, so that it recognizes a frame that is sent again.
+//
+// The Receiver may answer frames in any order, but an acknowledgement covers all earlier frames. If it has answered 5 and 7 but not 6,
+// ackedSeq is 5, and pending has 6 and 7.
 type sender struct {
 	writer      currentWriter // of answers
 	windowFreed chan struct{}
@@ -39,7 +43,7 @@ type sender struct {
 	spare        []*receivedFrame // answered ones, whose memory is used again
 }
 
-// receivedFrame is a frame that awaits its answer, or those to earlier frames.
+// receivedFrame is a frame that cannot be acknowledged yet, because it or an earlier frame has no answer.
 type receivedFrame struct {
 	sender     *sender
 	seq        uint64
@@ -119,8 +123,8 @@ func (s *sender) addFrame(seq uint64, size int) (at *receivedFrame, isWindowFull
 	return at, s.unanswered > receiveWindow
 }
 
-// answer records the answer of the receiver, and has it written at the end of the reader's round, if
-// there is one. It is called once, because at then stands for another frame.
+// answer records the answer of the Receiver, and has it written at the end of the reader's round, if there is one. It must be called
+// only once, because at is afterwards reused for another frame.
 func (at *receivedFrame) answer(code Code) {
 	s := at.sender
 	s.mu.Lock()

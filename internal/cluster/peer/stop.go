@@ -7,7 +7,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 )
 
-// This file brings the links of a stopping node to rest, so that both sides know the outcome of every frame.
+// A stopping node calls StopReceiving and then AwaitRest, so that both sides know the outcome of every frame.
 
 // restPoll is the time between two checks of AwaitRest.
 const restPoll = 5 * time.Millisecond

@@ -17,7 +17,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// This file finds out that the process of a member has ended. A refused connection does not prove that, because a proxy that has
+// A node must find out when the process of a member has ended. A refused connection does not prove that, because a proxy that has
 // stopped and a firewall refuse in the same way while the member works. Each link therefore has a second connection, the watch, on
 // which nothing is sent. The member has ended if all of the following is true:
 //
@@ -73,7 +73,7 @@ func (w *watch) recordProcess(process uint64) {
 }
 
 // enter sets the state, and reports false if c leads to a process that has been replaced.
-func (w *watch) enter(state watchState, c *conn) bool {
+func (w *watch) enter(state watchState, c *conn) (isSameProcess bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if c.peerProcess != w.process {

@@ -53,8 +53,8 @@ func (v *View) generationOf(number uint32) message.Generation {
 	return v.generation
 }
 
-// FindParting returns the parting after which a former state of the same cluster differs from this
-// one.
+// FindParting returns the end of the last generation that this view shares with a former state of the same cluster. Everything up to
+// that point, the parting, is in both. The result is empty for another cluster.
 func (v *View) FindParting(former *View) *GenerationEnd {
 	if former.cluster != v.cluster {
 		return &GenerationEnd{}

@@ -10,7 +10,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
 
-// This file decides what becomes of the objects of a node that joins a cluster.
+// The next functions decide what becomes of the objects of a node that joins a cluster.
 
 // ErrObjectsChanged is the result of an import that was planned for another number of objects than the cluster has.
 var ErrObjectsChanged = errors.New("another request changed the objects of the cluster concurrently")

@@ -7,9 +7,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// This file applies the commands of a netsplit to the local state of their node.
-
-// Journalled is a command that a node has answered without a quorum.
+// Journalled is a command in the queue of a node without a quorum, as MarkSuperseded needs it.
 type Journalled struct {
 	Command *metapb.Command
 	Outcome

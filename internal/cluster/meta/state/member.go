@@ -66,7 +66,7 @@ func (s *State) endJoining(id message.NodeID) {
 	}
 }
 
-// checkEmpty returns the reason why a node may not be removed as planned, or nil. A stay whose session is on a node that is down
+// checkEmpty returns the reason why a node may not be removed as planned, or nil. A tenure whose session is on a node that is down
 // does not count, because only that node could end it. The leaving node has made sure that such a queue is empty.
 func (s *State) checkEmpty(node message.NodeID, r *metapb.Retire) error {
 	if r.GetJobs() > 0 {

@@ -18,7 +18,8 @@ import (
 // ErrOtherManifest is the result of a manifest that was planned before the cluster applied another one.
 var ErrOtherManifest = errors.New("another manifest was applied concurrently")
 
-// Entry identifies an object that a manifest can list. It is stored: a letter for the kind, followed by the key.
+// Entry identifies an object that a manifest can list. It consists of a letter for the kind, followed by the key. Snapshots contain
+// it, so the letters must not change.
 type Entry string
 
 // UserEntry returns the Entry of a user.

@@ -23,11 +23,13 @@ type Replica struct {
 	Store, Log uint64
 	// Copied is a position of the store that its node and a holder have both had. A store that lacks it is outdated.
 	Copied uint64
-	// Fenced is the position at which Holder has taken an exact replica of Log over, or 0.
+	// Fenced is the position at which Holder has taken over an exact replica of Log, or 0. While it is set, the node cannot change the
+	// record unless its proposal repeats that position, which proves that it has learned of the takeover.
 	Fenced uint64
-	// Behind: the node acknowledges messages without waiting for Holder.
+	// Behind says that the node acknowledges messages without waiting for Holder, so the replica may lack some.
 	Behind bool
-	// MayGoAlone: the node does so without setting Behind if it cannot reach a majority.
+	// MayGoAlone says that the node may stop waiting for Holder without recording Behind, which it could not do without a majority. It is
+	// set in a pair, and if the netsplit settings let the node serve alone.
 	MayGoAlone bool
 	// FetchedJobs has the CopiedQueue.Jobs of sessions that have ended since. The node and its replica still have these jobs, and must
 	// not return them to their groups. Only the state machine sets it.
@@ -111,7 +113,7 @@ func (v *View) WasCreatedWithReplicas() bool { return v.firstLevel >= LevelRepli
 
 // Replace returns the record after its node has proposed next. It refuses a node that has not seen the takeover, because that
 // node would acknowledge writes that it has to drop.
-func (r Replica) Replace(next Replica) (_ Replica, ok bool) {
+func (r Replica) Replace(next Replica) (_ Replica, isAccepted bool) {
 	if r.Fenced != 0 && r.Fenced != next.Fenced {
 		return r, false
 	}
@@ -127,8 +129,9 @@ func (r Replica) Replace(next Replica) (_ Replica, ok bool) {
 	return next, true
 }
 
-// PermitsHolderOf reports whether the holder in a proposed record is known to have what that record says. Only the next holder can
-// take over a replica that stays current, so a delayed proposal cannot complete a move that has been given up, or undo one.
+// PermitsHolderOf reports whether a proposed record may name its holder. A record without Behind claims that its holder has
+// everything. That is believable only for the present holder, and for the next holder with the log of the move. A delayed proposal
+// therefore cannot complete a move that was given up, or undo one that was completed.
 func (r Replica) PermitsHolderOf(next Replica) bool {
 	isMove := next.Holder == r.NextHolder && next.Log == r.NextHolderLog
 	return r.Holder == 0 || next.Behind || next.Holder == r.Holder || isMove
@@ -142,8 +145,8 @@ func (v *View) IsMovingReplica(except message.NodeID) bool {
 	})
 }
 
-// AdaptToMembers returns the record of a member in a cluster of some size. Of two members, each goes alone as soon as it knows that
-// the third has left, so its replica must stop counting as exact in that same command.
+// AdaptToMembers returns the record for a cluster with count members. When the third member is removed, each of the other two may
+// continue alone as soon as it has applied the removal. Their replicas must therefore stop counting as exact in that same command.
 func (r Replica) AdaptToMembers(count int) Replica {
 	r.MayGoAlone = r.MayGoAlone || count <= 2
 	return r
@@ -171,7 +174,7 @@ func (s *State) allowGoingAlone() {
 }
 
 // Fence returns the record after the holder has taken a log over at a position. It refuses a replica that is no longer current.
-func (r Replica) Fence(log, position uint64) (_ Replica, ok bool) {
+func (r Replica) Fence(log, position uint64) (_ Replica, isAccepted bool) {
 	if r.Log != log || r.Behind {
 		return r, false
 	}

@@ -21,7 +21,7 @@ func (s *Session) Login() *message.User {
 // isClientUser is false for the placeholders of imported and unchecked sessions, which no client can send.
 func isClientUser(u *message.User) bool { return u != nil && (u.Named || u.Name == "") }
 
-// IsReservedAgainst reports whether the session is closed to a login for as long as it exists.
+// IsReservedAgainst reports whether the session belongs to another user, so that this login must not take it over.
 func (s *Session) IsReservedAgainst(other message.Login) bool {
 	login := s.Login()
 	return login != nil && message.Login{User: *login, Proof: s.Proof}.ReservesAgainst(other)

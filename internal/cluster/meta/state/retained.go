@@ -40,7 +40,7 @@ func (s *State) packRetained(m *message.Message, st Stamp, w writer) *Retained {
 // setRetained makes the message the retained one of its topic; with absent only if there is none.
 // The later stamp wins, not the later index. A command that a node proposed before it was isolated
 // is committed when the node is back, and must not replace a newer message. Acknowledged messages
-// are safe: every member with a lease has applied them, so later ones have a later stamp. writer.go has the exception.
+// are safe: every member with a lease has applied them, so later ones have a later stamp. retainedWrite has the exception.
 func (s *State) setRetained(c *metapb.Command, record []byte, absent bool) Result {
 	m, err := message.Decode(record)
 	if err != nil {

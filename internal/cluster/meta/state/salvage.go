@@ -5,7 +5,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// These functions are only for the repair of a cluster of one, whose log has lost entries.
+// The remaining functions are only for the repair of a cluster of one, whose log has lost entries.
 
 // BridgeGap prepares the state to accept a command although earlier commands of its origin are missing.
 func (s *State) BridgeGap(c *metapb.Command, self Member) {

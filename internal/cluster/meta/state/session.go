@@ -95,9 +95,9 @@ func (s *State) register(c *metapb.Command, r *metapb.Register) Result {
 	return res
 }
 
-// isConnectedToMajority reports whether a session has a connection that a majority has registered during the
-// netsplit in which c was answered. That connection stays, whichever came later. One from before the netsplit
-// does not, because its client has moved to the origin of c.
+// isConnectedToMajority reports whether the session has a connection that the majority registered during the netsplit in which c was
+// answered. The registration in c then loses, even if it is the later one, because the client is known to be connected elsewhere. A
+// connection from before the netsplit has no such protection, because its client has since moved to the origin of c.
 func (s *State) isConnectedToMajority(cur *Session, c *metapb.Command) bool {
 	if s.level >= LevelV06 && s.members.Len() <= 2 { // there was no majority; the origin has only missed the last commit before the cut
 		return false
@@ -126,8 +126,8 @@ func (s *State) isRegisteredInEntry(id message.SessionID, old *Session) bool {
 	return ok && t.index == s.index
 }
 
-// ownerSince returns the first index whose matched messages are for the new owner. It is 0 without
-// a quorum, because matches then have no comparable index.
+// ownerSince returns Session.Since for a new owner. It is 0 for a registration without a quorum, because the indexes of a provisional
+// view cannot be compared with those of the log.
 func (s *State) ownerSince(c *metapb.Command) uint64 {
 	if s.local || s.isOverlayMerge(c) {
 		return 0
@@ -135,7 +135,7 @@ func (s *State) ownerSince(c *metapb.Command) uint64 {
 	return s.index
 }
 
-// sourceUntil returns the index before which matched messages are for the former owner.
+// sourceUntil returns Source.Until for the former owner, which is 0 in a provisional view.
 func (s *State) sourceUntil() uint64 {
 	if s.local {
 		return 0
@@ -157,8 +157,9 @@ func (s *State) addLosingSource(c *metapb.Command, r *metapb.Register, cur *Sess
 	}
 }
 
-// prependSource records a registration that has lost against the present one. It returns false if that was done before.
-func (s *Session) prependSource(node message.NodeID, epoch message.Epoch, stamp uint64) bool {
+// prependSource adds the node of a registration that has lost against the present one as the oldest source. It returns false if the
+// session has that source already.
+func (s *Session) prependSource(node message.NodeID, epoch message.Epoch, stamp uint64) (isAdded bool) {
 	src := Source{Node: node, Epoch: epoch, UntilStamp: min(stamp+1, s.Stamp.Time)}
 	if slices.ContainsFunc(s.Sources, func(known Source) bool { return known.isSameTenure(src) && !known.Copied }) {
 		return false
@@ -204,8 +205,11 @@ func (s *State) endRegistration(c *metapb.Command, r *metapb.Release) Result {
 	return Result{}
 }
 
-// dateEnd returns the stamp of the tombstone for a session that ends with its connection. A node may notice the end of a clean session
-// long after the client has connected on the other side of a cut, and that registration has to survive the merge.
+// dateEnd returns the stamp of the tombstone for a session that ends with its connection.
+//
+// For example, a client with a clean session loses its way to node A during a cut, and connects to node B. A notices that only when
+// the keep-alive has passed. With that late stamp, its tombstone would delete the registration on B in the merge. The tombstone is
+// therefore dated just after the registration that it ends.
 func (s *State) dateEnd(c *metapb.Command, cur *Session) Stamp {
 	if !cur.Durable && !cur.Present && s.level >= LevelV06 {
 		return Stamp{Time: cur.Stamp.Time + 1, Node: cur.Stamp.Node}

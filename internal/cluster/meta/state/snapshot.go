@@ -64,7 +64,7 @@ type recordWriter struct {
 }
 
 // put writes one message and reports whether there was no error yet.
-func (w *recordWriter) put(m proto.Message) bool {
+func (w *recordWriter) put(m proto.Message) (isIntact bool) {
 	if w.err == nil {
 		length := binary.AppendUvarint(w.buf[:0], uint64(proto.Size(m)))
 		w.buf, w.err = proto.MarshalOptions{UseCachedSize: true}.MarshalAppend(length, m)

@@ -27,8 +27,8 @@ import (
 // takes the same short time for any size. It is not safe for concurrent use.
 type State struct {
 	View
-	// local states apply commands that no quorum has committed. They check no sequences, and give
-	// out overlay epochs.
+	// local is true for a provisional view, which applies commands that no quorum has committed. It checks no sequences, does not advance
+	// its index, and gives out epochs with an OverlayIndex.
 	local bool
 	// events are those of the commands applied since TakeEvents.
 	events []Event
@@ -38,12 +38,18 @@ type State struct {
 	sibling *View
 }
 
-// Origin is the progress of one proposer: its incarnation, the last applied sequence, and the
-// incarnation up to which it is fenced.
+// Origin is what the state machine remembers about the commands of one node, in order to apply each of them exactly once. It outlasts
+// the membership of the node.
+//
+// For example, with Incarnation 3, Sequence 10 and Fenced 2, admit accepts only sequence 11 of incarnation 3, or sequence 1 of a later
+// incarnation.
 type Origin struct {
+	// Incarnation is the latest one of the node that the state knows. Commands of earlier ones are refused.
 	Incarnation uint32
-	Sequence    uint64
-	Fenced      uint32
+	// Sequence is that of the last command that was applied for Incarnation, or 0.
+	Sequence uint64
+	// Fenced is the highest incarnation that was declared down or removed. Its commands are refused too.
+	Fenced uint32
 	// RemovedName is the name that the node had when it was last removed from the cluster, or empty.
 	RemovedName string
 }
@@ -52,12 +58,14 @@ type Origin struct {
 type Result struct {
 	// Index is that of the log entry.
 	Index uint64
-	// Refused: the state machine did not accept the command, and its sequence may be used again.
+	// Refused says that admit has rejected the command, so it has not used up its sequence. Any other command has, even if Err is set.
 	Refused bool
-	Err     error
+	// Err is the reason why the command had no effect, or not the whole effect. It is the same on every member.
+	Err error
 	// Registration is the answer to a registration or an import. It is nil after most errors.
 	Registration *Registration
-	// Existed reports for each item of the command whether it existed before.
+	// Existed reports for each item of the command, such as a filter, whether it existed before. It is empty in a result of
+	// ResultInSnapshot.
 	Existed []bool
 }
 
@@ -274,7 +282,8 @@ func (s *State) applyReplicaOp(c *metapb.Command) (Result, error) {
 	return Result{}, nil
 }
 
-// ResultInSnapshot returns the result of a command that arrived within a snapshot.
+// ResultInSnapshot returns the result of a command that this node has not applied itself, because it received a snapshot that already
+// contains the command. The real result is unknown. Only that of a registration can be reconstructed from the session.
 func (s *State) ResultInSnapshot(c *metapb.Command) Result {
 	r := c.GetRegister()
 	if r == nil {
@@ -297,12 +306,14 @@ func stampOf(c *metapb.Command) Stamp {
 	return Stamp{Time: c.GetStamp(), Node: message.NodeID(c.GetOrigin())}
 }
 
-// isOverlayMerge reports whether a command that was answered without a quorum is applied to the
-// committed state. Stamps then decide which change remains.
+// isOverlayMerge reports whether a command from a netsplit is now being applied to the committed state.
+//
+// Such a command is applied twice: to the provisional view of its node when the client makes it, and to the committed state after the
+// netsplit. By then, other nodes may have changed the same value. The command must not simply overwrite that, so the later stamp wins.
 func (s *State) isOverlayMerge(c *metapb.Command) bool { return c.GetOverlay() && !s.local }
 
-// changeStamp returns the stamp of a change. One that a quorum commits is always later than the
-// change it replaces.
+// changeStamp returns the stamp to store with a change. With a quorum, the order of the log decides, so the result is later than the
+// stamp that it replaces even if the clock of the proposer is behind. A command from a netsplit keeps its own stamp.
 func (s *State) changeStamp(c *metapb.Command, replaced Stamp) Stamp {
 	st := stampOf(c)
 	if !s.isOverlayMerge(c) && replaced.After(st) {

@@ -7,8 +7,9 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// This file and superseded_sessions.go find the commands of a netsplit that the cluster does not need, because later commands
-// of the same node have overwritten them. A kind of command that they do not know is always kept.
+// A long netsplit would fill the overlay with commands that the cluster does not need, because later commands of the same node have
+// overwritten them. Of a thousand retained messages for one topic, for example, only the last one matters. The functions in this
+// file find such commands. A kind of command that they do not know is always kept.
 
 // MarkSuperseded marks the commands that need not be committed. v is the committed state, and journal has all commands of
 // one node that v lacks, in order. isLastNode says that the node has declared all other members down. The caller keeps the outcomes,
@@ -114,8 +115,9 @@ func deletesItems(c *metapb.Command) bool {
 	return c.GetDeleteRetained() != nil || c.GetUnsubscribe() != nil || c.GetLeaveShared() != nil
 }
 
-// markTransientItems marks the deletions of retained messages and subscriptions that began in the journal. Such a deletion would
-// also apply to a value from the other side of a cut, so it stays while another member may be running.
+// markTransientItems marks the deletions of retained messages and subscriptions that were also created in the overlay, so that neither
+// command is committed. Such a deletion would also remove a value from the other side of a cut, so it is kept while another member may
+// be running.
 func markTransientItems(journal []Journalled, isLastNode bool) {
 	previous := map[itemKey]*Journalled{}
 	for i := range journal {

@@ -9,8 +9,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// connection is a registration in a journal, followed by the commands for its session up to the next registration. These
-// depend on its epoch, so they are deleted together with it.
+// connection is a registration in the overlay, followed by the commands for its session up to the next registration. Those commands
+// name the epoch of the registration, so they can only be deleted together with it.
 type connection []*Journalled
 
 // sessionOperation is an operation that concerns one session.

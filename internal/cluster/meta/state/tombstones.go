@@ -2,10 +2,13 @@ package state
 
 import "slices"
 
-// tombstone remembers a deletion, so that an older change made without a quorum does not undo it.
+// tombstone remembers a deletion, so that an older change from a netsplit does not undo it.
+//
+// For example, an isolated node accepts a SUBSCRIBE at 10:00, and the client unsubscribes on the other side at 10:05. When the
+// netsplit ends, the subscription arrives after its own deletion. The later stamp of the tombstone keeps it out.
 type tombstone struct {
-	stamp  Stamp
-	index  uint64
+	stamp  Stamp  // of the deletion
+	index  uint64 // of the log entry that last wrote the tombstone; the leader trims by that
 	writer writer // of a retained message
 }
 

@@ -42,9 +42,14 @@ type Member struct {
 	Zone string
 }
 
-// Source is a former owner that may still hold messages of a session. Epoch is its registration.
+// Source is one tenure of a former owner that may still hold messages of a session.
+//
+// For example, a client connects to node A at index 10, and to node B at index 25. The session then has the owner B with Since 25, and
+// the source {Node: A, Since: 10, Until: 25}. B removes that source when it has fetched the queue. If the client returns to A before
+// that, both A and B are sources.
 type Source struct {
-	Node  message.NodeID
+	Node message.NodeID
+	// Epoch is that of the last registration in the tenure.
 	Epoch message.Epoch
 	// Since and Until limit the indexes at which the node owned the session: at Since or later, and
 	// before Until. Messages matched there are for this source to deliver or to hand over.
@@ -88,8 +93,8 @@ type Session struct {
 	Owner, Previous message.NodeID
 	// Epoch identifies the registration.
 	Epoch message.Epoch
-	// OverlayIndex is the Index of the epoch that the client's connection got if the session was
-	// registered without a quorum first.
+	// OverlayIndex is the Index that the epoch of this registration has in a provisional view. A connection that was registered during a
+	// netsplit keeps using that epoch after the merge has given the session another one, so HasEpoch accepts both.
 	OverlayIndex uint64
 	// Stamp is that of the last registration. CleanStartStamp is the time of the last clean start,
 	// which removed all subscriptions with an earlier stamp.
@@ -104,8 +109,8 @@ type Session struct {
 	// sources. It is 0 if there are no sources, and for a registration without a quorum, whose
 	// matches have no index.
 	Since uint64
-	// Forgotten is the index up to which messages in flight are lost to the client: it was answered
-	// without a present session.
+	// Forgotten is the index at which the client was told that it has no session, although the session exists, or 0. The client has then
+	// discarded its messages in flight, so those of all tenures that had ended by that index are sent as new messages.
 	Forgotten uint64
 
 	// ConnectedAt and OfflineSince are in Unix milliseconds. OfflineSince is 0 while the client is
@@ -114,12 +119,13 @@ type Session struct {
 	// User is the user who was authorised for the subscriptions. It is nil if another user has
 	// resumed the session since, or if the session is older than levelUser.
 	User *message.User
-	// LastLogin is the result of Login if User differs from it. It is stored from LevelSeals on.
+	// LastLogin is the user of the last client if that differs from User, and otherwise nil. Use Login to read it. It is stored from
+	// LevelSeals on.
 	LastLogin *message.User
 
 	// Incarnation is that of the owner at the registration.
 	Incarnation uint32
-	// Proof is that of Login. It is stored from LevelV10 on.
+	// Proof says how the result of Login was authenticated. It is stored from LevelV10 on.
 	Proof message.Proof
 	// Absence is the reason why the session is offline.
 	Absence Absence
@@ -128,10 +134,11 @@ type Session struct {
 	Durable bool
 	// Present: the last registration has resumed a durable session.
 	Present bool
-	// UpperHalf: the owner uses packet identifiers of the upper half.
+	// UpperHalf says that the owner gives new messages the packet identifiers of the upper half of the range. An owner changes the half if
+	// a source is missing, so that it uses no identifier that is in flight there.
 	UpperHalf bool
-	// ResetPending: the client may not have received the answer of Forgotten, so the next CONNACK has to repeat it.
-	// It is false below levelResets.
+	// ResetPending says that the client may have missed the CONNACK that Forgotten records, so the next CONNACK has to say again that
+	// there is no session. It is false below levelResets.
 	ResetPending bool
 	// SubscriptionsRemoved: the user may not have some subscriptions, or has had a wide filter. Queued messages are
 	// delivered only if they match a subscription that is allowed.

@@ -6,7 +6,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// This file counts the sessions of each user, and estimates the memory of durable sessions. The numbers change the effect of no
+// The state counts the sessions of each user, and estimates the memory of durable sessions. The numbers change the effect of no
 // command, so members of different versions need not agree on them.
 
 // Usage counts the sessions of a user.
