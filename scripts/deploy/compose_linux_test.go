@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	readmePage  = top + "README.md"
-	installPage = top + "docs/getting-started/install.md"
-	manualImage = "mqadmin:latest"
+	tutorialPage = top + "docs/getting-started/first-container.md"
+	installPage  = top + "docs/getting-started/install.md"
+	manualImage  = "mqadmin:latest"
 )
 
 // composeFile has fields for the parts of a Compose file that the tests change, and keeps all others.

@@ -27,7 +27,7 @@ func TestSystemDocker(t *testing.T) {
 	image := loadImage(t, findArchive(t))
 	for name, test := range map[string]func(*sandbox){
 		"manual": testManual, "vernemq": testVerneMQExample, "users": testUsersAndMounts, "health": testHealthCheck, "chart": testChartContainers,
-		"quick-start": testQuickStart, "shared-network": testSharedNetwork,
+		"first-container": testFirstContainer, "shared-network": testSharedNetwork,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -13,11 +13,11 @@ import (
 // its arguments.
 var dockerCommand = regexp.MustCompile("(?m)(?:^[#$ ]*|&& )docker ([^#&\n]+)|`docker (exec [^`]+)`")
 
-// testManual runs the Docker commands of each page in their order. testQuickStart runs those of the README.
+// testManual runs the Docker commands of each page in their order. testFirstContainer runs those of the tutorial.
 func testManual(s *sandbox) {
 	pages := []string{"compose.yaml"}
 	err := filepath.WalkDir(top+"docs", func(path string, _ fs.DirEntry, err error) error {
-		if strings.HasSuffix(path, ".md") {
+		if strings.HasSuffix(path, ".md") && path != tutorialPage {
 			pages = append(pages, path)
 		}
 		return err

@@ -83,20 +83,13 @@ func (b block) commands() (commands []string) {
 	return commands
 }
 
-// TestSystemDocker in scripts/deploy follows the README's quick start.
+// TestSystemReadme follows the README's steps for production.
 func TestSystemReadme(t *testing.T) {
 	t.Parallel()
 	if r := newReader(t, 3); r != nil {
 		r.hosts[0].lab.install(t)
 		r.follow(t, "README.md")
 		awaitMembers(t, r.hosts[0].Node, r.hosts[1].Node, r.hosts[2].Node)
-
-		docs, err := filepath.Abs(filepath.Join(repository, "docs"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		r.workstation.ok(t, r.workstation.atHome("ln -s "+docs+" docs"))
-		r.follow(t, "docs/getting-started/install.md#a-tour-on-one-machine") // the README leads there
 	}
 }
 
@@ -153,7 +146,7 @@ func (r *reader) follow(t *testing.T, page string) {
 		}
 	}()
 	for _, b := range readTutorial(t, page) {
-		if slices.Contains(b.where, "package") || slices.Contains(b.where, "container") { // packages and the image have their own tests
+		if slices.Contains([]string{"empty folder", "second terminal"}, b.where[0]) { // the quick start has its own test
 			continue
 		}
 		ok := t.Run(fmt.Sprintf("line %d", b.line), func(t *testing.T) {
@@ -187,10 +180,6 @@ func (r *reader) findHosts(t *testing.T, b block) (hosts []*host) {
 
 func (r *reader) followBlock(t *testing.T, h *host, b block) {
 	t.Helper()
-	if b.language == "console" {
-		h.followTranscript(t, b)
-		return
-	}
 	commands := b.commands()
 	if slices.Contains(b.where, "in the background") {
 		last := len(commands) - 1
@@ -202,25 +191,6 @@ func (r *reader) followBlock(t *testing.T, h *host, b block) {
 	}
 	for _, command := range commands {
 		r.run(t, h, b, command)
-	}
-}
-
-// followTranscript runs the lines that begin with "$ ", and expects the lines between them on standard output.
-func (h *host) followTranscript(t *testing.T, b block) {
-	t.Helper()
-	for _, part := range strings.Split("\n"+strings.Join(b.body, "\n"), "\n$ ")[1:] {
-		command, want, _ := strings.Cut(part, "\n")
-		check := func() error {
-			if got := strings.TrimSpace(h.ok(t, h.atHome(command))); got != want {
-				return fmt.Errorf("%s printed %q, not %q", command, got, want)
-			}
-			return nil
-		}
-		if strings.Contains(command, " show") { // an earlier command may still take effect
-			await(t, check)
-		} else if err := check(); err != nil {
-			t.Error(err)
-		}
 	}
 }
 

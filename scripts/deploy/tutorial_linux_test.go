@@ -12,18 +12,18 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/browser"
 )
 
-// quickStartBlock matches a block of the README's first path, with the text that it prints and its commands.
-var quickStartBlock = regexp.MustCompile("(?s)<!-- run: container(?:; prints: ([^\n]*))? -->\n```sh\n(.*?)```")
+// tutorialBlock matches a block of the tutorial for Docker, with the text that it prints and its commands.
+var tutorialBlock = regexp.MustCompile("(?s)<!-- run: container(?:; prints: ([^\n]*))? -->\n```sh\n(.*?)```")
 
-// testQuickStart follows the README's first path in a shell, and then uses the console in a browser outside the container.
-func testQuickStart(s *sandbox) {
+// testFirstContainer follows the tutorial for Docker in a shell, and then uses the console in a browser outside the container.
+func testFirstContainer(s *sandbox) {
 	need(s.t, "mosquitto_pub")
 	need(s.t, "mosquitto_sub")
-	q := quickStart{sandbox: s, container: s.qualifyName("mqtt"), mqtt: s.reserveAddress(), console: s.reserveAddress()}
+	c := firstContainer{sandbox: s, container: s.qualifyName("mqtt"), mqtt: s.reserveAddress(), console: s.reserveAddress()}
 	var printed, publish string
-	for _, block := range quickStartBlock.FindAllStringSubmatch(readFile(s.t, readmePage), -1) {
+	for _, block := range tutorialBlock.FindAllStringSubmatch(readFile(s.t, tutorialPage), -1) {
 		for command := range strings.Lines(strings.ReplaceAll(block[2], "\\\n", "")) {
-			if printed = q.runCommand(command); strings.HasPrefix(command, "mosquitto_pub ") {
+			if printed = c.runCommand(command); strings.HasPrefix(command, "mosquitto_pub ") {
 				publish = command
 			}
 		}
@@ -31,54 +31,54 @@ func testQuickStart(s *sandbox) {
 			s.t.Fatalf("%s printed %q, not %q", block[2], printed, block[1])
 		}
 	}
-	link, isLink := strings.CutPrefix(printed, "http://127.0.0.1:8890/") // the port that the README publishes
+	link, isLink := strings.CutPrefix(printed, "http://127.0.0.1:8890/") // the port that the tutorial publishes
 	if !isLink || publish == "" {
-		s.t.Fatalf("the path must publish a job, and end with a link to the console, not with %q", printed)
+		s.t.Fatalf("the tutorial must publish a job, and end with a link to the console, not with %q", printed)
 	}
-	if dead := s.runAdmin(q.container, "dead-letter", "show", "--jq=.dead_letters|length"); dead != "0" {
+	if dead := s.runAdmin(c.container, "dead-letter", "show", "--jq=.dead_letters|length"); dead != "0" {
 		s.t.Errorf("the worker has left %s dead letters", dead)
 	}
-	expectOnlyALogin(s.t, q.console)
+	expectOnlyALogin(s.t, c.console)
 
-	b := browser.Start(s.t, "http://"+q.console+"/")
+	b := browser.Start(s.t, "http://"+c.console+"/")
 	b.Open(link, ".page-overview")
 	b.Do("choosing the group", browser.Click(`//nav/a[.="Groups"]`), browser.Click(`//main//a[.="billing"]`), browser.WaitVisible(".page-group"))
-	q.runCommand(strings.Replace(publish, "first job", "second job", 1))
+	c.runCommand(strings.Replace(publish, "first job", "second job", 1))
 	b.Do("watching the job arrive", browser.WaitVisible(`//main//*[contains(text(), "second job")]`))
 }
 
-// quickStart is the README's container, with the names and ports of a sandbox.
-type quickStart struct {
+// firstContainer is the tutorial's container, with the names and ports of a sandbox.
+type firstContainer struct {
 	*sandbox
 	container     string
 	mqtt, console string // on the host
 }
 
-func (q quickStart) runCommand(command string) string {
-	q.t.Helper()
-	host, port, _ := net.SplitHostPort(q.mqtt)
+func (c firstContainer) runCommand(command string) string {
+	c.t.Helper()
+	host, port, _ := net.SplitHostPort(c.mqtt)
 	switch {
 	case command == "make image && docker load -i dist/mqadmin.oci.tar\n": // loadImage has done that
 		return ""
 	case strings.HasPrefix(command, "docker run "):
-		command = q.replaceAll(command, "docker run", "docker "+strings.Join(q.listRunArgs(q.container), " "), " --name mqtt ", " ",
-			"-p 127.0.0.1:1883:", "-p "+q.mqtt+":", "-p 127.0.0.1:8890:", "-p "+q.console+":", "-v mqtt:", "-v "+q.container+":", manualImage, q.image)
+		command = c.replaceAll(command, "docker run", "docker "+strings.Join(c.listRunArgs(c.container), " "), " --name mqtt ", " ",
+			"-p 127.0.0.1:1883:", "-p "+c.mqtt+":", "-p 127.0.0.1:8890:", "-p "+c.console+":", "-v mqtt:", "-v "+c.container+":", manualImage, c.image)
 	case strings.HasPrefix(command, "docker exec "):
-		command = q.replaceAll(command, "docker exec mqtt ", "docker exec "+q.container+" ")
+		command = c.replaceAll(command, "docker exec mqtt ", "docker exec "+c.container+" ")
 	case strings.HasPrefix(command, "mosquitto_"):
 		command = fmt.Sprintf("%s -h %s -p %s", strings.TrimSpace(command), host, port)
 	default:
-		q.t.Fatalf("the test cannot confine this command to its sandbox; add a case for it: %s", command)
+		c.t.Fatalf("the test cannot confine this command to its sandbox; add a case for it: %s", command)
 	}
-	return q.runProgram("sh", "-c", "exec "+command)
+	return c.runProgram("sh", "-c", "exec "+command)
 }
 
 // replaceAll fails if the command lacks one of the old texts, because it would then leave the sandbox.
-func (q quickStart) replaceAll(command string, oldAndNew ...string) string {
-	q.t.Helper()
+func (c firstContainer) replaceAll(command string, oldAndNew ...string) string {
+	c.t.Helper()
 	for pair := range slices.Chunk(oldAndNew, 2) {
 		if !strings.Contains(command, pair[0]) {
-			q.t.Fatalf("the command lacks %q: %s", pair[0], command)
+			c.t.Fatalf("the command lacks %q: %s", pair[0], command)
 		}
 		command = strings.Replace(command, pair[0], pair[1], 1)
 	}
