@@ -30,12 +30,14 @@ func TestChangelogNamesEachRelease(t *testing.T) {
 	for i, section := range sections {
 		name, _, _ := strings.Cut(section, "\n")
 		opening, _, _ := strings.Cut(section, "\n### ")
-		summary := opening
-		if _, rest, ok := strings.Cut(section, "\n### Summary\n"); ok { // the changed defaults come first
-			summary, _, _ = strings.Cut(rest, "\n### ")
+		if !title.MatchString(section) {
+			t.Errorf("%s: want a number and a date", name)
 		}
-		if points := strings.Count(summary, "\n- "); !title.MatchString(section) || points < 3 || points > 7 {
-			t.Errorf("%s: want a number, a date and a summary of about five points; it has %d", name, points)
+		_, summary, _ := strings.Cut(section, "\n### Summary\n")
+		summary, _, _ = strings.Cut(summary, "\n### ")
+		isRecent := i < 2 // older releases keep only their notes for an upgrade
+		if points := strings.Count(summary, "\n- "); isRecent && (points < 3 || points > 7) {
+			t.Errorf("%s: want a summary of about five points; it has %d", name, points)
 		}
 		if i > 0 && !releaseCommit.MatchString(opening) {
 			t.Errorf("%s does not give its commit", name)
