@@ -63,3 +63,6 @@ def test_script_joins_disconnects_and_reads_a_metric() -> None:
         output = subprocess.check_output(script, env=environment, text=True, timeout=PATIENCE)
         assert output.splitlines() == ["members: a@127.0.0.1 b@127.0.0.1", "disconnected: True", "connects: 1 on 2 nodes"]
         assert oven.recv(1) == b""
+
+        output = subprocess.check_output(script, env=environment, text=True, timeout=PATIENCE)
+        assert output.splitlines() == ["already a member", "disconnected: False", "connects: 1 on 2 nodes"]
