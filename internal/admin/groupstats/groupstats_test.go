@@ -132,3 +132,13 @@ func TestSeriesAreLimited(t *testing.T) {
 		}
 	})
 }
+
+func TestBacklogIsNotSteadyDuringAPurge(t *testing.T) {
+	for _, g := range []*pb.Group{
+		{Waiting: 900, GrowthRate: -50, Dropped: 100}, {Waiting: 900, GrowthRate: -50, Moved: 100, OnlineMembers: 1, InRate: 5, OutRate: 5},
+	} {
+		if got := judgeTrend(g, false).GetText(); got != "The backlog shrinks by 50 jobs a second, but not because workers complete them." {
+			t.Error(got)
+		}
+	}
+}

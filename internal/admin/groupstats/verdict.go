@@ -54,6 +54,12 @@ func isGrowing(g *pb.Group) bool {
 	return hasTrend(g) && g.GetGrowthRate() > 0 && g.GetInRate() > g.GetOutRate()
 }
 
+// isBeingRemoved reports whether the backlog shrinks because its jobs are purged, moved or cancelled, or because they expire.
+func isBeingRemoved(g *pb.Group) bool {
+	hasRemoved := g.GetDropped()+g.GetMoved()+g.GetCancelled() > 0
+	return hasRemoved && hasTrend(g) && -g.GetGrowthRate() > g.GetOutRate()
+}
+
 // isServed reports whether jobs can leave the group. If not, another finding names the cause.
 func isServed(g *pb.Group) bool { return g.GetOnlineMembers() > 0 && !g.GetSettings().GetPaused() }
 
@@ -184,6 +190,8 @@ func judgeTrend(g *pb.Group, isPartial bool) *pb.GroupFinding {
 	case g.EmptyInSeconds != nil:
 		return &pb.GroupFinding{Kind: "shrinking", Text: fmt.Sprintf("The backlog shrinks by %s, and will be empty in %s.",
 			formatRate(g.GetOutRate()-g.GetInRate()), FormatSeconds(g.GetEmptyInSeconds()))}
+	case isBeingRemoved(g):
+		return &pb.GroupFinding{Kind: "shrinking", Text: "The backlog shrinks by " + formatRate(-g.GetGrowthRate()) + ", but not because workers complete them."}
 	case g.GetWaiting() > 0 && isBlocked(g) && g.GetOutRate() == 0, g.GetWaiting() > 0 && g.GetWaiting() <= countHeld(g):
 		return nil
 	case isTargetAtFault(g) && g.GetOutRate() == 0:
