@@ -8,9 +8,11 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"google.golang.org/grpc"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin"
@@ -29,9 +31,11 @@ type webConsole struct {
 
 func newWebConsole(d consoleDeps) webConsole {
 	file := chartFile{d.disk, filepath.Join(d.cfg.String("data_dir"), "console-charts")}
+	charts := console.NewRecorder(file, d.log.With("part", "console"))
+	charts.Peers = d.peers
 	return webConsole{
-		consoleDeps: d, charts: console.NewRecorder(file, d.log.With("part", "console")),
-		links: console.NewLinks(d.cfg.Duration("console.link_lifetime"), d.cfg.Int("console.max_links"), d.metrics), operations: &console.Operations{},
+		consoleDeps: d, charts: charts, operations: console.NewOperations(d.name, d.peers),
+		links: console.NewLinks(d.cfg.Duration("console.link_lifetime"), d.cfg.Int("console.max_links"), d.metrics),
 	}
 }
 
@@ -39,6 +43,7 @@ func newWebConsole(d consoleDeps) webConsole {
 func (c webConsole) newPages(modules []web.Module) (http.Handler, error) {
 	if slices.ContainsFunc(modules, isConsoleModule) {
 		c.charts.Enable()
+		c.operations.Wake()
 	}
 	return console.New(console.Config{
 		Keys: c.keys, Links: c.links, Operations: c.operations,
@@ -53,9 +58,19 @@ func (c webConsole) createLink(id admin.Identity, dryRun bool) (target string, e
 	return c.links.Create(id, dryRun)
 }
 
-// run collects the data for the charts until ctx ends, and then stops the long actions. It does nothing unless a listener serves the console.
+func (c webConsole) registerGRPC(r grpc.ServiceRegistrar) {
+	console.RegisterGRPC(r, c.operations, c.charts)
+}
+
+// run collects the data for the charts and shares the long actions until ctx ends, and then stops those of this node. It does nothing
+// unless a listener of some node serves the console.
 func (c webConsole) run(ctx context.Context) {
 	defer c.operations.Close()
+	var sharing sync.WaitGroup
+	defer sharing.Wait()
+	sharing.Go(func() {
+		c.operations.Run(ctx, c.servers.http.Connect(admin.Identity{Name: "console", Role: pb.Role_ROLE_ADMIN}, nil))
+	})
 	c.charts.Run(ctx, c.servers.http.Connect(admin.Identity{Name: admin.ChartRecorder, Role: pb.Role_ROLE_VIEWER}, nil))
 }
 

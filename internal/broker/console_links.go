@@ -33,6 +33,8 @@ type consoleDeps struct {
 	signOn  *sso.Provider // may be nil
 	servers *adminServers
 	secret  func() [32]byte // see newConsoleSecret
+	name    string
+	peers   admin.Peers
 }
 
 // consoleLinks implements admin.Console.

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/grpc"
+
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin"
 	"github.com/mqadmin/mqadmin/internal/admin/web"
@@ -69,5 +71,7 @@ func (webConsole) newPages(modules []web.Module) (http.Handler, error) {
 func (webConsole) createLink(admin.Identity, bool) (string, time.Time, error) {
 	return "", time.Time{}, errNoConsole
 }
+
+func (webConsole) registerGRPC(grpc.ServiceRegistrar) {}
 
 func (webConsole) run(context.Context) {}

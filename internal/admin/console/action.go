@@ -53,7 +53,7 @@ var actions = map[string]action{
 	"group/pause":   {call: pauseGroup},
 	"group/delete":  {call: deleteGroup, ask: askIfMoreArrived(readGroupArrivals), verb: "Delete the group", destroys: true, endsQueue: true},
 	"group/release": {call: releaseJobs, verb: "Take back the jobs", endsQueue: true},
-	"group/copy":    {call: copyHistory, ask: askBeforeCopy, verb: "Copy the messages", long: &longAction{title: "Copying messages"}},
+	"group/copy":    {call: copyHistory, ask: askBeforeCopy, verb: "Copy the messages", long: &longAction{title: "Copying messages", mayRepeat: lacksCopyRecord}},
 	"group/purge":   {call: purgeGroup, long: &longAction{title: "Deleting jobs", measure: (*pb.Group).GetDropped}},
 	"group/move":    {call: moveJobs, long: &longAction{title: "Moving jobs", measure: (*pb.Group).GetMoved}},
 	"group/replay": newJobAction(replayDeadLetters, "Replay the dead letters", "Replaying dead letters",
@@ -63,7 +63,8 @@ var actions = map[string]action{
 	"jobs/cancel": newJobAction(cancelJobs, "Cancel the jobs", "Cancelling jobs",
 		"A job that a worker has begun goes on. A delayed message is cancelled for all its receivers. It cannot be undone.",
 		(*pb.Group).GetCancelled).markDestroying(),
-	"jobs/retry": newJobAction(retryJobs, "Retry the jobs now", "Retrying jobs", "Their pause ends, and the next failure uses up an attempt as usual.", nil),
+	"jobs/retry": newJobAction(retryJobs, "Retry the jobs now", "Retrying jobs",
+		"Their pause ends, and the next failure uses up an attempt as usual.", nil).markRepeating(),
 
 	"sink/add":    {call: addSink, ask: askOnWarnings, verb: "Add the sink"},
 	"sink/set":    {call: setSink},
@@ -124,6 +125,9 @@ func (s *Console) showAgain(r *request, res *result) {
 }
 
 func (s *Console) perform(r *request, a action) result {
+	if id := r.formText(continuesField); id != "" && a.long != nil {
+		return s.Operations.resume(r, a, id)
+	}
 	if a.ask != nil {
 		if q, err := a.ask(r, a); q != nil || err != nil {
 			return result{Question: q, err: err}

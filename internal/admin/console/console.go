@@ -49,7 +49,7 @@ type Config struct {
 	URL string
 	// Links has the login links of this node; optional.
 	Links *Links
-	// Operations has the long actions of this node; optional.
+	// Operations has the long actions; optional.
 	Operations *Operations
 	// IsOpen: no login is needed, and every user is an administrator.
 	IsOpen bool
@@ -82,7 +82,7 @@ func New(c Config) *Console {
 		c.Links = &Links{}
 	}
 	if c.Operations == nil {
-		c.Operations = &Operations{}
+		c.Operations = NewOperations("", nil)
 	}
 	s := &Console{Config: c, mux: http.NewServeMux(), attempts: newAttempts()}
 	s.mux.Handle("GET "+assetPath, http.HandlerFunc(serveAsset))
@@ -202,6 +202,12 @@ func (r *request) withContext(ctx context.Context) *request {
 	other := *r
 	other.Request = r.WithContext(ctx)
 	return &other
+}
+
+func (r *request) withForm(form url.Values) *request {
+	other := r.withContext(r.Context())
+	other.PostForm = form
+	return other
 }
 
 // newInternalRequest returns a request that can call the admin API, but has no browser to respond to.

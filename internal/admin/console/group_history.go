@@ -26,9 +26,8 @@ func askBeforeCopy(r *request, a action) (*question, error) {
 	if err != nil {
 		return nil, err
 	}
-	fixed, counting := filter.fixTimes(selector, time.Now()), r.withContext(r.Context())
+	fixed, counting := filter.fixTimes(selector, time.Now()), r.withForm(maps.Clone(r.PostForm))
 	bounds := url.Values{sinceField: {fixed.Since}, untilField: {fixed.Until}}
-	counting.PostForm = maps.Clone(r.PostForm)
 	maps.Copy(counting.PostForm, bounds)
 	preview, err := a.preview(counting)
 	if err != nil {
@@ -38,6 +37,13 @@ func askBeforeCopy(r *request, a action) (*question, error) {
 	q.bounds = bounds
 	q.Lines = append(q.Lines, "The group "+r.formText("to")+" gets them as new jobs. The copy covers the messages "+fixed.DescribePeriod()+".")
 	return q, nil
+}
+
+// lacksCopyRecord reports whether the nodes have no record of the messages that an earlier copy has added. They delete it when the copy
+// ends, so the copy may have ended just before its runner did.
+func lacksCopyRecord(preview any) bool {
+	rest, _ := preview.(*pb.CopyHistoryResult)
+	return rest.GetCopiedBefore() == 0
 }
 
 func copyHistory(r *request) (any, error) {

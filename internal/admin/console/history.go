@@ -6,6 +6,7 @@ import (
 	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 )
 
 // The charts are recorded in steps, which are as long as the interval between the samples of a node.
@@ -67,6 +68,26 @@ func (t *track) add(h *pb.MetricHistory, now time.Time, keepsGauges bool) {
 				values[i] = float32(v)
 			}
 		}
+	}
+}
+
+// fillGaps takes the values that the track lacks from another node's recording of the same node. other may be nil.
+func (t *track) fillGaps(other *clusterpb.ReadTrackResponse) {
+	for name, own := range t.Values {
+		theirs := other.GetMetrics()[name].GetValues()
+		for i, v := range theirs {
+			age := t.Last - other.GetLastStep() + int64(len(theirs)-1-i)
+			if age < 0 || age >= keptSteps || math.IsNaN(float64(v)) {
+				continue
+			}
+			if missing := int(age) + 1 - len(own); missing > 0 {
+				own = append(slices.Repeat([]float32{float32(math.NaN())}, missing), own...)
+			}
+			if place := &own[len(own)-1-int(age)]; math.IsNaN(float64(*place)) {
+				*place, t.First = v, min(t.First, other.GetFirstStep())
+			}
+		}
+		t.Values[name] = own
 	}
 }
 

@@ -36,6 +36,12 @@ func (a action) markDestroying() action {
 	return a
 }
 
+// markRepeating is for an action whose jobs can return to its selection, as those do that were retried and have failed again.
+func (a action) markRepeating() action {
+	a.long.mayRepeat = func(any) bool { return true }
+	return a
+}
+
 func (r *request) checkJobSelection() error {
 	if n := len(r.PostForm["id"]); !r.PostForm.Has("all") && (n == 0 || n > pageRows) {
 		return status.Errorf(codes.InvalidArgument, "select between 1 and %d jobs", pageRows)

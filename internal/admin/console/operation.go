@@ -4,7 +4,12 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"maps"
+	"math"
+	"net/url"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -17,7 +22,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 )
 
-// This file lets a long action outlive its page.
+// This file lets a long action outlive its page. An operation is one run of such an action. peers.go shares it with the other nodes.
 
 const (
 	// operationPatience is how long a response waits for the result, before it shows the progress instead.
@@ -26,53 +31,130 @@ const (
 	keptOperations = 32
 	// settleTime lets the nodes notice that a call has ended, before the console counts what is left.
 	settleTime = 500 * time.Millisecond
+	// continuesField has the ID of the operation whose form an action takes instead of its own.
+	continuesField = "continues"
 )
 
-var errTooManyOperations = status.Error(codes.ResourceExhausted, "this node is running too many long actions; wait for one of them, or stop it on the overview")
+var (
+	errTooManyOperations = status.Error(codes.ResourceExhausted, "too many long actions are running; wait for one of them, or stop it on the overview")
+	errCannotContinue    = status.Error(codes.FailedPrecondition, "this action is running again, has ended, or was dismissed")
+)
 
-// longAction describes an action that may take minutes.
+// longAction describes an action that may take minutes. Its form must bound it, so that sending the form again does only the rest.
 type longAction struct {
 	title string
-	// afterStop says what stays changed if the action is stopped. It may be empty.
+	// afterStop is a warning for the result of a stopped action, about a side effect that the stop does not undo. It may be empty.
 	afterStop string
 	// measure returns the counter of a group that shows the progress of a call without a stream. It may be nil.
 	measure func(*pb.Group) uint64
+	// mayRepeat gets the dry run of the rest, and reports whether that may include work that is already done. If so, the console asks
+	// before it continues. It is nil for an action that removes what it has done from its own selection.
+	mayRepeat func(preview any) bool
 }
 
-// Operations has the long actions that were begun in the consoles of one node. The zero value is ready for use.
+// Operations has the long actions of the cluster, as far as one node knows them.
 type Operations struct {
+	node    string
+	peers   Peers
+	woken   chan struct{}
 	running sync.WaitGroup
 
-	mu       sync.Mutex // guards the fields below, and the operationState of each operation
-	list     []*operation
-	isClosed bool
+	mu   sync.Mutex   // guards the fields below, and those of each operation
+	list []*operation // the oldest first
+	// isFollowing: the last merge has left a running operation, so Run already uses busyInterval.
+	isFollowing bool
+	isClosed    bool
 }
 
+// NewOperations returns an empty list for the node with some name. peers may be nil.
+func NewOperations(node string, peers Peers) *Operations {
+	return &Operations{node: node, peers: peers, woken: make(chan struct{}, 1)}
+}
+
+// operation adds the state that the nodes do not share.
 type operation struct {
 	operationState
+	// stop is nil unless this process has begun the operation.
 	stop context.CancelFunc
+	// isPrivate: the response to the form is still waiting for the result, so the other nodes need not know the operation yet.
+	isPrivate bool
+	// heard is when the present version has arrived.
+	heard time.Time
+	// countedWith names the nodes that were running when Rest was counted.
+	countedWith string
 }
 
-// operationState is an operation as a page shows it.
+// operationState is an operation as a page shows it. The nodes exchange it as JSON, so its fields must keep their names.
 type operationState struct {
 	ID, Title, By string
+	// Action is a key of actions, and Form has its fields with the bounds of the question.
+	Action string
+	Form   url.Values
+	// Runner is the node that makes the call. Version grows while it does, and is math.MaxInt64 once there is a result.
+	Runner  string
+	Version int64
 	// Group or Node is the object of the action.
 	Group, Node string
-	Began       time.Time
+	// Ended is zero until there is a result, which is either Report or Refusal.
+	Began, Ended time.Time
+	Report       effect.Report
+	Refusal      string
 	// Total is 0 while it is unknown.
 	Done, Total int64
-	// Result is nil while the operation runs.
-	Result *result
-	// role is needed to stop the operation, or to dismiss its result.
-	role pb.Role
+	// IsInterrupted: the runner is down or has restarted, and has reported no result. IsIncomplete: the result lacks a node.
+	IsInterrupted, IsIncomplete bool
+	// A dismissed operation stays in the list, so that another node cannot bring it back.
+	IsStopping, IsDismissed bool
+	// Rest says what continuing would do. It is empty until this node has counted that.
+	Rest string `json:"-"`
 }
 
-// Close stops the operations, and waits for their ends.
+// IsRunning reports whether the operation has neither ended nor lost its runner.
+func (op operationState) IsRunning() bool { return op.Ended.IsZero() && !op.IsInterrupted }
+
+// CanContinue reports whether a missing node has left a part of the action undone.
+func (op operationState) CanContinue() bool {
+	return (op.IsInterrupted || op.IsIncomplete) && !op.IsDismissed
+}
+
+// Result returns nil until the operation has ended.
+func (op operationState) Result() *result {
+	if op.Ended.IsZero() {
+		return nil
+	}
+	return &result{Report: op.Report, Time: op.Ended}
+}
+
+// isOpenTo reports whether a role may begin, stop, continue or dismiss the operation.
+func (op operationState) isOpenTo(role pb.Role) bool {
+	return role >= pb.Role_ROLE_ADMIN || role >= pb.Role_ROLE_OPERATOR && op.Node == ""
+}
+
+// formOfRest returns the form that continues the operation.
+func (op operationState) formOfRest() url.Values {
+	form := maps.Clone(op.Form)
+	form.Del("restart") // a copy would forget what it has added
+	if form.Has(totalField) {
+		form.Set(totalField, strconv.FormatInt(op.Total-op.Done, 10))
+	}
+	return form
+}
+
+// obeyStop requires the lock.
+func (op *operation) obeyStop() {
+	if op.stop != nil && (op.IsStopping || op.IsDismissed) {
+		op.stop()
+	}
+}
+
+// Close stops the operations of this node, and waits for their ends. The other nodes then show them as interrupted.
 func (all *Operations) Close() {
 	all.mu.Lock()
 	all.isClosed = true
 	for _, op := range all.list {
-		op.stop()
+		if op.stop != nil {
+			op.stop()
+		}
 	}
 	all.mu.Unlock()
 	all.running.Wait()
@@ -80,55 +162,108 @@ func (all *Operations) Close() {
 
 // start returns the result of an action that ends soon, and otherwise leaves the action running.
 func (all *Operations) start(r *request, a action) result {
-	ctx, stop := context.WithCancel(context.WithoutCancel(r.Context()))
-	op := &operation{stop: stop, operationState: operationState{
-		ID: rand.Text(), Title: a.long.title, By: r.id.Name, Group: r.formText("name"), Node: r.formText("node"), Began: time.Now(), role: pb.Role_ROLE_OPERATOR,
-	}}
-	if op.Node != "" {
-		op.role = pb.Role_ROLE_ADMIN
-	}
-	if r.id.Role < op.role { // the API refuses it, and a caller without the role must not fill the list
-		stop()
+	op := all.describe(r, a)
+	if !op.isOpenTo(r.id.Role) { // the API refuses it, and a caller without the role must not fill the list
 		return a.run(r)
 	}
+	op.isPrivate = true
+	ended, err := all.launch(r, a, op)
+	if err != nil {
+		return result{err: err}
+	}
+	res := result{Continues: true}
+	select {
+	case res = <-ended:
+	case <-time.After(operationPatience):
+	}
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if res.Continues || r.browser.Err() != nil { // without a browser, the result waits for the next page
+		op.isPrivate = false
+		all.Wake()
+	} else {
+		all.list = slices.DeleteFunc(all.list, func(o *operation) bool { return o == op })
+	}
+	return res
+}
+
+// resume replaces an interrupted or incomplete operation by a new one with the same bounds, which runs on this node.
+func (all *Operations) resume(r *request, a action, id string) result {
+	all.exchange(r.Context()) // another node may know that it has ended, or may have continued it
+	var former operationState
+	all.change(id, r.id.Role, func(op *operation) { former = op.operationState })
+	if !former.CanContinue() || Path+former.Action != r.URL.Path {
+		return result{err: errCannotContinue}
+	}
+	rest := r.withForm(former.formOfRest())
+	if a.long.mayRepeat != nil && !r.isConfirmed {
+		preview, err := a.preview(rest)
+		if err != nil {
+			return result{err: err}
+		}
+		if a.long.mayRepeat(preview) {
+			q := r.newQuestion(preview)
+			q.Warnings = append(q.Warnings, "the nodes cannot tell which of them were already done, so those would be done again")
+			return result{Question: q}
+		}
+	}
+	isClaimed := false
+	all.change(id, r.id.Role, func(op *operation) {
+		isClaimed = op.CanContinue()
+		op.IsDismissed = op.IsDismissed || isClaimed
+	})
+	if !isClaimed {
+		return result{err: errCannotContinue}
+	}
+	_, err := all.launch(rest, a, all.describe(rest, a))
+	all.Wake()
+	return result{Continues: err == nil, err: err}
+}
+
+func (all *Operations) describe(r *request, a action) *operation {
+	form := maps.Clone(r.PostForm)
+	form.Del("token") // it belongs to the login
+	return &operation{operationState: operationState{
+		ID: rand.Text(), Title: a.long.title, By: r.id.Name, Action: strings.TrimPrefix(r.URL.Path, Path), Form: form, Runner: all.node,
+		Group: r.formText("name"), Node: r.formText("node"), Began: time.Now(),
+	}}
+}
+
+// launch adds an operation to the list, and runs it in the background.
+func (all *Operations) launch(r *request, a action, op *operation) (<-chan result, error) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if all.trim(keptOperations - 1); all.isClosed || len(all.list) >= keptOperations {
+		return nil, errTooManyOperations
+	}
+	ctx, stop := context.WithCancel(context.WithoutCancel(r.Context()))
 	own, ended := r.withContext(ctx), make(chan result, 1)
 	own.onProgress = func(done, total int64) {
 		all.mu.Lock()
 		defer all.mu.Unlock()
 		op.Done, op.Total = done, total
 	}
-	if !all.launch(op, func() { ended <- all.runToEnd(own, a, op) }) {
-		stop()
-		return result{err: errTooManyOperations}
-	}
-	select {
-	case res := <-ended:
-		if r.browser.Err() == nil { // otherwise the result waits for the next page
-			all.dismiss(op.ID, op.role)
-		}
-		return res
-	case <-time.After(operationPatience):
-		return result{Continues: true}
-	}
+	op.stop, all.list = stop, append(all.list, op)
+	all.running.Go(func() {
+		defer stop()
+		ended <- all.runToEnd(own, a, op)
+	})
+	return ended, nil
 }
 
-// launch makes room by dropping the oldest result.
-func (all *Operations) launch(op *operation, run func()) (isLaunched bool) {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	if i := slices.IndexFunc(all.list, func(o *operation) bool { return o.Result != nil }); i >= 0 && len(all.list) == keptOperations {
-		all.list = slices.Delete(all.list, i, i+1)
-	}
-	if all.isClosed || len(all.list) == keptOperations {
-		return false
-	}
-	all.list = append(all.list, op)
-	all.running.Go(run)
-	return true
+// trim drops the oldest operations that no longer run, until at most size are left. The caller has locked mu.
+func (all *Operations) trim(size int) {
+	surplus := len(all.list) - size
+	all.list = slices.DeleteFunc(all.list, func(op *operation) bool {
+		isDropped := surplus > 0 && (!op.IsRunning() || op.IsDismissed)
+		if isDropped {
+			surplus--
+		}
+		return isDropped
+	})
 }
 
 func (all *Operations) runToEnd(r *request, a action, op *operation) result {
-	defer op.stop()
 	if a.long.measure != nil && r.PostForm.Has(totalField) {
 		if first, err := r.readFigures(); err == nil {
 			watching := r.withContext(r.Context()) // the action changes its own request
@@ -136,55 +271,65 @@ func (all *Operations) runToEnd(r *request, a action, op *operation) result {
 		}
 	}
 	res := a.run(r)
-	if res.err != nil && r.Context().Err() != nil {
-		res = all.describeStop(r, a)
+	all.mu.Lock()
+	isClosed := all.isClosed
+	all.mu.Unlock()
+	isStopped := r.Context().Err() != nil
+	if res.err != nil && isClosed {
+		return res // the operation stays without a result
+	} else if res.err != nil && isStopped {
+		res = a.describeStop(r)
 	}
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	op.Result = new(res)
+	op.Report, op.Refusal = res.Report, res.Refusal()
+	op.Ended, op.Version = time.Now(), math.MaxInt64
+	op.IsIncomplete = !isStopped && (len(res.Failures) > 0 || res.IsOutage())
+	if !op.isPrivate {
+		all.Wake()
+	}
 	return res
 }
 
 // describeStop counts what is left with a dry run, because a call that is cancelled returns no numbers.
-func (all *Operations) describeStop(r *request, a action) result {
+func (a action) describeStop(r *request) result {
 	res := result{Time: time.Now()}
-	all.mu.Lock()
-	isClosed := all.isClosed
-	all.mu.Unlock()
-	if isClosed {
-		return res
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), 4*fanout.NodeTimeout)
+	text, failures := a.countRest(r.withContext(context.WithoutCancel(r.Context())))
+	res.Warn("the action was stopped, and what it had done by then stays done", text, a.long.afterStop)
+	res.Failures = failures
+	return res
+}
+
+// countRest returns a sentence about the work that a form would still do, and the nodes that this number lacks.
+func (a action) countRest(r *request) (text string, failures []*pb.NodeFailure) {
+	ctx, cancel := context.WithTimeout(r.Context(), 4*fanout.NodeTimeout)
 	defer cancel()
 	cadence.Pause(ctx, settleTime)
 	counting := r.withContext(ctx)
 	counting.onProgress = nil
 	preview, err := a.preview(counting)
-	rest := effect.Read(preview)
-	text := "if you repeated it now, " + cmp.Or(effect.Describe(rest.Counts, true), "nothing more would change")
 	if err != nil {
-		text = "the rest could not be counted: " + messageOf(err)
+		return "the rest could not be counted: " + messageOf(err), nil
 	}
-	res.Warn("the action was stopped, and what it had done by then stays done", text, a.long.afterStop)
-	res.Failures = rest.Failures
-	return res
+	rest := effect.Read(preview)
+	return "if you repeated it now, " + cmp.Or(effect.Describe(rest.Counts, true), "nothing more would change"), rest.Failures
 }
 
-// dismiss forgets an operation that has ended.
-func (all *Operations) dismiss(id string, role pb.Role) {
-	all.change(id, role, func(i int, op *operation) {
-		if op.Result != nil {
-			all.list = slices.Delete(all.list, i, i+1)
-		}
-	})
+// find returns nil for an unknown ID. The caller has locked mu.
+func (all *Operations) find(id string) *operation {
+	if i := slices.IndexFunc(all.list, func(op *operation) bool { return op.ID == id }); i >= 0 {
+		return all.list[i]
+	}
+	return nil
 }
 
 // change calls do with the lock held, if there is such an operation and the role suffices.
-func (all *Operations) change(id string, role pb.Role, do func(int, *operation)) {
+func (all *Operations) change(id string, role pb.Role, do func(*operation)) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	if i := slices.IndexFunc(all.list, func(op *operation) bool { return op.ID == id && role >= op.role }); i >= 0 {
-		do(i, all.list[i])
+	if op := all.find(id); op != nil && op.isOpenTo(role) {
+		do(op)
+		op.obeyStop()
 	}
 }
 
@@ -194,7 +339,8 @@ func (all *Operations) listFor(page, group string) (shown []operationState) {
 	defer all.mu.Unlock()
 	for _, op := range all.list {
 		isOfGroup := slices.Contains([]string{"group", "group_history", "job"}, page) && op.Group == group
-		if page == "overview" || page == "nodes" && op.Node != "" || isOfGroup {
+		belongs := page == "overview" || page == "nodes" && op.Node != "" || isOfGroup
+		if belongs && !op.IsDismissed {
 			shown = append(shown, op.operationState)
 		}
 	}
@@ -203,13 +349,15 @@ func (all *Operations) listFor(page, group string) (shown []operationState) {
 
 // stopOperation keeps the result, also if the operation has ended since the page was made.
 func (s *Console) stopOperation(r *request) error {
-	s.Operations.change(r.formText("id"), r.id.Role, func(_ int, op *operation) { op.stop() })
+	s.Operations.change(r.formText("id"), r.id.Role, func(op *operation) { op.IsStopping = true })
+	s.Operations.Wake()
 	s.showAgain(r, nil)
 	return nil
 }
 
 func (s *Console) dismissOperation(r *request) error {
-	s.Operations.dismiss(r.formText("id"), r.id.Role)
+	s.Operations.change(r.formText("id"), r.id.Role, func(op *operation) { op.IsDismissed = op.IsDismissed || !op.IsRunning() })
+	s.Operations.Wake()
 	s.showAgain(r, nil)
 	return nil
 }

@@ -9,16 +9,21 @@ import (
 	"io/fs"
 	"log/slog"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/fanout"
+	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 )
 
-// saveInterval is how much of its own history the console's node can lose in a crash. The other nodes report theirs again.
+// saveInterval is how much of its own history the console's node can lose in a crash, unless another node has recorded it too.
+// The other nodes report theirs again.
 const saveInterval = 5 * time.Minute
 
 // File is the place where a Recorder keeps its data across restarts.
@@ -31,10 +36,15 @@ type File interface {
 // Recorder keeps the last 24 hours of the charts for every node. A node's own history covers one hour and ends with
 // its process, so totals that were computed from those histories alone would change whenever a node stops.
 type Recorder struct {
+	// Peers is nil for a console without a cluster. Set it before Run.
+	Peers Peers
+
 	file    File
 	log     *slog.Logger
 	enable  sync.Once
 	enabled chan struct{}
+	// hasAsked has the nodes that were asked for this node's history. It belongs to the goroutine of Run.
+	hasAsked map[string]bool
 
 	mu     sync.Mutex // guards the rest
 	latest time.Time  // of the last recording
@@ -43,7 +53,7 @@ type Recorder struct {
 
 // NewRecorder returns a Recorder that does nothing until Enable is called.
 func NewRecorder(file File, log *slog.Logger) *Recorder {
-	return &Recorder{file: file, log: log, enabled: make(chan struct{}), tracks: map[string]*track{}}
+	return &Recorder{file: file, log: log, enabled: make(chan struct{}), hasAsked: map[string]bool{}, tracks: map[string]*track{}}
 }
 
 // Enable loads the saved data and lets Run begin. Call it before a console uses the Recorder.
@@ -86,7 +96,7 @@ func (c *Recorder) Run(ctx context.Context, conn grpc.ClientConnInterface) {
 
 // poll records the nodes that respond. The next successful poll fills in the steps that a node has missed.
 func (c *Recorder) poll(ctx context.Context, conn grpc.ClientConnInterface) {
-	_, running, err := newInternalRequest(ctx, conn).showCluster()
+	view, running, err := newInternalRequest(ctx, conn).showCluster()
 	if err != nil {
 		return
 	}
@@ -98,6 +108,39 @@ func (c *Recorder) poll(ctx context.Context, conn grpc.ClientConnInterface) {
 		histories[a.Node] = a.Value.GetHistory()
 	}
 	c.record(now, histories)
+	if slices.ContainsFunc(running, func(node string) bool { return node != view.GetNode() && !c.hasAsked[node] }) {
+		c.fillOwnGaps(ctx, view.GetNode())
+	}
+}
+
+// fillOwnGaps asks the other nodes for the history of this one, which lacks the time between its last save and a crash.
+func (c *Recorder) fillOwnGaps(ctx context.Context, self string) {
+	answers := askPeers(ctx, c.Peers, func(ctx context.Context, peer clusterpb.ConsoleStateServiceClient) (*clusterpb.ReadTrackResponse, error) {
+		return peer.ReadTrack(ctx, &clusterpb.ReadTrackRequest{Node: self})
+	})
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, a := range answers {
+		if own := c.tracks[self]; own != nil {
+			own.fillGaps(a.Value)
+			c.hasAsked[a.Node] = a.Err == nil || status.Code(a.Err) == codes.Unimplemented
+		}
+	}
+}
+
+// exportTrack returns the history of a node for fillOwnGaps.
+func (c *Recorder) exportTrack(node string) *clusterpb.ReadTrackResponse {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	t := c.tracks[node]
+	if t == nil {
+		return &clusterpb.ReadTrackResponse{}
+	}
+	resp := &clusterpb.ReadTrackResponse{FirstStep: t.First, LastStep: t.Last, Metrics: map[string]*clusterpb.ReadTrackResponse_Series{}}
+	for name, values := range t.Values {
+		resp.Metrics[name] = &clusterpb.ReadTrackResponse_Series{Values: slices.Clone(values)}
+	}
+	return resp
 }
 
 // record adds the histories that nodes returned at the time now.
