@@ -12,6 +12,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/audit"
 	"github.com/mqadmin/mqadmin/internal/admin/query"
 	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
@@ -82,8 +83,8 @@ type LocalSessions interface {
 	Reauthorize(ctx context.Context, id message.SessionID, username string) (removed, replaced []string, err error)
 	// CheckAuthorization returns what Reauthorize would return, without changing anything.
 	CheckAuthorization(ctx context.Context, id message.SessionID, username string) (removed, replaced []string, err error)
-	// Purge deletes the messages that wait in the queue, and returns how many they were.
-	Purge(ctx context.Context, id message.SessionID) (int, error)
+	// PurgeMarked deletes the waiting messages that a mark covers, or all if it is nil, and returns their number.
+	PurgeMarked(ctx context.Context, id message.SessionID, mark *queue.Mark) (int, error)
 }
 
 // Metrics gives access to the metrics of this node. It is implemented by metrics.Registry.

@@ -26,6 +26,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
@@ -174,7 +175,9 @@ func (f *fake) Disconnect(ctx context.Context, r *pb.DisconnectSessionRequest) (
 	return f.disconnect(ctx, r)
 }
 
-func (f *fake) Purge(context.Context, message.SessionID) (int, error) { return f.purged, nil }
+func (f *fake) PurgeMarked(context.Context, message.SessionID, *queue.Mark) (int, error) {
+	return f.purged, nil
+}
 
 // as identifies every caller on a listener as id.
 func as(id Identity) credentials.TransportCredentials {

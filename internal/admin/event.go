@@ -47,7 +47,7 @@ func (v eventService) WatchEvents(req *pb.WatchEventsRequest, stream grpc.Server
 // watchEvents sends the past events of this node, and then the new ones if the request follows them.
 func (s *Server) watchEvents(ctx context.Context, req *pb.WatchEventsRequest, send func(*pb.WatchEventsResponse) error) error {
 	match := eventFilter(req, s.cfg.Name)
-	matchPast := func(e *event.Event) bool { return !e.IsRepeat && match(e) }
+	matchPast := func(e *event.Event) bool { return e.IsListed(req.GetClientId() != "") && match(e) }
 	sendMatching := func(events []event.Event, match func(*event.Event) bool) error {
 		for i := range events {
 			if e := &events[i]; match(e) {
@@ -134,5 +134,6 @@ func eventToProto(e *event.Event, node string) *pb.Event {
 	return &pb.Event{
 		Time: timestamppb.New(e.Time), Type: eventTypes[e.Type], Node: node, ClientId: e.Client.ClientID, Mountpoint: e.Client.Mountpoint,
 		User: e.User, Address: e.Place(), Reason: e.Reason, Topic: e.Topic, Member: e.Member, Repeats: e.Repeats, LastRepeatTime: timestamp(e.LastRepeat),
+		OtherClients: e.HasOtherClients,
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/status"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
@@ -35,7 +36,9 @@ func (v groupService) ReleaseJobs(ctx context.Context, req *pb.ReleaseJobsReques
 		effect.Warnings = []string{fmt.Sprintf("there is no session for %s", id)}
 		return &pb.ReleaseJobsResponse{Effect: effect}, nil
 	}
-	local := &pb.ReleaseJobsRequest{Name: g.Name, Topic: g.Filter, Mountpoint: g.Mountpoint, ClientId: id.ClientID, DryRun: req.GetDryRun(), LocalOnly: true}
+	local := &pb.ReleaseJobsRequest{
+		Name: g.Name, Topic: g.Filter, Mountpoint: g.Mountpoint, ClientId: id.ClientID, Until: req.GetUntil(), DryRun: req.GetDryRun(), LocalOnly: true,
+	}
 	resp, err := onOwner(ctx, v.s, id, false, func() (*pb.ReleaseJobsResponse, error) {
 		return v.releaseOwnJobs(ctx, local)
 	}, func(conn grpc.ClientConnInterface) (*pb.ReleaseJobsResponse, error) {
@@ -49,10 +52,17 @@ func (v groupService) ReleaseJobs(ctx context.Context, req *pb.ReleaseJobsReques
 
 // releaseOwnJobs counts first, so that a client without jobs of the group keeps its connection.
 func (v groupService) releaseOwnJobs(ctx context.Context, req *pb.ReleaseJobsRequest) (*pb.ReleaseJobsResponse, error) {
+	s, err := groupspec.JobSelector{Until: req.GetUntil()}.ToSelection(nil)
+	if err != nil {
+		return nil, explainFieldError(err)
+	}
 	k := groupspec.KeyOf(req)
-	returned, dead, err := v.s.cfg.Groups.ReleaseJobs(ctx, k, req.GetClientId(), true)
+	returned, dead, err := v.s.cfg.Groups.ReleaseJobs(ctx, k, req.GetClientId(), s.Until, true)
 	if err == nil && returned+dead > 0 && !req.GetDryRun() {
-		returned, dead, err = v.s.cfg.Groups.ReleaseJobs(ctx, k, req.GetClientId(), false)
+		returned, dead, err = v.s.cfg.Groups.ReleaseJobs(ctx, k, req.GetClientId(), s.Until, false)
+	}
+	if errors.Is(err, queue.ErrLaterJobs) {
+		return nil, status.Error(AboveCeiling, err.Error())
 	}
 	if err != nil && !errors.Is(err, queue.ErrNoSession) {
 		return nil, fmt.Errorf("releasing the jobs of %.200q: %w", req.GetClientId(), err)

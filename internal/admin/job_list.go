@@ -70,10 +70,10 @@ func (v jobService) ShowJobs(ctx context.Context, req *pb.ShowJobsRequest) (*pb.
 	if rights.isLimited && !rights.isOwnGroup {
 		local.AllowedTopics = rights.topics
 	}
-	g.isLong = s != groupinfo.JobSelection{} // the nodes may have to read all jobs
+	g.isLong = s != groupinfo.JobSelection{} || req.GetCountOnly() // the nodes may have to read all jobs
 	resp, err := askAgainIfMissed(ctx, s, func() (*pb.ShowJobsResponse, bool, error) {
 		page, err := v.collectJobs(ctx, g, local)
-		return page, len(page.GetJobs())+len(page.GetFailures()) > 0, err
+		return page, len(page.GetJobs())+len(page.GetFailures()) > 0 || page.GetTotal() > 0, err
 	})
 	if err != nil {
 		return nil, err
@@ -88,6 +88,9 @@ func (v jobService) collectJobs(ctx context.Context, g groupScope, local *pb.Sho
 	var jobs []*pb.GroupJob
 	for _, part := range parts {
 		jobs = append(jobs, part.GetJobs()...)
+		if local.GetCountOnly() {
+			resp.Total = new(resp.GetTotal() + part.GetTotal())
+		}
 	}
 	slices.SortStableFunc(jobs, func(a, b *pb.GroupJob) int { return positionOf(a).Compare(positionOf(b)) })
 	// A node that has returned and the holder of its second copy may both list a job.
@@ -122,9 +125,16 @@ func (v jobService) listOwnJobs(
 ) (*pb.ShowJobsResponse, error) {
 	s.AnyOf = groupinfo.JoinFilters(req.GetAllowedTopics())
 	resp := &pb.ShowJobsResponse{}
+	if req.GetCountOnly() {
+		resp.Total = new(uint64)
+	}
 	err := v.groups.s.cfg.Groups.ListJobs(ctx, groupspec.KeyOf(req), s, from, func(listed groupinfo.ListedJob) bool {
+		if req.GetCountOnly() {
+			*resp.Total++
+			return true
+		}
 		j := v.groups.describeDetails(&listed.DeadLetter, req.Id != nil)
-		j.State = string(listed.State)
+		j.State, j.FailedMember = string(listed.State), listed.FailedMember
 		resp.Jobs = append(resp.Jobs, j)
 		return len(resp.GetJobs()) <= groupPageSize(req.GetLimit())
 	})

@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"strconv"
 
@@ -11,8 +12,29 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/query"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
+
+// QueueMarks tells the messages that a queue had at one moment from later ones. It is implemented by queue.Manager.
+type QueueMarks interface {
+	TakeMark(id message.SessionID) (queue.Mark, error)
+	CountLater(id message.SessionID, mark queue.Mark) (waiting, inFlight int, err error)
+}
+
+const markFormat = "%x-%x-%x"
+
+// parseMark returns nil for a request without a mark.
+func parseMark(text *string) (*queue.Mark, error) {
+	if text == nil {
+		return nil, nil //nolint:nilnil // see above
+	}
+	var mark queue.Mark
+	if _, err := fmt.Sscanf(*text, markFormat, &mark.Stored, &mark.Unstored, &mark.Run); err != nil {
+		return nil, invalidArgument("mark", "the mark is not from the list of a queue")
+	}
+	return &mark, nil
+}
 
 type queueService struct {
 	pb.UnsafeQueueServiceServer // a new method must not compile until written
@@ -38,7 +60,19 @@ func (qs queueService) ShowQueue(req *pb.ShowQueueRequest, stream grpc.ServerStr
 		return stream.Send(resp)
 	}
 	_, err = onOwner(ctx, qs.s, id, req.GetLocalOnly(), func() (struct{}, error) {
-		return struct{}{}, qs.s.lists.ShowQueue(ctx, id, q, send)
+		if !req.GetWithMark() {
+			return struct{}{}, qs.s.lists.ShowQueue(ctx, id, q, send)
+		}
+		mark, err := qs.s.cfg.QueueMarks.TakeMark(id)
+		if err != nil {
+			return struct{}{}, err
+		}
+		return struct{}{}, qs.s.lists.ShowQueue(ctx, id, q, func(resp *pb.ShowQueueResponse) error {
+			if resp.GetSummary() != nil {
+				resp.Summary.Mark = fmt.Sprintf(markFormat, mark.Stored, mark.Unstored, uint64(mark.Run))
+			}
+			return send(resp)
+		})
 	}, func(conn grpc.ClientConnInterface) (struct{}, error) {
 		req.LocalOnly = true
 		from, err := pb.NewQueueServiceClient(conn).ShowQueue(ctx, req)
@@ -61,19 +95,27 @@ func (qs queueService) PurgeQueue(ctx context.Context, req *pb.PurgeQueueRequest
 	if err != nil {
 		return nil, err
 	}
-	return onOwner(ctx, qs.s, id, req.GetLocalOnly(), func() (*pb.PurgeQueueResponse, error) {
+	mark, err := parseMark(req.Mark)
+	if err != nil {
+		return nil, err
+	}
+	return onOwner(ctx, qs.s, id, req.GetLocalOnly(), func() (_ *pb.PurgeQueueResponse, err error) {
 		if req.GetDryRun() {
 			info, ok := qs.s.cfg.Queues.Info(id)
 			if !ok {
 				return nil, unknownSession(id)
 			}
-			return &pb.PurgeQueueResponse{Deleted: uint64(info.Pending)}, nil
+			later := 0
+			if mark != nil {
+				later, _, err = qs.s.cfg.QueueMarks.CountLater(id, *mark)
+			}
+			return &pb.PurgeQueueResponse{Deleted: uint64(max(info.Pending-later, 0))}, err
 		}
-		n, err := qs.s.cfg.LocalSessions.Purge(ctx, id)
+		n, err := qs.s.cfg.LocalSessions.PurgeMarked(ctx, id, mark)
 		return &pb.PurgeQueueResponse{Deleted: uint64(n)}, err
 	}, func(conn grpc.ClientConnInterface) (*pb.PurgeQueueResponse, error) {
 		return pb.NewQueueServiceClient(conn).PurgeQueue(ctx, &pb.PurgeQueueRequest{
-			ClientId: id.ClientID, Mountpoint: id.Mountpoint, LocalOnly: true, DryRun: req.GetDryRun(),
+			ClientId: id.ClientID, Mountpoint: id.Mountpoint, LocalOnly: true, DryRun: req.GetDryRun(), Mark: req.Mark,
 		})
 	})
 }

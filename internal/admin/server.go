@@ -52,6 +52,7 @@ type Config struct {
 	QueueImports  QueueImports
 	Routes        query.Routes
 	Queues        query.Queues
+	QueueMarks    QueueMarks
 	Activity      Activity
 	Metrics       Metrics
 	Finalizer     Finalizer

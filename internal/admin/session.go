@@ -5,8 +5,11 @@ import (
 	"context"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/plural"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -23,6 +26,13 @@ func (ss sessionService) DisconnectSession(ctx context.Context, req *pb.Disconne
 	id, err := sessionID(req)
 	if err != nil {
 		return nil, err
+	}
+	if req.Mark != nil {
+		if err := ss.refuseLaterMessages(ctx, id, req); err != nil {
+			return nil, err
+		}
+		req = proto.CloneOf(req)
+		req.Mark = nil
 	}
 	var lostJobs, lostMessages uint64
 	if !req.GetLocalOnly() {
@@ -41,6 +51,27 @@ func (ss sessionService) DisconnectSession(ctx context.Context, req *pb.Disconne
 		resp.DeletedJobs, resp.DeletedMessages = lostJobs, lostMessages
 	}
 	return resp, err
+}
+
+// refuseLaterMessages checks the mark of a request. A message that arrives between the check and the deletion is lost like one that
+// arrives just after it.
+func (ss sessionService) refuseLaterMessages(ctx context.Context, id message.SessionID, req *pb.DisconnectSessionRequest) error {
+	mark, err := parseMark(req.Mark)
+	if err != nil || ss.s.cfg.Owners.Owner(id) == "" {
+		return err
+	}
+	_, err = onOwner(ctx, ss.s, id, req.GetLocalOnly(), func() (*pb.DisconnectSessionResponse, error) {
+		waiting, inFlight, err := ss.s.cfg.QueueMarks.CountLater(id, *mark)
+		if later := waiting + inFlight; later > 0 {
+			return nil, status.Errorf(AboveCeiling, "the session of %s has got %s meanwhile", id, plural.Count(later, "message"))
+		}
+		return nil, err
+	}, func(conn grpc.ClientConnInterface) (*pb.DisconnectSessionResponse, error) {
+		return pb.NewSessionServiceClient(conn).DisconnectSession(ctx, &pb.DisconnectSessionRequest{
+			ClientId: id.ClientID, Mountpoint: id.Mountpoint, Mark: req.Mark, LocalOnly: true, DryRun: true,
+		})
+	})
+	return err
 }
 
 // planDisconnect returns the result that disconnecting a session would have. It changes nothing.

@@ -33,7 +33,7 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 	return admin.Config{
 		Name: b.name, IsWitness: b.cfg.IsWitness(), Node: b.node(), Peers: b.peers(), PeerProcesses: processes,
 		Cluster: b.members.Directory, Joiner: b.members.Joiner, Leaver: b.members.Leaver, Recovery: b.members.Recovery, Owners: b.cluster,
-		Sessions: finder, LocalSessions: b.sessions, Queues: b.queues, Routes: finder,
+		Sessions: finder, LocalSessions: b.sessions, Queues: b.queues, QueueMarks: b.queues, Routes: finder,
 		QueueImports: b.router, Finalizer: b.members.Finalizer,
 		Retained: adapter.Retained{Meta: b.meta, Router: b.router, NextID: func() message.ID { return b.nextIDs(1) }},
 		Activity: adapter.Activity{Name: b.name, Metrics: b.metrics, Sessions: b.sessions, Queues: b.queues, CPUTime: cpuTime},

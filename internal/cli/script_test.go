@@ -280,7 +280,9 @@ func (b *broker) Owner(id message.SessionID) string {
 	return nodeName
 }
 
-func (b *broker) Purge(context.Context, message.SessionID) (int, error) { return 0, nil }
+func (b *broker) PurgeMarked(context.Context, message.SessionID, *queue.Mark) (int, error) {
+	return 0, nil
+}
 
 func (b *broker) Subscribe(_ context.Context, _ message.SessionID, sub message.Subscription) (bool, error) {
 	return sub.Filter == "sensors/#", nil

@@ -389,8 +389,12 @@ type Event struct {
 	Repeats uint64 `protobuf:"varint,11,opt,name=repeats,proto3" json:"repeats,omitempty"`
 	// When the last of those happened. The field is absent if repeats is 0.
 	LastRepeatTime *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=last_repeat_time,json=lastRepeatTime,proto3" json:"last_repeat_time,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Whether some of the repeats had other client ids. A node lists 20 refusals or denials in ten
+	// minutes that differ only in their client ids, and counts further ones in the last of them. A
+	// request with a client_id still gets the recent ones of that client.
+	OtherClients  bool `protobuf:"varint,13,opt,name=other_clients,json=otherClients,proto3" json:"other_clients,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Event) Reset() {
@@ -507,6 +511,13 @@ func (x *Event) GetLastRepeatTime() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Event) GetOtherClients() bool {
+	if x != nil {
+		return x.OtherClients
+	}
+	return false
+}
+
 var File_mqadmin_v1_event_proto protoreflect.FileDescriptor
 
 const file_mqadmin_v1_event_proto_rawDesc = "" +
@@ -534,7 +545,7 @@ const file_mqadmin_v1_event_proto_rawDesc = "" +
 	"\fmissing_node\x18\x03 \x01(\tR\vmissingNode\x12\x12\n" +
 	"\x04live\x18\x04 \x01(\bR\x04live\x12\x1a\n" +
 	"\boutdated\x18\x05 \x01(\bR\boutdated\x123\n" +
-	"\bfailures\x18\x06 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\x87\x03\n" +
+	"\bfailures\x18\x06 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\xac\x03\n" +
 	"\x05Event\x12.\n" +
 	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12)\n" +
 	"\x04type\x18\x02 \x01(\x0e2\x15.mqadmin.v1.EventTypeR\x04type\x12\x12\n" +
@@ -550,7 +561,8 @@ const file_mqadmin_v1_event_proto_rawDesc = "" +
 	"\x05topic\x18\n" +
 	" \x01(\tR\x05topic\x12\x18\n" +
 	"\arepeats\x18\v \x01(\x04R\arepeats\x12D\n" +
-	"\x10last_repeat_time\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\x0elastRepeatTime*\xd9\x04\n" +
+	"\x10last_repeat_time\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\x0elastRepeatTime\x12#\n" +
+	"\rother_clients\x18\r \x01(\bR\fotherClients*\xd9\x04\n" +
 	"\tEventType\x12\x1a\n" +
 	"\x16EVENT_TYPE_UNSPECIFIED\x10\x00\x12\x1f\n" +
 	"\x1bEVENT_TYPE_CLIENT_CONNECTED\x10\x01\x12\"\n" +

@@ -1537,7 +1537,9 @@ type GroupJob struct {
 	// The key of the job. InspectGroup omits it, and only ShowJobs reads it from the key_field.
 	JobKey string `protobuf:"bytes,23,opt,name=job_key,json=jobKey,proto3" json:"job_key,omitempty"`
 	// In ShowJobs, "unchecked" for a waiting job that will be deleted if its key turns out to be a repeat. Otherwise it is empty.
-	KeyStatus     string `protobuf:"bytes,24,opt,name=key_status,json=keyStatus,proto3" json:"key_status,omitempty"`
+	KeyStatus string `protobuf:"bytes,24,opt,name=key_status,json=keyStatus,proto3" json:"key_status,omitempty"`
+	// Client id of the member that has reported error and code, if the job is with a worker again.
+	FailedMember  string `protobuf:"bytes,25,opt,name=failed_member,json=failedMember,proto3" json:"failed_member,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1736,6 +1738,13 @@ func (x *GroupJob) GetJobKey() string {
 func (x *GroupJob) GetKeyStatus() string {
 	if x != nil {
 		return x.KeyStatus
+	}
+	return ""
+}
+
+func (x *GroupJob) GetFailedMember() string {
+	if x != nil {
+		return x.FailedMember
 	}
 	return ""
 }
@@ -3741,7 +3750,10 @@ type ReleaseJobsRequest struct {
 	// If true, nothing is changed, and the response reports what would be done.
 	DryRun bool `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	// If true, the call covers only this node. Nodes set this field when they call each other.
-	LocalOnly     bool `protobuf:"varint,6,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
+	LocalOnly bool `protobuf:"varint,6,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
+	// If this is present and the member has a job that was dispatched at this time or later, the call
+	// changes nothing and fails with OUT_OF_RANGE. Closing the connection would affect that job too.
+	Until         *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=until,proto3" json:"until,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3816,6 +3828,13 @@ func (x *ReleaseJobsRequest) GetLocalOnly() bool {
 		return x.LocalOnly
 	}
 	return false
+}
+
+func (x *ReleaseJobsRequest) GetUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Until
+	}
+	return nil
 }
 
 // ReleaseJobsResponse reports the change.
@@ -4330,7 +4349,7 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\ris_publishing\x18\v \x01(\bR\fisPublishing\x12\x14\n" +
 	"\x05error\x18\f \x01(\tR\x05error\x12!\n" +
 	"\fwindow_limit\x18\r \x01(\tR\vwindowLimitB\x06\n" +
-	"\x04_qos\"\x9b\x06\n" +
+	"\x04_qos\"\xc0\x06\n" +
 	"\bGroupJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x14\n" +
@@ -4364,7 +4383,8 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\x05state\x18\x16 \x01(\tR\x05state\x12\x17\n" +
 	"\ajob_key\x18\x17 \x01(\tR\x06jobKey\x12\x1d\n" +
 	"\n" +
-	"key_status\x18\x18 \x01(\tR\tkeyStatus\"\x92\x01\n" +
+	"key_status\x18\x18 \x01(\tR\tkeyStatus\x12#\n" +
+	"\rfailed_member\x18\x19 \x01(\tR\ffailedMember\"\x92\x01\n" +
 	"\vGroupSample\x12\x1f\n" +
 	"\vage_seconds\x18\x01 \x01(\rR\n" +
 	"ageSeconds\x12\x17\n" +
@@ -4569,7 +4589,7 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\x123\n" +
 	"\bfailures\x18\x02 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\x12\x18\n" +
 	"\askipped\x18\x03 \x01(\x04R\askipped\x12\x12\n" +
-	"\x04left\x18\x04 \x01(\x04R\x04left\"\xb3\x01\n" +
+	"\x04left\x18\x04 \x01(\x04R\x04left\"\xe5\x01\n" +
 	"\x12ReleaseJobsRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -4579,7 +4599,8 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\tclient_id\x18\x04 \x01(\tR\bclientId\x12\x17\n" +
 	"\adry_run\x18\x05 \x01(\bR\x06dryRun\x12\x1d\n" +
 	"\n" +
-	"local_only\x18\x06 \x01(\bR\tlocalOnly\"v\n" +
+	"local_only\x18\x06 \x01(\bR\tlocalOnly\x120\n" +
+	"\x05until\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x05until\"v\n" +
 	"\x13ReleaseJobsResponse\x12*\n" +
 	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\x123\n" +
 	"\bfailures\x18\x02 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"S\n" +
@@ -4752,46 +4773,47 @@ var file_mqadmin_v1_group_proto_depIdxs = []int32{
 	41, // 56: mqadmin.v1.MoveJobsRequest.until:type_name -> google.protobuf.Timestamp
 	44, // 57: mqadmin.v1.MoveJobsResponse.effect:type_name -> mqadmin.v1.Effect
 	43, // 58: mqadmin.v1.MoveJobsResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	44, // 59: mqadmin.v1.ReleaseJobsResponse.effect:type_name -> mqadmin.v1.Effect
-	43, // 60: mqadmin.v1.ReleaseJobsResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	36, // 61: mqadmin.v1.FindJobResponse.places:type_name -> mqadmin.v1.JobPlace
-	43, // 62: mqadmin.v1.FindJobResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	41, // 63: mqadmin.v1.JobPlace.due_at:type_name -> google.protobuf.Timestamp
-	10, // 64: mqadmin.v1.GroupService.ShowGroups:input_type -> mqadmin.v1.ShowGroupsRequest
-	12, // 65: mqadmin.v1.GroupService.InspectGroup:input_type -> mqadmin.v1.InspectGroupRequest
-	14, // 66: mqadmin.v1.GroupService.AddGroup:input_type -> mqadmin.v1.AddGroupRequest
-	16, // 67: mqadmin.v1.GroupService.SetGroup:input_type -> mqadmin.v1.SetGroupRequest
-	18, // 68: mqadmin.v1.GroupService.DeleteGroup:input_type -> mqadmin.v1.DeleteGroupRequest
-	20, // 69: mqadmin.v1.GroupService.PurgeGroup:input_type -> mqadmin.v1.PurgeGroupRequest
-	30, // 70: mqadmin.v1.GroupService.MoveJobs:input_type -> mqadmin.v1.MoveJobsRequest
-	45, // 71: mqadmin.v1.GroupService.CopyHistory:input_type -> mqadmin.v1.CopyHistoryRequest
-	46, // 72: mqadmin.v1.GroupService.ReadHistory:input_type -> mqadmin.v1.ReadHistoryRequest
-	34, // 73: mqadmin.v1.GroupService.FindJob:input_type -> mqadmin.v1.FindJobRequest
-	32, // 74: mqadmin.v1.GroupService.ReleaseJobs:input_type -> mqadmin.v1.ReleaseJobsRequest
-	28, // 75: mqadmin.v1.GroupService.SearchDeadLetters:input_type -> mqadmin.v1.SearchDeadLettersRequest
-	22, // 76: mqadmin.v1.GroupService.ShowDeadLetters:input_type -> mqadmin.v1.ShowDeadLettersRequest
-	24, // 77: mqadmin.v1.GroupService.ReplayDeadLetters:input_type -> mqadmin.v1.ReplayDeadLettersRequest
-	26, // 78: mqadmin.v1.GroupService.DeleteDeadLetters:input_type -> mqadmin.v1.DeleteDeadLettersRequest
-	11, // 79: mqadmin.v1.GroupService.ShowGroups:output_type -> mqadmin.v1.ShowGroupsResponse
-	13, // 80: mqadmin.v1.GroupService.InspectGroup:output_type -> mqadmin.v1.InspectGroupResponse
-	15, // 81: mqadmin.v1.GroupService.AddGroup:output_type -> mqadmin.v1.AddGroupResponse
-	17, // 82: mqadmin.v1.GroupService.SetGroup:output_type -> mqadmin.v1.SetGroupResponse
-	19, // 83: mqadmin.v1.GroupService.DeleteGroup:output_type -> mqadmin.v1.DeleteGroupResponse
-	21, // 84: mqadmin.v1.GroupService.PurgeGroup:output_type -> mqadmin.v1.PurgeGroupResponse
-	31, // 85: mqadmin.v1.GroupService.MoveJobs:output_type -> mqadmin.v1.MoveJobsResponse
-	47, // 86: mqadmin.v1.GroupService.CopyHistory:output_type -> mqadmin.v1.CopyHistoryResponse
-	48, // 87: mqadmin.v1.GroupService.ReadHistory:output_type -> mqadmin.v1.ReadHistoryResponse
-	35, // 88: mqadmin.v1.GroupService.FindJob:output_type -> mqadmin.v1.FindJobResponse
-	33, // 89: mqadmin.v1.GroupService.ReleaseJobs:output_type -> mqadmin.v1.ReleaseJobsResponse
-	29, // 90: mqadmin.v1.GroupService.SearchDeadLetters:output_type -> mqadmin.v1.SearchDeadLettersResponse
-	23, // 91: mqadmin.v1.GroupService.ShowDeadLetters:output_type -> mqadmin.v1.ShowDeadLettersResponse
-	25, // 92: mqadmin.v1.GroupService.ReplayDeadLetters:output_type -> mqadmin.v1.ReplayDeadLettersResponse
-	27, // 93: mqadmin.v1.GroupService.DeleteDeadLetters:output_type -> mqadmin.v1.DeleteDeadLettersResponse
-	79, // [79:94] is the sub-list for method output_type
-	64, // [64:79] is the sub-list for method input_type
-	64, // [64:64] is the sub-list for extension type_name
-	64, // [64:64] is the sub-list for extension extendee
-	0,  // [0:64] is the sub-list for field type_name
+	41, // 59: mqadmin.v1.ReleaseJobsRequest.until:type_name -> google.protobuf.Timestamp
+	44, // 60: mqadmin.v1.ReleaseJobsResponse.effect:type_name -> mqadmin.v1.Effect
+	43, // 61: mqadmin.v1.ReleaseJobsResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	36, // 62: mqadmin.v1.FindJobResponse.places:type_name -> mqadmin.v1.JobPlace
+	43, // 63: mqadmin.v1.FindJobResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	41, // 64: mqadmin.v1.JobPlace.due_at:type_name -> google.protobuf.Timestamp
+	10, // 65: mqadmin.v1.GroupService.ShowGroups:input_type -> mqadmin.v1.ShowGroupsRequest
+	12, // 66: mqadmin.v1.GroupService.InspectGroup:input_type -> mqadmin.v1.InspectGroupRequest
+	14, // 67: mqadmin.v1.GroupService.AddGroup:input_type -> mqadmin.v1.AddGroupRequest
+	16, // 68: mqadmin.v1.GroupService.SetGroup:input_type -> mqadmin.v1.SetGroupRequest
+	18, // 69: mqadmin.v1.GroupService.DeleteGroup:input_type -> mqadmin.v1.DeleteGroupRequest
+	20, // 70: mqadmin.v1.GroupService.PurgeGroup:input_type -> mqadmin.v1.PurgeGroupRequest
+	30, // 71: mqadmin.v1.GroupService.MoveJobs:input_type -> mqadmin.v1.MoveJobsRequest
+	45, // 72: mqadmin.v1.GroupService.CopyHistory:input_type -> mqadmin.v1.CopyHistoryRequest
+	46, // 73: mqadmin.v1.GroupService.ReadHistory:input_type -> mqadmin.v1.ReadHistoryRequest
+	34, // 74: mqadmin.v1.GroupService.FindJob:input_type -> mqadmin.v1.FindJobRequest
+	32, // 75: mqadmin.v1.GroupService.ReleaseJobs:input_type -> mqadmin.v1.ReleaseJobsRequest
+	28, // 76: mqadmin.v1.GroupService.SearchDeadLetters:input_type -> mqadmin.v1.SearchDeadLettersRequest
+	22, // 77: mqadmin.v1.GroupService.ShowDeadLetters:input_type -> mqadmin.v1.ShowDeadLettersRequest
+	24, // 78: mqadmin.v1.GroupService.ReplayDeadLetters:input_type -> mqadmin.v1.ReplayDeadLettersRequest
+	26, // 79: mqadmin.v1.GroupService.DeleteDeadLetters:input_type -> mqadmin.v1.DeleteDeadLettersRequest
+	11, // 80: mqadmin.v1.GroupService.ShowGroups:output_type -> mqadmin.v1.ShowGroupsResponse
+	13, // 81: mqadmin.v1.GroupService.InspectGroup:output_type -> mqadmin.v1.InspectGroupResponse
+	15, // 82: mqadmin.v1.GroupService.AddGroup:output_type -> mqadmin.v1.AddGroupResponse
+	17, // 83: mqadmin.v1.GroupService.SetGroup:output_type -> mqadmin.v1.SetGroupResponse
+	19, // 84: mqadmin.v1.GroupService.DeleteGroup:output_type -> mqadmin.v1.DeleteGroupResponse
+	21, // 85: mqadmin.v1.GroupService.PurgeGroup:output_type -> mqadmin.v1.PurgeGroupResponse
+	31, // 86: mqadmin.v1.GroupService.MoveJobs:output_type -> mqadmin.v1.MoveJobsResponse
+	47, // 87: mqadmin.v1.GroupService.CopyHistory:output_type -> mqadmin.v1.CopyHistoryResponse
+	48, // 88: mqadmin.v1.GroupService.ReadHistory:output_type -> mqadmin.v1.ReadHistoryResponse
+	35, // 89: mqadmin.v1.GroupService.FindJob:output_type -> mqadmin.v1.FindJobResponse
+	33, // 90: mqadmin.v1.GroupService.ReleaseJobs:output_type -> mqadmin.v1.ReleaseJobsResponse
+	29, // 91: mqadmin.v1.GroupService.SearchDeadLetters:output_type -> mqadmin.v1.SearchDeadLettersResponse
+	23, // 92: mqadmin.v1.GroupService.ShowDeadLetters:output_type -> mqadmin.v1.ShowDeadLettersResponse
+	25, // 93: mqadmin.v1.GroupService.ReplayDeadLetters:output_type -> mqadmin.v1.ReplayDeadLettersResponse
+	27, // 94: mqadmin.v1.GroupService.DeleteDeadLetters:output_type -> mqadmin.v1.DeleteDeadLettersResponse
+	80, // [80:95] is the sub-list for method output_type
+	65, // [65:80] is the sub-list for method input_type
+	65, // [65:65] is the sub-list for extension type_name
+	65, // [65:65] is the sub-list for extension extendee
+	0,  // [0:65] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_group_proto_init() }

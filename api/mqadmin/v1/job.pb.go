@@ -51,7 +51,10 @@ type ShowJobsRequest struct {
 	// Maximum number of rows. The default is 100, and a page has at most 1,000.
 	Limit uint32 `protobuf:"varint,12,opt,name=limit,proto3" json:"limit,omitempty"`
 	// The next_page_token of the previous response.
-	PageToken     string `protobuf:"bytes,13,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	PageToken string `protobuf:"bytes,13,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// If true, the response has the number of the selected jobs instead of a page. The nodes read all
+	// jobs in the selected states.
+	CountOnly     bool `protobuf:"varint,14,opt,name=count_only,json=countOnly,proto3" json:"count_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -177,6 +180,13 @@ func (x *ShowJobsRequest) GetPageToken() string {
 	return ""
 }
 
+func (x *ShowJobsRequest) GetCountOnly() bool {
+	if x != nil {
+		return x.CountOnly
+	}
+	return false
+}
+
 // ShowJobsResponse contains a page of jobs.
 type ShowJobsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -185,7 +195,9 @@ type ShowJobsResponse struct {
 	// The value to send as page_token to get the next page. It is empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	// Nodes that did not respond or failed. The result does not cover them.
-	Failures      []*NodeFailure `protobuf:"bytes,3,rep,name=failures,proto3" json:"failures,omitempty"`
+	Failures []*NodeFailure `protobuf:"bytes,3,rep,name=failures,proto3" json:"failures,omitempty"`
+	// Number of the selected jobs. It is set only with count_only.
+	Total         *uint64 `protobuf:"varint,4,opt,name=total,proto3,oneof" json:"total,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -239,6 +251,13 @@ func (x *ShowJobsResponse) GetFailures() []*NodeFailure {
 		return x.Failures
 	}
 	return nil
+}
+
+func (x *ShowJobsResponse) GetTotal() uint64 {
+	if x != nil && x.Total != nil {
+		return *x.Total
+	}
+	return 0
 }
 
 // CancelJobsRequest selects the jobs that meet all conditions. A condition that is present must not be empty.
@@ -714,7 +733,7 @@ var File_mqadmin_v1_job_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_job_proto_rawDesc = "" +
 	"\n" +
 	"\x14mqadmin/v1/job.proto\x12\n" +
-	"mqadmin.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x16mqadmin/v1/group.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\"\xe1\x03\n" +
+	"mqadmin.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x16mqadmin/v1/group.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\"\x80\x04\n" +
 	"\x0fShowJobsRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -733,16 +752,20 @@ const file_mqadmin_v1_job_proto_rawDesc = "" +
 	"\x0eallowed_topics\x18\v \x03(\tR\rallowedTopics\x12\x14\n" +
 	"\x05limit\x18\f \x01(\rR\x05limit\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\r \x01(\tR\tpageTokenB\x05\n" +
+	"page_token\x18\r \x01(\tR\tpageToken\x12\x1d\n" +
+	"\n" +
+	"count_only\x18\x0e \x01(\bR\tcountOnlyB\x05\n" +
 	"\x03_idB\n" +
 	"\n" +
 	"\b_job_keyB\b\n" +
 	"\x06_stateB\x10\n" +
-	"\x0e_message_topic\"\x99\x01\n" +
+	"\x0e_message_topic\"\xbe\x01\n" +
 	"\x10ShowJobsResponse\x12(\n" +
 	"\x04jobs\x18\x01 \x03(\v2\x14.mqadmin.v1.GroupJobR\x04jobs\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x123\n" +
-	"\bfailures\x18\x03 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\xe9\x03\n" +
+	"\bfailures\x18\x03 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\x12\x19\n" +
+	"\x05total\x18\x04 \x01(\x04H\x00R\x05total\x88\x01\x01B\b\n" +
+	"\x06_total\"\xe9\x03\n" +
 	"\x11CancelJobsRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -869,6 +892,7 @@ func file_mqadmin_v1_job_proto_init() {
 	file_mqadmin_v1_options_proto_init()
 	file_mqadmin_v1_query_proto_init()
 	file_mqadmin_v1_job_proto_msgTypes[0].OneofWrappers = []any{}
+	file_mqadmin_v1_job_proto_msgTypes[1].OneofWrappers = []any{}
 	file_mqadmin_v1_job_proto_msgTypes[2].OneofWrappers = []any{}
 	file_mqadmin_v1_job_proto_msgTypes[4].OneofWrappers = []any{}
 	type x struct{}

@@ -43,7 +43,9 @@ type ShowQueueRequest struct {
 	// previous request.
 	PageToken string `protobuf:"bytes,7,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	// If true, the node returns only its own data and does not ask the other nodes.
-	LocalOnly     bool `protobuf:"varint,8,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
+	LocalOnly bool `protobuf:"varint,8,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
+	// If true, the summary has a mark.
+	WithMark      bool `protobuf:"varint,9,opt,name=with_mark,json=withMark,proto3" json:"with_mark,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -134,6 +136,13 @@ func (x *ShowQueueRequest) GetLocalOnly() bool {
 	return false
 }
 
+func (x *ShowQueueRequest) GetWithMark() bool {
+	if x != nil {
+		return x.WithMark
+	}
+	return false
+}
+
 // ShowQueueResponse contains the next rows. The last message of the stream also contains the
 // summary.
 type ShowQueueResponse struct {
@@ -202,7 +211,10 @@ type ShowQueueSummary struct {
 	// the last page.
 	NextPageToken string `protobuf:"bytes,3,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	// Number of rows on earlier pages. The field `total` also counts the rows on earlier pages.
-	Before        uint64 `protobuf:"varint,4,opt,name=before,proto3" json:"before,omitempty"`
+	Before uint64 `protobuf:"varint,4,opt,name=before,proto3" json:"before,omitempty"`
+	// Identifies the messages that the queue had at the time of the call, whatever the filters are.
+	// PurgeQueue and DisconnectSession take it, to spare the messages that arrive later.
+	Mark          string `protobuf:"bytes,5,opt,name=mark,proto3" json:"mark,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -263,6 +275,13 @@ func (x *ShowQueueSummary) GetBefore() uint64 {
 		return x.Before
 	}
 	return 0
+}
+
+func (x *ShowQueueSummary) GetMark() string {
+	if x != nil {
+		return x.Mark
+	}
+	return ""
 }
 
 // QueueRow is a queued message. A field of the row is absent if it was not
@@ -434,7 +453,9 @@ type PurgeQueueRequest struct {
 	// If true, the node does not forward the request to other nodes.
 	LocalOnly bool `protobuf:"varint,3,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
 	// If true, nothing is changed, and the response reports what would be done.
-	DryRun        bool `protobuf:"varint,4,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	DryRun bool `protobuf:"varint,4,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// A mark from ShowQueue. If it is present, the messages that have arrived since are kept.
+	Mark          *string `protobuf:"bytes,5,opt,name=mark,proto3,oneof" json:"mark,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -495,6 +516,13 @@ func (x *PurgeQueueRequest) GetDryRun() bool {
 		return x.DryRun
 	}
 	return false
+}
+
+func (x *PurgeQueueRequest) GetMark() string {
+	if x != nil && x.Mark != nil {
+		return *x.Mark
+	}
+	return ""
 }
 
 // PurgeQueueResponse reports how many messages were deleted.
@@ -942,7 +970,7 @@ var File_mqadmin_v1_queue_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_queue_proto_rawDesc = "" +
 	"\n" +
 	"\x16mqadmin/v1/queue.proto\x12\n" +
-	"mqadmin.v1\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\x1a\x17mqadmin/v1/retain.proto\"\x97\x02\n" +
+	"mqadmin.v1\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\x1a\x17mqadmin/v1/retain.proto\"\xb4\x02\n" +
 	"\x10ShowQueueRequest\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x1e\n" +
 	"\n" +
@@ -955,15 +983,17 @@ const file_mqadmin_v1_queue_proto_rawDesc = "" +
 	"\n" +
 	"page_token\x18\a \x01(\tR\tpageToken\x12\x1d\n" +
 	"\n" +
-	"local_only\x18\b \x01(\bR\tlocalOnly\"u\n" +
+	"local_only\x18\b \x01(\bR\tlocalOnly\x12\x1b\n" +
+	"\twith_mark\x18\t \x01(\bR\bwithMark\"u\n" +
 	"\x11ShowQueueResponse\x12(\n" +
 	"\x04rows\x18\x01 \x03(\v2\x14.mqadmin.v1.QueueRowR\x04rows\x126\n" +
-	"\asummary\x18\x02 \x01(\v2\x1c.mqadmin.v1.ShowQueueSummaryR\asummary\"~\n" +
+	"\asummary\x18\x02 \x01(\v2\x1c.mqadmin.v1.ShowQueueSummaryR\asummary\"\x92\x01\n" +
 	"\x10ShowQueueSummary\x12\x14\n" +
 	"\x05shown\x18\x01 \x01(\x04R\x05shown\x12\x14\n" +
 	"\x05total\x18\x02 \x01(\x04R\x05total\x12&\n" +
 	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\x12\x16\n" +
-	"\x06before\x18\x04 \x01(\x04R\x06before\"\xe5\a\n" +
+	"\x06before\x18\x04 \x01(\x04R\x06before\x12\x12\n" +
+	"\x04mark\x18\x05 \x01(\tR\x04mark\"\xe5\a\n" +
 	"\bQueueRow\x12I\n" +
 	"\tclient_id\x18\x01 \x01(\tB'\xda\xc1\x18#client id of the session (required)H\x00R\bclientId\x88\x01\x01\x12E\n" +
 	"\n" +
@@ -999,7 +1029,7 @@ const file_mqadmin_v1_queue_proto_rawDesc = "" +
 	"\v_expires_atB\x0f\n" +
 	"\r_position_strB\f\n" +
 	"\n" +
-	"_queued_at\"\x88\x01\n" +
+	"_queued_at\"\xaa\x01\n" +
 	"\x11PurgeQueueRequest\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x1e\n" +
 	"\n" +
@@ -1007,7 +1037,9 @@ const file_mqadmin_v1_queue_proto_rawDesc = "" +
 	"mountpoint\x12\x1d\n" +
 	"\n" +
 	"local_only\x18\x03 \x01(\bR\tlocalOnly\x12\x17\n" +
-	"\adry_run\x18\x04 \x01(\bR\x06dryRun\".\n" +
+	"\adry_run\x18\x04 \x01(\bR\x06dryRun\x12\x17\n" +
+	"\x04mark\x18\x05 \x01(\tH\x00R\x04mark\x88\x01\x01B\a\n" +
+	"\x05_mark\".\n" +
 	"\x12PurgeQueueResponse\x12\x18\n" +
 	"\adeleted\x18\x01 \x01(\x04R\adeleted\"\xad\x01\n" +
 	"\x1aDeleteQueuedMessageRequest\x12\x1b\n" +
@@ -1118,6 +1150,7 @@ func file_mqadmin_v1_queue_proto_init() {
 	file_mqadmin_v1_query_proto_init()
 	file_mqadmin_v1_retain_proto_init()
 	file_mqadmin_v1_queue_proto_msgTypes[3].OneofWrappers = []any{}
+	file_mqadmin_v1_queue_proto_msgTypes[4].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -867,7 +867,10 @@ type DisconnectSessionRequest struct {
 	// on this node.
 	LocalOnly bool `protobuf:"varint,4,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
 	// If true, nothing is changed, and the response reports what would be done.
-	DryRun        bool `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	DryRun bool `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// A mark from ShowQueue. If it is present and the queue has a message that has arrived since,
+	// the call changes nothing and fails with OUT_OF_RANGE.
+	Mark          *string `protobuf:"bytes,6,opt,name=mark,proto3,oneof" json:"mark,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -935,6 +938,13 @@ func (x *DisconnectSessionRequest) GetDryRun() bool {
 		return x.DryRun
 	}
 	return false
+}
+
+func (x *DisconnectSessionRequest) GetMark() string {
+	if x != nil && x.Mark != nil {
+		return *x.Mark
+	}
+	return ""
 }
 
 // DisconnectSessionResponse reports what was done.
@@ -2297,7 +2307,7 @@ const file_mqadmin_v1_session_proto_rawDesc = "" +
 	"\x0f_bytes_receivedB\r\n" +
 	"\v_bytes_sentB\x11\n" +
 	"\x0f_last_packet_atB\x14\n" +
-	"\x12_inflight_messages\"\xa9\x01\n" +
+	"\x12_inflight_messages\"\xcb\x01\n" +
 	"\x18DisconnectSessionRequest\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x1e\n" +
 	"\n" +
@@ -2306,7 +2316,9 @@ const file_mqadmin_v1_session_proto_rawDesc = "" +
 	"\acleanup\x18\x03 \x01(\bR\acleanup\x12\x1d\n" +
 	"\n" +
 	"local_only\x18\x04 \x01(\bR\tlocalOnly\x12\x17\n" +
-	"\adry_run\x18\x05 \x01(\bR\x06dryRun\"\xbb\x01\n" +
+	"\adry_run\x18\x05 \x01(\bR\x06dryRun\x12\x17\n" +
+	"\x04mark\x18\x06 \x01(\tH\x00R\x04mark\x88\x01\x01B\a\n" +
+	"\x05_mark\"\xbb\x01\n" +
 	"\x19DisconnectSessionResponse\x12\"\n" +
 	"\fdisconnected\x18\x01 \x01(\bR\fdisconnected\x12\x18\n" +
 	"\acleaned\x18\x02 \x01(\bR\acleaned\x12\x12\n" +
@@ -2517,6 +2529,7 @@ func file_mqadmin_v1_session_proto_init() {
 	file_mqadmin_v1_query_proto_init()
 	file_mqadmin_v1_subscription_proto_init()
 	file_mqadmin_v1_session_proto_msgTypes[3].OneofWrappers = []any{}
+	file_mqadmin_v1_session_proto_msgTypes[4].OneofWrappers = []any{}
 	file_mqadmin_v1_session_proto_msgTypes[7].OneofWrappers = []any{
 		(*DisconnectSessionsResponse_Progress)(nil),
 		(*DisconnectSessionsResponse_Result)(nil),

@@ -295,5 +295,8 @@ func describeReason(e *pb.Event) string {
 		return e.GetReason()
 	}
 	until := e.GetLastRepeatTime().AsTime().UTC().Format(time.RFC3339)
+	if e.GetOtherClients() {
+		until += ", also with other client ids"
+	}
 	return strings.TrimSpace(fmt.Sprintf("%s (repeats until %s: %d)", e.GetReason(), until, e.GetRepeats()))
 }

@@ -27,7 +27,7 @@ func TestJobLeavesItsMember(t *testing.T) {
 			next.read()
 		}
 		release = func(w *client) {
-			_, _, err := w.n.ReleaseJobs(w.n.t.Context(), workKey, "w", false)
+			_, _, err := w.n.ReleaseJobs(w.n.t.Context(), workKey, "w", time.Time{}, false)
 			w.n.must(err)
 		}
 		undeclare  = func(w *client) { w.n.join("other", durable1); w.n.c.undeclare() }

@@ -66,6 +66,7 @@ func (s *segment) describeListed(it *disklist.Item) groupinfo.ListedJob {
 func (m *Manager) describeHeld(held queue.HeldJob) groupinfo.ListedJob {
 	listed := groupinfo.ListedJob{State: groupinfo.JobAssigned}
 	listed.Job = m.describeJob(held.Message, held.Job)
+	listed.FailedMember = listed.Member
 	listed.ID, listed.Member = fmt.Sprintf("%s-%x", listed.JobID, dispatch.Hash(held.Member.ClientID)), held.Member.ClientID
 	if m.isPausing(held.Job) {
 		listed.Due = m.toWall(held.Job.Due)

@@ -214,9 +214,9 @@ func (m *Manager) ReplayDeadLetters(ctx context.Context, k Key, s groupinfo.Sele
 }
 
 // ReleaseJobs implements groupinfo.Engine.
-func (m *Manager) ReleaseJobs(ctx context.Context, k Key, clientID string, isDryRun bool) (returned, dead int, err error) {
+func (m *Manager) ReleaseJobs(ctx context.Context, k Key, clientID string, until time.Time, isDryRun bool) (returned, dead int, err error) {
 	member := message.SessionID{Mountpoint: k.Mountpoint, ClientID: clientID}
-	n, err := m.cfg.Queues.ReleaseJobs(ctx, member, queue.Release{Group: k.Name, Filter: k.Filter, IsDryRun: isDryRun})
+	n, err := m.cfg.Queues.ReleaseJobs(ctx, member, queue.Release{Group: k.Name, Filter: k.Filter, IsDryRun: isDryRun, Until: until})
 	return n.Returned, n.Dead, err
 }
 

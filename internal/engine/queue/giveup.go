@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"time"
 
 	"github.com/mqadmin/mqadmin/internal/engine/group/fate"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
@@ -90,7 +91,7 @@ func (m *Manager) GiveUp(ctx context.Context, id message.SessionID, position uin
 	defer q.wakeConsumer()
 	var was entry
 	take := func(e *entry) bool {
-		if position == 0 || cmp.Or(e.seq, q.positions[unstoredID{e, e.msg.ID}]) != position || isRelease(e.msg) {
+		if position == 0 || q.findPosition(e) != position || isRelease(e.msg) {
 			return false
 		}
 		n, was = 1, *e
@@ -123,7 +124,12 @@ func (m *Manager) GiveUp(ctx context.Context, id message.SessionID, position uin
 type Release struct {
 	Group, Filter string
 	IsDryRun      bool
+	// Until is zero or a time of the wall clock. A job that was dispatched then or later prevents the release.
+	Until time.Time
 }
+
+// ErrLaterJobs says that a member has got a job since Release.Until.
+var ErrLaterJobs = errors.New("the member has got another job meanwhile")
 
 // Released counts the jobs that a member has lost.
 type Released struct{ Returned, Dead int }
@@ -179,6 +185,9 @@ func (q *Queue) releaseJobs(tx *txn.Tx, r Release, ifBound fate.Event, n *Releas
 	if err := q.loadHead(); err != nil {
 		return err
 	}
+	if err := q.checkNoLaterJobs(r); err != nil {
+		return err
+	}
 	var taken []entry
 	err := q.takeJobs(func(g groupKey) bool { return g == groupKey{r.Group, r.Filter} }, func(e *entry) fate.Event {
 		event := fate.Unavailable
@@ -198,4 +207,19 @@ func (q *Queue) releaseJobs(tx *txn.Tx, r Release, ifBound fate.Event, n *Releas
 		q.retireID(tx, &taken[i])
 	}
 	return err
+}
+
+// checkNoLaterJobs requires that the caller has locked q.mu.
+func (q *Queue) checkNoLaterJobs(r Release) (refusal error) {
+	if r.Until.IsZero() {
+		return nil
+	}
+	err := q.takeJobs(func(g groupKey) bool { return g == groupKey{r.Group, r.Filter} }, func(e *entry) fate.Event {
+		dispatched := q.m.cfg.Txns.Clock().ToWall(time.UnixMicro(int64(e.job.DispatchID.Time)))
+		if !dispatched.Before(r.Until) {
+			refusal = ErrLaterJobs
+		}
+		return fate.None
+	})
+	return cmp.Or(err, refusal)
 }

@@ -23,13 +23,18 @@ var ErrMoving = errors.New("the session is moving between nodes")
 // messages in flight, which the client may have and will acknowledge, and messages that
 // arrive after the call.
 func (m *Manager) Purge(ctx context.Context, id message.SessionID) (int, error) {
+	return m.PurgeMarked(ctx, id, nil)
+}
+
+// PurgeMarked is Purge for the messages that a mark covers, or for all if it is nil.
+func (m *Manager) PurgeMarked(ctx context.Context, id message.SessionID, mark *Mark) (int, error) {
 	q := m.Get(id)
 	if q == nil {
 		return 0, ErrNoSession
 	}
 	deleted := 0
 	for _, q := range q.queues() {
-		n, err := q.purgeMessages(ctx)
+		n, err := q.purgeMessages(ctx, mark)
 		deleted += n
 		if err != nil {
 			return deleted, fmt.Errorf("could not purge the queue of session %s: %w", id, err)
@@ -38,9 +43,9 @@ func (m *Manager) Purge(ctx context.Context, id message.SessionID) (int, error) 
 	return deleted, nil
 }
 
-func (q *Queue) purgeMessages(ctx context.Context) (deleted int, err error) {
+func (q *Queue) purgeMessages(ctx context.Context, mark *Mark) (deleted int, err error) {
 	drop := func(e *entry) bool {
-		if e.state >= entrySent {
+		if e.state >= entrySent || !q.m.isMarked(mark, q.findPosition(e)) {
 			return false
 		}
 		deleted++
@@ -150,6 +155,11 @@ type unstoredID struct {
 	id    message.ID
 }
 
+// findPosition returns 0 for a message that is only in memory and has never been listed. The caller has locked q.mu.
+func (q *Queue) findPosition(e *entry) uint64 {
+	return cmp.Or(e.seq, q.positions[unstoredID{e, e.msg.ID}])
+}
+
 // listUnstored returns the messages that are only in memory. A message gets its position when it is first listed, and keeps it, so
 // that a repeated GiveUp cannot remove the next one.
 func (q *Queue) listUnstored() (list []WaitingMessage) {
@@ -175,4 +185,64 @@ func (q *Queue) listUnstored() (list []WaitingMessage) {
 	}
 	slices.SortFunc(list, func(a, b WaitingMessage) int { return cmp.Compare(a.Position, b.Position) })
 	return list
+}
+
+// Mark separates the messages that a queue had at one moment from later ones. It has the first position that is not covered, for each of
+// the two kinds of positions. A message that gets a new position, because it is written to disk or moves, may count as a later one.
+type Mark struct {
+	// Stored applies on every node, because all stores give a message the same sequence number.
+	Stored uint64
+	// Unstored applies only in the process Run.
+	Unstored uint64
+	Run      ticket.Run
+}
+
+// TakeMark returns a mark that covers the present messages of a session.
+func (m *Manager) TakeMark(id message.SessionID) (mark Mark, err error) {
+	queues := m.queuesOf(id)
+	if len(queues) == 0 {
+		return mark, ErrNoSession
+	}
+	for _, q := range queues {
+		q.listUnstored() // gives them their positions
+		q.lock()
+		err = cmp.Or(err, q.loadExtent())
+		mark.Stored = max(mark.Stored, q.ledger.endSeq())
+		q.mu.Unlock()
+	}
+	mark.Unstored, mark.Run = memoryBase+m.lastPosition.Load(), m.cfg.Txns.Run()
+	return mark, err
+}
+
+func (m *Manager) isMarked(mark *Mark, position uint64) bool {
+	switch {
+	case mark == nil:
+		return true
+	case position >= memoryBase:
+		return mark.Run == m.cfg.Txns.Run() && position < mark.Unstored
+	}
+	return position != 0 && position < mark.Stored
+}
+
+// CountLater counts the messages of a session that a mark does not cover.
+func (m *Manager) CountLater(id message.SessionID, mark Mark) (waiting, inFlight int, err error) {
+	count := func(w WaitingMessage) bool {
+		switch {
+		case m.isMarked(&mark, w.Position):
+		case w.InFlight:
+			inFlight++
+		default:
+			waiting++
+		}
+		return true
+	}
+	err = m.Messages(id, mark.Stored, msgstore.Inspection{}, count)
+	for i, q := range m.queuesOf(id) {
+		if i > 0 { // Messages omits the queues of further connections
+			for _, w := range q.listUnstored() {
+				count(w)
+			}
+		}
+	}
+	return waiting, inFlight, err
 }

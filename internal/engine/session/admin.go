@@ -118,12 +118,17 @@ func (m *Manager) unsubscribe(ctx context.Context, s Subject, filters ...string)
 
 // Purge deletes the backlog of a session and returns the number of deleted messages.
 func (m *Manager) Purge(ctx context.Context, id message.SessionID) (int, error) {
+	return m.PurgeMarked(ctx, id, nil)
+}
+
+// PurgeMarked is Purge for the messages that a mark covers, or for all if it is nil.
+func (m *Manager) PurgeMarked(ctx context.Context, id message.SessionID, mark *queue.Mark) (int, error) {
 	unlock, err := m.lockSession(ctx, id, nil)
 	if err != nil {
 		return 0, err
 	}
 	defer unlock()
-	return m.cfg.Queues.Purge(ctx, id)
+	return m.cfg.Queues.PurgeMarked(ctx, id, mark)
 }
 
 // Reauthorize authorizes all subscriptions of a session again, for the user username. It removes

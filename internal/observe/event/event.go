@@ -58,6 +58,14 @@ type Event struct {
 	LastRepeat time.Time
 	// IsRepeat marks those later events. They are kept only for readers that follow the log.
 	IsRepeat bool
+	// HasOtherClients: some of the repeats had other client IDs. In a repeat, it says that the event of another client counts it.
+	HasOtherClients bool
+}
+
+// IsListed reports whether the event belongs in a list of past events. The list of one client also has the repeats that no event of
+// that client counts.
+func (e *Event) IsListed(isListOfClient bool) bool {
+	return !e.IsRepeat || isListOfClient && e.HasOtherClients
 }
 
 // Place returns the address of the event's subject; empty if it has none.

@@ -12,7 +12,9 @@ import (
 const (
 	// listedInFull equal events are listed within repeatPeriod. The last of them counts the further ones.
 	listedInFull = 5
-	repeatPeriod = 10 * time.Minute
+	// listedClients is the same for events that differ in their client IDs, because some clients choose a new ID for each attempt.
+	listedClients = 20
+	repeatPeriod  = 10 * time.Minute
 )
 
 // sameness has the fields in which repeats are equal. The port is not among them, because each attempt has another one.
@@ -21,10 +23,15 @@ type sameness struct {
 	client              message.SessionID
 	address             netip.Addr
 	user, reason, topic string
+	ignoresClientID     bool
 }
 
-func (e *Event) findSameness() sameness {
-	return sameness{e.Type, e.Client, e.Peer.Addr(), e.User, e.Reason, e.Topic}
+// findSameness returns the keys of the two series to which an event belongs.
+func (e *Event) findSameness() (ofClient, ofAnyClient sameness) {
+	ofClient = sameness{kind: e.Type, client: e.Client, address: e.Peer.Addr(), user: e.User, reason: e.Reason, topic: e.Topic}
+	ofAnyClient = ofClient
+	ofAnyClient.client.ClientID, ofAnyClient.ignoresClientID = "", true
+	return ofClient, ofAnyClient
 }
 
 // series is a run of equal events. It is forgotten with its last listed event, so the size of that ring limits their number.
@@ -39,25 +46,42 @@ func (l *Log) foldRepeat(e *Event) (isFolded bool) {
 	if e.Type != ClientRefused && e.Type != PublishDenied && e.Type != SubscribeDenied {
 		return false
 	}
-	key := e.findSameness()
-	s := l.series[key]
-	if !e.Time.Before(s.ends) {
-		s = series{ends: e.Time.Add(repeatPeriod)}
-	}
-	if s.listed < listedInFull {
-		l.series[key] = series{ends: s.ends, listed: s.listed + 1, last: l.next}
+	ofClient, ofAnyClient := e.findSameness()
+	own, shared := l.findSeries(ofClient, e.Time), l.findSeries(ofAnyClient, e.Time)
+	last := own.last
+	switch {
+	case own.listed >= listedInFull:
+	case shared.listed >= listedClients:
+		last = shared.last
+	default:
+		l.series[ofClient] = series{ends: own.ends, listed: own.listed + 1, last: l.next}
+		l.series[ofAnyClient] = series{ends: shared.ends, listed: shared.listed + 1, last: l.next}
 		return false
 	}
 	troubles := &l.rings[ofTroubles]
-	counting := troubles.last(troubles.since(s.last))
+	counting := troubles.last(troubles.since(last))
 	counting.Repeats++
 	counting.LastRepeat = e.Time
+	if counting.Client != e.Client {
+		counting.HasOtherClients, e.HasOtherClients = true, true
+	}
 	return true
+}
+
+// findSeries returns an empty series if the last one has ended. The caller has locked mu.
+func (l *Log) findSeries(key sameness, now time.Time) series {
+	if s := l.series[key]; now.Before(s.ends) {
+		return s
+	}
+	return series{ends: now.Add(repeatPeriod)}
 }
 
 // forgetSeries is called for an event that has left its ring. The caller has locked mu.
 func (l *Log) forgetSeries(gone *numbered) {
-	if key := gone.findSameness(); l.series[key].last == gone.number {
-		delete(l.series, key)
+	ofClient, ofAnyClient := gone.findSameness()
+	for _, key := range []sameness{ofClient, ofAnyClient} {
+		if l.series[key].last == gone.number {
+			delete(l.series, key)
+		}
 	}
 }

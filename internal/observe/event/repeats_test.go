@@ -46,7 +46,20 @@ func TestSeriesEndsWithItsEvent(t *testing.T) {
 	for _, user := range []string{"a", "a", "a", "a", "a", "a", "b", "c", "a"} {
 		l.Add(Event{Type: ClientRefused, User: user})
 	}
-	if d := cmp.Diff([]string{"c+0", "a+0"}, listPast(l)); d != "" || len(l.series) != 2 {
+	if d := cmp.Diff([]string{"c+0", "a+0"}, listPast(l)); d != "" || len(l.series) != 4 {
 		t.Errorf("%d series are kept: %s", len(l.series), d)
+	}
+}
+
+func TestNewClientIDsDoNotDisplaceOtherRefusals(t *testing.T) {
+	l := New(50)
+	l.Add(Event{Type: ClientRefused, User: "ann"})
+	for i := range 1000 {
+		e := Event{Type: ClientRefused, User: "loop"}
+		e.Client.ClientID = fmt.Sprint("auto-", i)
+		l.Add(e)
+	}
+	if d := cmp.Diff(slices.Concat([]string{"ann+0"}, slices.Repeat([]string{"loop+0"}, 19), []string{"loop+980"}), listPast(l)); d != "" {
+		t.Error(d)
 	}
 }

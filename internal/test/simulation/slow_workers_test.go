@@ -76,7 +76,7 @@ func TestOperatorReleasesTheJobsOfAWorker(t *testing.T) {
 		q.expectFigures(groupFigures{waiting: 2, inFlight: 3})
 		wantDead := 3 * int(qos-1)
 		for _, isDryRun := range []bool{true, false} {
-			returned, dead, err := b.Parts().Groups.ReleaseJobs(q.T.Context(), q.key, "hung", isDryRun)
+			returned, dead, err := b.Parts().Groups.ReleaseJobs(q.T.Context(), q.key, "hung", time.Time{}, isDryRun)
 			if time.Sleep(time.Second); returned != 3-wantDead || dead != wantDead || err != nil || (hung.Connected() != nil) != isDryRun {
 				q.T.Fatalf("dry run %v: %d returned, %d dead, connected to %v: %v", isDryRun, returned, dead, hung.Connected(), err)
 			}

@@ -111,8 +111,8 @@ type Engine interface {
 	// DeleteDeadLetters deletes dead letters.
 	DeleteDeadLetters(ctx context.Context, k Key, s Selection) (n int, err error)
 	// ReleaseJobs takes the jobs of a group from a member whose session is on this node, and closes its connection. A job that the
-	// member may have received with QoS 2 becomes a dead letter. The errors are those of GiveUp.
-	ReleaseJobs(ctx context.Context, k Key, clientID string, isDryRun bool) (returned, dead int, err error)
+	// member may have received with QoS 2 becomes a dead letter. until is as in queue.Release. The other errors are those of GiveUp.
+	ReleaseJobs(ctx context.Context, k Key, clientID string, until time.Time, isDryRun bool) (returned, dead int, err error)
 	// GiveUp removes the message at a position of a session's queue, even if it is in flight. A job becomes a dead letter,
 	// and any other message is counted as purged. The errors are those of a purge of that queue.
 	GiveUp(ctx context.Context, session message.SessionID, position uint64) (n int, err error)

@@ -116,6 +116,8 @@ type Job struct {
 	Due time.Time
 	// Member is the client id of the member that has failed the job last, or that had a dead letter last.
 	Member string
+	// FailedMember has that client id for a job that is with a member again. Member is then the present one.
+	FailedMember string
 	// Code is the reason code with which that member has rejected the job, or 0.
 	Code byte
 	// Error is the text that the member has reported, or the kind of an unconfirmed job.

@@ -92,7 +92,7 @@ class WatchEventsResponse(_message.Message):
     def __init__(self, event: _Optional[_Union[Event, _Mapping]] = ..., lost: _Optional[int] = ..., missing_node: _Optional[str] = ..., live: _Optional[bool] = ..., outdated: _Optional[bool] = ..., failures: _Optional[_Iterable[_Union[_query_pb2.NodeFailure, _Mapping]]] = ...) -> None: ...
 
 class Event(_message.Message):
-    __slots__ = ("time", "type", "node", "client_id", "mountpoint", "user", "address", "reason", "member", "topic", "repeats", "last_repeat_time")
+    __slots__ = ("time", "type", "node", "client_id", "mountpoint", "user", "address", "reason", "member", "topic", "repeats", "last_repeat_time", "other_clients")
     TIME_FIELD_NUMBER: _ClassVar[int]
     TYPE_FIELD_NUMBER: _ClassVar[int]
     NODE_FIELD_NUMBER: _ClassVar[int]
@@ -105,6 +105,7 @@ class Event(_message.Message):
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     REPEATS_FIELD_NUMBER: _ClassVar[int]
     LAST_REPEAT_TIME_FIELD_NUMBER: _ClassVar[int]
+    OTHER_CLIENTS_FIELD_NUMBER: _ClassVar[int]
     time: _timestamp_pb2.Timestamp
     type: EventType
     node: str
@@ -117,4 +118,5 @@ class Event(_message.Message):
     topic: str
     repeats: int
     last_repeat_time: _timestamp_pb2.Timestamp
-    def __init__(self, time: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., type: _Optional[_Union[EventType, str]] = ..., node: _Optional[str] = ..., client_id: _Optional[str] = ..., mountpoint: _Optional[str] = ..., user: _Optional[str] = ..., address: _Optional[str] = ..., reason: _Optional[str] = ..., member: _Optional[str] = ..., topic: _Optional[str] = ..., repeats: _Optional[int] = ..., last_repeat_time: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ...) -> None: ...
+    other_clients: bool
+    def __init__(self, time: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., type: _Optional[_Union[EventType, str]] = ..., node: _Optional[str] = ..., client_id: _Optional[str] = ..., mountpoint: _Optional[str] = ..., user: _Optional[str] = ..., address: _Optional[str] = ..., reason: _Optional[str] = ..., member: _Optional[str] = ..., topic: _Optional[str] = ..., repeats: _Optional[int] = ..., last_repeat_time: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., other_clients: _Optional[bool] = ...) -> None: ...

@@ -300,7 +300,7 @@ class GroupMember(_message.Message):
     def __init__(self, client_id: _Optional[str] = ..., node: _Optional[str] = ..., is_online: _Optional[bool] = ..., window: _Optional[int] = ..., in_flight: _Optional[int] = ..., completed: _Optional[int] = ..., out_rate: _Optional[float] = ..., oldest_seconds: _Optional[float] = ..., silent_seconds: _Optional[float] = ..., qos: _Optional[int] = ..., is_publishing: _Optional[bool] = ..., error: _Optional[str] = ..., window_limit: _Optional[str] = ...) -> None: ...
 
 class GroupJob(_message.Message):
-    __slots__ = ("id", "node", "topic", "payload", "payload_size", "accepted_at", "attempts", "reason", "member", "dead_at", "code", "expires_at", "properties", "properties_omitted", "group", "group_topic", "mountpoint", "error", "due_at", "outcome", "job_id", "state", "job_key", "key_status")
+    __slots__ = ("id", "node", "topic", "payload", "payload_size", "accepted_at", "attempts", "reason", "member", "dead_at", "code", "expires_at", "properties", "properties_omitted", "group", "group_topic", "mountpoint", "error", "due_at", "outcome", "job_id", "state", "job_key", "key_status", "failed_member")
     ID_FIELD_NUMBER: _ClassVar[int]
     NODE_FIELD_NUMBER: _ClassVar[int]
     TOPIC_FIELD_NUMBER: _ClassVar[int]
@@ -325,6 +325,7 @@ class GroupJob(_message.Message):
     STATE_FIELD_NUMBER: _ClassVar[int]
     JOB_KEY_FIELD_NUMBER: _ClassVar[int]
     KEY_STATUS_FIELD_NUMBER: _ClassVar[int]
+    FAILED_MEMBER_FIELD_NUMBER: _ClassVar[int]
     id: str
     node: str
     topic: str
@@ -349,7 +350,8 @@ class GroupJob(_message.Message):
     state: str
     job_key: str
     key_status: str
-    def __init__(self, id: _Optional[str] = ..., node: _Optional[str] = ..., topic: _Optional[str] = ..., payload: _Optional[bytes] = ..., payload_size: _Optional[int] = ..., accepted_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., attempts: _Optional[int] = ..., reason: _Optional[str] = ..., member: _Optional[str] = ..., dead_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., code: _Optional[int] = ..., expires_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., properties: _Optional[_Union[_retain_pb2.MessageProperties, _Mapping]] = ..., properties_omitted: _Optional[bool] = ..., group: _Optional[str] = ..., group_topic: _Optional[str] = ..., mountpoint: _Optional[str] = ..., error: _Optional[str] = ..., due_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., outcome: _Optional[str] = ..., job_id: _Optional[str] = ..., state: _Optional[str] = ..., job_key: _Optional[str] = ..., key_status: _Optional[str] = ...) -> None: ...
+    failed_member: str
+    def __init__(self, id: _Optional[str] = ..., node: _Optional[str] = ..., topic: _Optional[str] = ..., payload: _Optional[bytes] = ..., payload_size: _Optional[int] = ..., accepted_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., attempts: _Optional[int] = ..., reason: _Optional[str] = ..., member: _Optional[str] = ..., dead_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., code: _Optional[int] = ..., expires_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., properties: _Optional[_Union[_retain_pb2.MessageProperties, _Mapping]] = ..., properties_omitted: _Optional[bool] = ..., group: _Optional[str] = ..., group_topic: _Optional[str] = ..., mountpoint: _Optional[str] = ..., error: _Optional[str] = ..., due_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., outcome: _Optional[str] = ..., job_id: _Optional[str] = ..., state: _Optional[str] = ..., job_key: _Optional[str] = ..., key_status: _Optional[str] = ..., failed_member: _Optional[str] = ...) -> None: ...
 
 class GroupSample(_message.Message):
     __slots__ = ("age_seconds", "in_rate", "out_rate", "waiting", "nodes")
@@ -692,20 +694,22 @@ class MoveJobsResponse(_message.Message):
     def __init__(self, effect: _Optional[_Union[_effect_pb2.Effect, _Mapping]] = ..., failures: _Optional[_Iterable[_Union[_query_pb2.NodeFailure, _Mapping]]] = ..., skipped: _Optional[int] = ..., left: _Optional[int] = ...) -> None: ...
 
 class ReleaseJobsRequest(_message.Message):
-    __slots__ = ("name", "topic", "mountpoint", "client_id", "dry_run", "local_only")
+    __slots__ = ("name", "topic", "mountpoint", "client_id", "dry_run", "local_only", "until")
     NAME_FIELD_NUMBER: _ClassVar[int]
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     MOUNTPOINT_FIELD_NUMBER: _ClassVar[int]
     CLIENT_ID_FIELD_NUMBER: _ClassVar[int]
     DRY_RUN_FIELD_NUMBER: _ClassVar[int]
     LOCAL_ONLY_FIELD_NUMBER: _ClassVar[int]
+    UNTIL_FIELD_NUMBER: _ClassVar[int]
     name: str
     topic: str
     mountpoint: str
     client_id: str
     dry_run: bool
     local_only: bool
-    def __init__(self, name: _Optional[str] = ..., topic: _Optional[str] = ..., mountpoint: _Optional[str] = ..., client_id: _Optional[str] = ..., dry_run: _Optional[bool] = ..., local_only: _Optional[bool] = ...) -> None: ...
+    until: _timestamp_pb2.Timestamp
+    def __init__(self, name: _Optional[str] = ..., topic: _Optional[str] = ..., mountpoint: _Optional[str] = ..., client_id: _Optional[str] = ..., dry_run: _Optional[bool] = ..., local_only: _Optional[bool] = ..., until: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ...) -> None: ...
 
 class ReleaseJobsResponse(_message.Message):
     __slots__ = ("effect", "failures")

@@ -14,7 +14,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class ShowJobsRequest(_message.Message):
-    __slots__ = ("name", "topic", "mountpoint", "id", "job_key", "state", "message_topic", "since", "until", "local_only", "allowed_topics", "limit", "page_token")
+    __slots__ = ("name", "topic", "mountpoint", "id", "job_key", "state", "message_topic", "since", "until", "local_only", "allowed_topics", "limit", "page_token", "count_only")
     NAME_FIELD_NUMBER: _ClassVar[int]
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     MOUNTPOINT_FIELD_NUMBER: _ClassVar[int]
@@ -28,6 +28,7 @@ class ShowJobsRequest(_message.Message):
     ALLOWED_TOPICS_FIELD_NUMBER: _ClassVar[int]
     LIMIT_FIELD_NUMBER: _ClassVar[int]
     PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    COUNT_ONLY_FIELD_NUMBER: _ClassVar[int]
     name: str
     topic: str
     mountpoint: str
@@ -41,17 +42,20 @@ class ShowJobsRequest(_message.Message):
     allowed_topics: _containers.RepeatedScalarFieldContainer[str]
     limit: int
     page_token: str
-    def __init__(self, name: _Optional[str] = ..., topic: _Optional[str] = ..., mountpoint: _Optional[str] = ..., id: _Optional[str] = ..., job_key: _Optional[str] = ..., state: _Optional[str] = ..., message_topic: _Optional[str] = ..., since: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., until: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., local_only: _Optional[bool] = ..., allowed_topics: _Optional[_Iterable[str]] = ..., limit: _Optional[int] = ..., page_token: _Optional[str] = ...) -> None: ...
+    count_only: bool
+    def __init__(self, name: _Optional[str] = ..., topic: _Optional[str] = ..., mountpoint: _Optional[str] = ..., id: _Optional[str] = ..., job_key: _Optional[str] = ..., state: _Optional[str] = ..., message_topic: _Optional[str] = ..., since: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., until: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., local_only: _Optional[bool] = ..., allowed_topics: _Optional[_Iterable[str]] = ..., limit: _Optional[int] = ..., page_token: _Optional[str] = ..., count_only: _Optional[bool] = ...) -> None: ...
 
 class ShowJobsResponse(_message.Message):
-    __slots__ = ("jobs", "next_page_token", "failures")
+    __slots__ = ("jobs", "next_page_token", "failures", "total")
     JOBS_FIELD_NUMBER: _ClassVar[int]
     NEXT_PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
     FAILURES_FIELD_NUMBER: _ClassVar[int]
+    TOTAL_FIELD_NUMBER: _ClassVar[int]
     jobs: _containers.RepeatedCompositeFieldContainer[_group_pb2.GroupJob]
     next_page_token: str
     failures: _containers.RepeatedCompositeFieldContainer[_query_pb2.NodeFailure]
-    def __init__(self, jobs: _Optional[_Iterable[_Union[_group_pb2.GroupJob, _Mapping]]] = ..., next_page_token: _Optional[str] = ..., failures: _Optional[_Iterable[_Union[_query_pb2.NodeFailure, _Mapping]]] = ...) -> None: ...
+    total: int
+    def __init__(self, jobs: _Optional[_Iterable[_Union[_group_pb2.GroupJob, _Mapping]]] = ..., next_page_token: _Optional[str] = ..., failures: _Optional[_Iterable[_Union[_query_pb2.NodeFailure, _Mapping]]] = ..., total: _Optional[int] = ...) -> None: ...
 
 class CancelJobsRequest(_message.Message):
     __slots__ = ("name", "topic", "mountpoint", "id", "job_key", "state", "message_topic", "since", "until", "local_only", "allowed_topics", "dry_run", "is_own_group")

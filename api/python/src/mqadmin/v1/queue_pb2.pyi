@@ -11,7 +11,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class ShowQueueRequest(_message.Message):
-    __slots__ = ("client_id", "mountpoint", "fields", "filters", "limit", "order_by", "page_token", "local_only")
+    __slots__ = ("client_id", "mountpoint", "fields", "filters", "limit", "order_by", "page_token", "local_only", "with_mark")
     CLIENT_ID_FIELD_NUMBER: _ClassVar[int]
     MOUNTPOINT_FIELD_NUMBER: _ClassVar[int]
     FIELDS_FIELD_NUMBER: _ClassVar[int]
@@ -20,6 +20,7 @@ class ShowQueueRequest(_message.Message):
     ORDER_BY_FIELD_NUMBER: _ClassVar[int]
     PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
     LOCAL_ONLY_FIELD_NUMBER: _ClassVar[int]
+    WITH_MARK_FIELD_NUMBER: _ClassVar[int]
     client_id: str
     mountpoint: str
     fields: _containers.RepeatedScalarFieldContainer[str]
@@ -28,7 +29,8 @@ class ShowQueueRequest(_message.Message):
     order_by: _containers.RepeatedCompositeFieldContainer[_query_pb2.Order]
     page_token: str
     local_only: bool
-    def __init__(self, client_id: _Optional[str] = ..., mountpoint: _Optional[str] = ..., fields: _Optional[_Iterable[str]] = ..., filters: _Optional[_Iterable[_Union[_query_pb2.Filter, _Mapping]]] = ..., limit: _Optional[int] = ..., order_by: _Optional[_Iterable[_Union[_query_pb2.Order, _Mapping]]] = ..., page_token: _Optional[str] = ..., local_only: _Optional[bool] = ...) -> None: ...
+    with_mark: bool
+    def __init__(self, client_id: _Optional[str] = ..., mountpoint: _Optional[str] = ..., fields: _Optional[_Iterable[str]] = ..., filters: _Optional[_Iterable[_Union[_query_pb2.Filter, _Mapping]]] = ..., limit: _Optional[int] = ..., order_by: _Optional[_Iterable[_Union[_query_pb2.Order, _Mapping]]] = ..., page_token: _Optional[str] = ..., local_only: _Optional[bool] = ..., with_mark: _Optional[bool] = ...) -> None: ...
 
 class ShowQueueResponse(_message.Message):
     __slots__ = ("rows", "summary")
@@ -39,16 +41,18 @@ class ShowQueueResponse(_message.Message):
     def __init__(self, rows: _Optional[_Iterable[_Union[QueueRow, _Mapping]]] = ..., summary: _Optional[_Union[ShowQueueSummary, _Mapping]] = ...) -> None: ...
 
 class ShowQueueSummary(_message.Message):
-    __slots__ = ("shown", "total", "next_page_token", "before")
+    __slots__ = ("shown", "total", "next_page_token", "before", "mark")
     SHOWN_FIELD_NUMBER: _ClassVar[int]
     TOTAL_FIELD_NUMBER: _ClassVar[int]
     NEXT_PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
     BEFORE_FIELD_NUMBER: _ClassVar[int]
+    MARK_FIELD_NUMBER: _ClassVar[int]
     shown: int
     total: int
     next_page_token: str
     before: int
-    def __init__(self, shown: _Optional[int] = ..., total: _Optional[int] = ..., next_page_token: _Optional[str] = ..., before: _Optional[int] = ...) -> None: ...
+    mark: str
+    def __init__(self, shown: _Optional[int] = ..., total: _Optional[int] = ..., next_page_token: _Optional[str] = ..., before: _Optional[int] = ..., mark: _Optional[str] = ...) -> None: ...
 
 class QueueRow(_message.Message):
     __slots__ = ("client_id", "mountpoint", "position", "state", "qos", "topic", "payload", "payload_size", "publisher", "retain", "expires_at", "position_str", "queued_at")
@@ -81,16 +85,18 @@ class QueueRow(_message.Message):
     def __init__(self, client_id: _Optional[str] = ..., mountpoint: _Optional[str] = ..., position: _Optional[int] = ..., state: _Optional[str] = ..., qos: _Optional[int] = ..., topic: _Optional[str] = ..., payload: _Optional[bytes] = ..., payload_size: _Optional[int] = ..., publisher: _Optional[str] = ..., retain: _Optional[bool] = ..., expires_at: _Optional[int] = ..., position_str: _Optional[str] = ..., queued_at: _Optional[int] = ...) -> None: ...
 
 class PurgeQueueRequest(_message.Message):
-    __slots__ = ("client_id", "mountpoint", "local_only", "dry_run")
+    __slots__ = ("client_id", "mountpoint", "local_only", "dry_run", "mark")
     CLIENT_ID_FIELD_NUMBER: _ClassVar[int]
     MOUNTPOINT_FIELD_NUMBER: _ClassVar[int]
     LOCAL_ONLY_FIELD_NUMBER: _ClassVar[int]
     DRY_RUN_FIELD_NUMBER: _ClassVar[int]
+    MARK_FIELD_NUMBER: _ClassVar[int]
     client_id: str
     mountpoint: str
     local_only: bool
     dry_run: bool
-    def __init__(self, client_id: _Optional[str] = ..., mountpoint: _Optional[str] = ..., local_only: _Optional[bool] = ..., dry_run: _Optional[bool] = ...) -> None: ...
+    mark: str
+    def __init__(self, client_id: _Optional[str] = ..., mountpoint: _Optional[str] = ..., local_only: _Optional[bool] = ..., dry_run: _Optional[bool] = ..., mark: _Optional[str] = ...) -> None: ...
 
 class PurgeQueueResponse(_message.Message):
     __slots__ = ("deleted",)

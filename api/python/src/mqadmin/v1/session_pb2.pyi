@@ -174,18 +174,20 @@ class SessionRow(_message.Message):
     def __init__(self, node: _Optional[str] = ..., mountpoint: _Optional[str] = ..., client_id: _Optional[str] = ..., queue_pid: _Optional[str] = ..., queue_size: _Optional[int] = ..., session_pid: _Optional[str] = ..., is_offline: _Optional[bool] = ..., is_online: _Optional[bool] = ..., statename: _Optional[str] = ..., deliver_mode: _Optional[str] = ..., offline_messages: _Optional[int] = ..., online_messages: _Optional[int] = ..., num_sessions: _Optional[int] = ..., clean_session: _Optional[bool] = ..., is_plugin: _Optional[bool] = ..., queue_started_at: _Optional[int] = ..., user: _Optional[str] = ..., peer_host: _Optional[str] = ..., peer_port: _Optional[int] = ..., protocol: _Optional[int] = ..., waiting_acks: _Optional[int] = ..., session_started_at: _Optional[int] = ..., topic: _Optional[str] = ..., qos: _Optional[int] = ..., rap: _Optional[bool] = ..., no_local: _Optional[bool] = ..., msg_ref: _Optional[str] = ..., msg_qos: _Optional[int] = ..., routing_key: _Optional[str] = ..., dup: _Optional[bool] = ..., payload: _Optional[bytes] = ..., missing_nodes: _Optional[str] = ..., offline_since: _Optional[int] = ..., offline_reason: _Optional[str] = ..., dropped_messages: _Optional[int] = ..., listener: _Optional[str] = ..., handover_wait: _Optional[int] = ..., handover_node: _Optional[str] = ..., waiting_acks_bytes: _Optional[int] = ..., keep_alive: _Optional[int] = ..., session_expiry: _Optional[int] = ..., messages_received: _Optional[int] = ..., messages_sent: _Optional[int] = ..., bytes_received: _Optional[int] = ..., bytes_sent: _Optional[int] = ..., last_packet_at: _Optional[int] = ..., inflight_messages: _Optional[int] = ...) -> None: ...
 
 class DisconnectSessionRequest(_message.Message):
-    __slots__ = ("client_id", "mountpoint", "cleanup", "local_only", "dry_run")
+    __slots__ = ("client_id", "mountpoint", "cleanup", "local_only", "dry_run", "mark")
     CLIENT_ID_FIELD_NUMBER: _ClassVar[int]
     MOUNTPOINT_FIELD_NUMBER: _ClassVar[int]
     CLEANUP_FIELD_NUMBER: _ClassVar[int]
     LOCAL_ONLY_FIELD_NUMBER: _ClassVar[int]
     DRY_RUN_FIELD_NUMBER: _ClassVar[int]
+    MARK_FIELD_NUMBER: _ClassVar[int]
     client_id: str
     mountpoint: str
     cleanup: bool
     local_only: bool
     dry_run: bool
-    def __init__(self, client_id: _Optional[str] = ..., mountpoint: _Optional[str] = ..., cleanup: _Optional[bool] = ..., local_only: _Optional[bool] = ..., dry_run: _Optional[bool] = ...) -> None: ...
+    mark: str
+    def __init__(self, client_id: _Optional[str] = ..., mountpoint: _Optional[str] = ..., cleanup: _Optional[bool] = ..., local_only: _Optional[bool] = ..., dry_run: _Optional[bool] = ..., mark: _Optional[str] = ...) -> None: ...
 
 class DisconnectSessionResponse(_message.Message):
     __slots__ = ("disconnected", "cleaned", "node", "deleted_jobs", "deleted_messages")
