@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -63,7 +63,7 @@ func (ss sessionService) refuseLaterMessages(ctx context.Context, id message.Ses
 	_, err = onOwner(ctx, ss.s, id, req.GetLocalOnly(), func() (*pb.DisconnectSessionResponse, error) {
 		waiting, inFlight, err := ss.s.cfg.QueueMarks.CountLater(id, *mark)
 		if later := waiting + inFlight; later > 0 {
-			return nil, status.Errorf(AboveCeiling, "the session of %s has got %s meanwhile", id, plural.Count(later, "message"))
+			return nil, status.Errorf(AboveCeiling, "the session of %s has got %s meanwhile", id, human.Count(later, "message"))
 		}
 		return nil, err
 	}, func(conn grpc.ClientConnInterface) (*pb.DisconnectSessionResponse, error) {
