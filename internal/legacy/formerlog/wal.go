@@ -13,6 +13,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"go.etcd.io/bbolt"
+
+	"github.com/mqadmin/mqadmin/internal/base/fields"
 )
 
 // raft-wal keeps a list of segments in a bbolt file, and each segment in a file of a
@@ -129,31 +131,11 @@ func committed(b []byte) (entries [][]byte) {
 // walEntry decodes an entry: index, term, type, data and extensions as variable
 // integers and counted bytes, then the time.
 func walEntry(b []byte) (*raft.Log, error) {
-	ok := true
-	number := func() uint64 {
-		v, n := binary.Uvarint(b)
-		if n <= 0 {
-			ok = false
-			return 0
-		}
-		b = b[n:]
-		return v
-	}
-	counted := func() []byte {
-		n := number()
-		if n > uint64(len(b)) {
-			ok = false
-		}
-		if !ok || n == 0 {
-			return nil
-		}
-		v := slices.Clone(b[:n])
-		b = b[n:]
-		return v
-	}
-	e := &raft.Log{Index: number(), Term: number(), Type: raft.LogType(number()), Data: counted(), Extensions: counted()}
-	if !ok {
+	r := fields.Reader{Rest: b}
+	counted := func() []byte { return append([]byte(nil), r.Text()...) } // nil if it is empty
+	e := &raft.Log{Index: r.Number(), Term: r.Number(), Type: raft.LogType(r.Number()), Data: counted(), Extensions: counted()}
+	if r.Err != nil {
 		return nil, ErrCorrupt
 	}
-	return e, e.AppendedAt.UnmarshalBinary(b)
+	return e, e.AppendedAt.UnmarshalBinary(r.Rest)
 }

@@ -52,30 +52,20 @@ func (e *Entry) appendState(b []byte) []byte {
 
 func (e *Entry) decodeState(d *decoder) {
 	bits := d.byte()
-	r := fields.Reader{Rest: d.b}
 	e.State, e.InDoubt = State(bits&stateMask), bits&stateInDoubt != 0
 	if bits&stateTicket != 0 {
-		e.Ticket = ticket.Read(&r)
+		e.Ticket = ticket.Read(&d.Reader)
 	}
 	if bits&stateJob != 0 {
-		e.Job.Read(&r, d.skipsText)
+		e.Job.Read(&d.Reader, d.skipsText)
 	}
 	if bits&stateAddress != 0 {
-		e.To = Address{d.readText(&r), Selector(r.Number()), message.ClusterID(r.Number())}
+		e.To = Address{d.string(), Selector(d.Number()), message.ClusterID(d.Number())}
 	}
 	isEmpty := bits&stateTicket != 0 && e.Ticket.IsZero() || bits&stateJob != 0 && e.Job.Since == 0
-	if d.b = r.Rest; r.Err != nil || isEmpty || bits&stateUnused != 0 {
-		d.fail()
+	if isEmpty || bits&stateUnused != 0 {
+		d.Fail()
 	}
-}
-
-func (d *decoder) readText(r *fields.Reader) string {
-	if !d.skipsText {
-		return r.Text()
-	}
-	n := r.Count()
-	r.Rest = r.Rest[n:]
-	return ""
 }
 
 // AppendEntry appends an entry without its message, for another node.

@@ -72,8 +72,8 @@ func (s *Store) reopen() *instance {
 	for {
 		select {
 		case <-s.pending.wake:
-			g, more := s.pending.take()
-			s.finish(g.batches, ErrUnavailable, nil)
+			c, more := s.pending.take()
+			s.finish(c.batches, ErrUnavailable, nil)
 			if !more {
 				return nil
 			}

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -89,7 +90,7 @@ func (r *record) appendMessage(b []byte, flagsAt int) []byte {
 }
 
 // decodeRecord reads a record. Its body aliases b.
-func decodeRecord(b []byte) (record, error) { return (&decoder{b: b}).record() }
+func decodeRecord(b []byte) (record, error) { return (&decoder{Rest: b}).record() }
 
 func (d *decoder) record() (r record, err error) {
 	r.position = d.formatAndPosition(formatRecord)
@@ -99,7 +100,7 @@ func (d *decoder) record() (r record, err error) {
 	e.Retain = flags&recordRetain != 0
 	e.decodeState(d)
 	if e.QoS > 2 || e.State > Released {
-		d.fail()
+		d.Fail()
 	}
 	if flags&recordPacket != 0 {
 		e.PacketID = d.uint16()
@@ -111,10 +112,10 @@ func (d *decoder) record() (r record, err error) {
 		e.Group, e.Filter = d.string(), d.string()
 	}
 	if flags&recordOrder != 0 {
-		e.Order = d.uvarint()
+		e.Order = d.Number()
 	}
-	if d.message(&r, flags); d.err != nil {
-		return record{}, fmt.Errorf("queue record: %w", d.err)
+	if d.message(&r, flags); d.Err != nil {
+		return record{}, d.explain("queue record")
 	}
 	return r, nil
 }
@@ -123,10 +124,10 @@ func (d *decoder) record() (r record, err error) {
 func (d *decoder) message(r *record, flags byte) {
 	if r.shared = flags&recordShared != 0; r.shared {
 		r.id = d.id()
-		r.size = int(d.uvarint() & maxSize)
+		r.size = int(d.Number() & maxSize)
 		d.end()
 	} else {
-		r.body, r.size = d.b, len(d.b)
+		r.body, r.size = d.Rest, len(d.Rest)
 	}
 }
 
@@ -165,11 +166,11 @@ func (h *header) appendBinary(b []byte) []byte {
 }
 
 func decodeHeader(b []byte) (header, error) {
-	d := decoder{b: b}
-	h := header{keptAt: d.formatAndPosition(formatHeader), queue: d.uvarint(), head: d.uvarint(), next: d.uvarint(), count: d.uvarint(), bytes: d.uvarint()}
+	d := decoder{Rest: b}
+	h := header{keptAt: d.formatAndPosition(formatHeader), queue: d.Number(), head: d.Number(), next: d.Number(), count: d.Number(), bytes: d.Number()}
 	d.end()
-	if d.err != nil {
-		return header{}, fmt.Errorf("queue header: %w", d.err)
+	if d.Err != nil {
+		return header{}, d.explain("queue header")
 	}
 	return h, nil
 }
@@ -196,30 +197,30 @@ func appendInbound(b []byte, flags byte, id message.ID, sum uint32) []byte {
 
 // decodeInbound reads an inbound record.
 func decodeInbound(b []byte) (Inbound, error) {
-	d := decoder{b: b}
+	d := decoder{Rest: b}
 	d.format(formatInbound)
 	flags := d.byte()
 	if flags&^(inboundRouted|inboundHasList) != 0 {
-		d.fail()
+		d.Fail()
 	}
 	in := Inbound{Routed: flags&inboundRouted != 0, ID: d.id()}
-	if len(d.b) == 4 {
+	if len(d.Rest) == 4 {
 		in.Sum = binary.BigEndian.Uint32(d.take(4))
 	}
 	d.end()
-	if d.err != nil {
-		return Inbound{}, fmt.Errorf("inbound record: %w", d.err)
+	if d.Err != nil {
+		return Inbound{}, d.explain("inbound record")
 	}
 	return in, nil
 }
 
 // decodeSubscription reads the record of a subscription.
 func decodeSubscription(filter string, b []byte) (message.Subscription, error) {
-	d := decoder{b: b}
-	if d.format(formatSubscription); d.err != nil {
-		return message.Subscription{}, fmt.Errorf("subscription record: %w", d.err)
+	d := decoder{Rest: b}
+	if d.format(formatSubscription); d.Err != nil {
+		return message.Subscription{}, d.explain("subscription record")
 	}
-	s, rest, err := message.DecodeSubscription(d.b)
+	s, rest, err := message.DecodeSubscription(d.Rest)
 	if err != nil || len(rest) > 0 || s.Filter != "" {
 		return message.Subscription{}, fmt.Errorf("subscription record: %w", ErrCorrupt)
 	}
@@ -240,59 +241,58 @@ func appendString(b []byte, s string) []byte {
 	return append(b, s...)
 }
 
-// decoder consumes a record from the front; after the first error every read
-// returns zero, so callers look at err once.
+// decoder is a fields.Reader for the records of this file, which begin with the number of their format.
 type decoder struct {
-	b   []byte
-	err error
+	fields.Reader
 	// skipsText leaves strings empty, which saves their allocation.
 	skipsText bool
+	// isNewer says that the record has failed because a later release has written it.
+	isNewer bool
 }
 
-func (d *decoder) fail() {
-	if d.err == nil {
-		d.err, d.b = ErrCorrupt, nil
+// explain returns the error for a record that has failed.
+func (d *decoder) explain(record string) error {
+	if d.isNewer {
+		return fmt.Errorf("%s: %w", record, ErrFormat)
 	}
+	return fmt.Errorf("%s: %w", record, ErrCorrupt)
 }
 
 // format reads the number of the format, which must be the given one.
 func (d *decoder) format(number byte) {
-	switch v := d.byte(); {
-	case d.err != nil:
-	case v > number:
-		d.err, d.b = ErrFormat, nil
-	case v < number:
-		d.fail()
+	if v := d.byte(); v != number {
+		d.isNewer = v > number
+		d.Fail()
 	}
 }
 
 // formatAndPosition reads what appendFormat has written.
 func (d *decoder) formatAndPosition(number byte) Position {
-	if len(d.b) == 0 || d.b[0] != number+1 {
+	if len(d.Rest) == 0 || d.Rest[0] != number+1 {
 		d.format(number)
 		return 0
 	}
 	d.byte()
-	p := Position(d.uvarint())
+	p := Position(d.Number())
 	if p == 0 {
-		d.fail()
+		d.Fail()
 	}
 	return p
 }
 
 func (d *decoder) end() {
-	if len(d.b) != 0 {
-		d.fail()
+	if len(d.Rest) != 0 {
+		d.Fail()
 	}
 }
 
 func (d *decoder) take(n int) []byte {
-	if n > len(d.b) {
-		d.fail()
+	if n > len(d.Rest) {
+		d.Fail()
 		return nil
 	}
-	v := d.b[:n]
-	d.b = d.b[n:]
+	v := d.Rest[:n]
+	d.Rest = d.Rest[n:]
 	return v
 }
 
@@ -310,47 +310,29 @@ func (d *decoder) uint16() uint16 {
 	return 0
 }
 
-func (d *decoder) uvarint() uint64 {
-	v, n := binary.Uvarint(d.b)
-	if n <= 0 {
-		d.fail()
-		return 0
-	}
-	d.b = d.b[n:]
-	return v
-}
-
+// string is Text, unless skipsText is set.
 func (d *decoder) string() string {
-	n := d.uvarint()
-	if n > uint64(len(d.b)) {
-		d.fail()
+	if d.skipsText {
+		d.take(d.Count())
 		return ""
 	}
-	if text := d.take(int(n)); !d.skipsText {
-		return string(text)
-	}
-	return ""
+	return d.Text()
 }
 
 func (d *decoder) id() message.ID {
-	id, rest, err := message.DecodeID(d.b)
+	id, rest, err := message.DecodeID(d.Rest)
 	if err != nil {
-		d.fail()
+		d.Fail()
 		return message.ID{}
 	}
-	d.b = rest
+	d.Rest = rest
 	return id
 }
 
 func (d *decoder) subscriptionIDs() []uint32 {
-	n := d.uvarint()
-	if n > uint64(len(d.b)) { // each takes a byte at least
-		d.fail()
-		return nil
-	}
-	ids := make([]uint32, n)
+	ids := make([]uint32, d.Count())
 	for i := range ids {
-		ids[i] = uint32(d.uvarint())
+		ids[i] = uint32(d.Number())
 	}
 	return ids
 }

@@ -163,7 +163,7 @@ func (in *instance) findRecord(queue, seq uint64) (r record, exists bool, err er
 		return r, false, err
 	}
 	in.body = append(in.body[:0], v...)
-	r, err = (&decoder{b: in.body, skipsText: true}).record()
+	r, err = (&decoder{Rest: in.body, skipsText: true}).record()
 	if err != nil {
 		return r, false, fmt.Errorf("queue %d, sequence %d: %w", queue, seq, err)
 	}
