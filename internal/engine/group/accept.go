@@ -14,17 +14,20 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// Arrival is a message for a group, from a publisher on this node.
+// Arrival is a message for a group, from a publisher on this node. The router fills it in, and passes it to Check and then to Accept.
 type Arrival struct {
 	Key     Key
 	Roster  Roster
 	Message *message.Message
 	Policy  dispatch.Policy
-	// MustStore: the publisher will not send the message again, because the transaction has its packet identifier.
+	// MustStore says that the job has to be on disk when this transaction is. The transaction records the packet identifier of a QoS 2
+	// PUBLISH, so the broker would ignore that message if the publisher sent it again after a crash.
 	MustStore bool
-	// MayRefuse: the publisher can be told that the group is full. WillRetry: that does not count as a refusal yet.
+	// MayRefuse says that the publisher can be told that the group is full. WillRetry says that the caller will instead wait and try again,
+	// so a full group does not count a refusal yet.
 	MayRefuse, WillRetry bool
-	// MayOverdraw lets a member exceed the limits by the jobs that it holds.
+	// MayOverdraw lets a publisher that is a member of this group exceed the limits by the jobs that it holds. Otherwise a worker that
+	// publishes to its own full group could never finish the job that would make room.
 	MayOverdraw bool
 	// IsImported: another broker has accepted the job, so the limits do not apply.
 	IsImported bool
@@ -58,6 +61,8 @@ func (m *Manager) Check(tx *txn.Tx, a *Arrival) error {
 	return nil
 }
 
+// needsDisk reports whether the jobs of this group are expected to reach the store. If so, the group takes no jobs while the store takes
+// no messages.
 func (p *partition) needsDisk() bool {
 	return p.declared != nil || p.pool.Durable > 0 || p.hasStoredJobs()
 }
@@ -125,8 +130,9 @@ func (m *Manager) Accept(tx *txn.Tx, a *Arrival) Admission {
 	return Taken
 }
 
-// dispatchAtOnce dispatches a job that is in no segment, if no other one waits and a member has room. It reports whether it did.
-func (p *partition) dispatchAtOnce(tx *txn.Tx, it *disklist.Item, isOwned bool) bool {
+// dispatchAtOnce is the fast path for a new job, which then never enters a segment. It applies only if no other job waits and a member
+// has room. It reports whether it has dispatched the job.
+func (p *partition) dispatchAtOnce(tx *txn.Tx, it *disklist.Item, isOwned bool) (isDispatched bool) {
 	if p.measure((*segment).isWaiting).count > 0 || !p.m.isRunning || p.isPaused() {
 		return false
 	}
@@ -161,6 +167,7 @@ func setReceived(j *msgstore.Job, at ticket.Time) {
 	}
 }
 
+// lacksMember reports whether a group that is not declared has no member for which it could keep a job.
 func (p *partition) lacksMember(a *Arrival) bool {
 	lacksLocalMember := a.Policy == dispatch.LocalOnly && p.pool.Local == 0
 	if p.pool.All == 0 || lacksLocalMember {
@@ -169,6 +176,7 @@ func (p *partition) lacksMember(a *Arrival) bool {
 	return p.pool.Online == 0 && p.m.cfg.Settings.IsOnlineOnly(a.Message.Topic)
 }
 
+// overflow returns what the group does when it is full. A declaration takes precedence over the settings of the node.
 func (p *partition) overflow() groupinfo.Overflow {
 	switch {
 	case p.declared != nil:
@@ -181,8 +189,10 @@ func (p *partition) overflow() groupinfo.Overflow {
 	return groupinfo.DropNew
 }
 
-// makeRoom reports whether the limits admit one more job. The oldest jobs may not be readable yet, so advance drops them.
-func (p *partition) makeRoom(tx *txn.Tx, a *Arrival) bool {
+// makeRoom reports whether the limits admit one more job. With DropOld the answer is always yes, but the oldest job may be only on the
+// disk, where this transaction cannot take it yet. makeRoom therefore only records the debt in p.displaced, and advance drops the job
+// later.
+func (p *partition) makeRoom(tx *txn.Tx, a *Arrival) (hasRoom bool) {
 	if a.IsImported || !p.checkFull(tx, a) {
 		return true
 	}
@@ -249,7 +259,8 @@ func (p *partition) measureFor(a *Arrival) (count, bytes int64) {
 	return count, bytes
 }
 
-// isFull reports whether some waiting jobs leave no room for another.
+// isFull reports whether a backlog of some size leaves no room for another job. The limit of a group that is not declared also includes
+// the free places in the queues of its members.
 func (p *partition) isFull(count, bytes int64) bool {
 	limit, maxBytes := p.findLimits()
 	switch {
@@ -281,9 +292,11 @@ func (p *partition) mayHaveUnknownRoom(w *dispatch.Worker, bytes int64) bool {
 	return isUnreachable && p.m.cfg.Outboxes.HasRoomFor(bytes)
 }
 
-// displace reports whether the oldest job has to make room for newer ones. A partition that was beyond its limit already, as after the
-// return of many jobs, stays so: a new job displaces only one job, or its own size.
-func (p *partition) displace(oldest *disklist.Item) bool {
+// displace reports whether the oldest job has to be dropped for a newer one, and subtracts it from p.displaced if so.
+//
+// Each new job displaces only one old job, or its own size. For example, a partition with a limit of 100 can have 150 jobs after many
+// have returned from their members. A new job then displaces one of them and not 51, so the partition stays at 150.
+func (p *partition) displace(oldest *disklist.Item) (mustDrop bool) {
 	if p.displaced == (amount{}) {
 		return false
 	}

@@ -16,7 +16,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// advance dispatches jobs while members have room, and ends those that nobody will get.
+// advance dispatches jobs while members have room, and ends those that no member will get. It runs at the end of each transaction that
+// has scheduled the partition. Returned jobs go before new ones, and within a class the older segment goes first.
 func (p *partition) advance(tx *txn.Tx) {
 	defer func() { p.isDue, p.hasFreshRoster = false, false }()
 	if !p.m.isRunning {
@@ -50,8 +51,9 @@ func (p *partition) advance(tx *txn.Tx) {
 	}
 }
 
-// advanceClass reports whether the jobs of later segments may be dispatched.
-func (p *partition) advanceClass(tx *txn.Tx, c class, mayDispatch bool) bool {
+// advanceClass advances the segments of one class. mayDispatch is false if the group is paused or an earlier job is still waiting, and
+// jobs are then only dropped. The result is mayDispatch for the next class.
+func (p *partition) advanceClass(tx *txn.Tx, c class, mayDispatch bool) (mayDispatchLater bool) {
 	for _, s := range p.segments {
 		switch {
 		case s.class != c || s.Len() == 0 || s.resent != nil:
@@ -70,11 +72,13 @@ func (p *partition) advanceClass(tx *txn.Tx, c class, mayDispatch bool) bool {
 	return mayDispatch
 }
 
-// MayRepeat reports whether a job may be done twice, so that it need not wait for a node that may have done it.
+// MayRepeat reports whether a job may be done twice, so that it need not wait for a node that may have done it. Only QoS 1 permits that.
+// QoS 2 promises exactly one delivery, and QoS 0 at most one.
 func MayRepeat(job *message.Message) bool { return job.QoS == 1 }
 
-// isWithheld reports whether a job must not arrive twice, although its node may be dispatching it too, and updates stopsTopics. Such a job
-// counts as waiting until that node returns or is accounted for.
+// isWithheld reports whether a job in an adopted segment has to stay there, because it must not arrive twice and its own node may still
+// be dispatching it. Such a job counts as waiting until that node returns or is accounted for. If the job has an order to keep,
+// isWithheld also sets stopsTopics.
 func (s *segment) isWithheld(it *disklist.Item) bool {
 	if !s.mayBeSplitBrain || MayRepeat(it.Message) {
 		return false
@@ -84,8 +88,9 @@ func (s *segment) isWithheld(it *disklist.Item) bool {
 	return true
 }
 
-// withhold leaves a job in the replica if isWithheld says so, and reports whether it did.
-func (s *segment) withhold(it *disklist.Item) bool {
+// withhold removes a job from the front in memory if isWithheld says so, and reports whether it did. The job is not recorded as taken. It
+// stays in the replica, and is found again when the stand-in becomes trusted and the segments are adopted anew.
+func (s *segment) withhold(it *disklist.Item) (wasWithheld bool) {
 	if !s.isWithheld(it) {
 		return false
 	}
@@ -97,7 +102,9 @@ func (s *segment) withhold(it *disklist.Item) bool {
 // maxPages limits the pages that one transaction reads from a segment.
 const maxPages = 4
 
-func (p *partition) findDropReason(tx *txn.Tx, it *disklist.Item, hasEnded bool) (loss.Reason, bool) {
+// findDropReason returns the reason why no member will get a waiting job. Its second result is false if the job can still be dispatched.
+// hasEnded is the result of p.hasEnded for an own segment.
+func (p *partition) findDropReason(tx *txn.Tx, it *disklist.Item, hasEnded bool) (why loss.Reason, isDropped bool) {
 	switch j := &it.Entry.Job; {
 	case it.Message.Expired(tx.Millis()) || p.isOverdue(tx, it):
 		return loss.Expired, true
@@ -113,17 +120,20 @@ func (p *partition) findDropReason(tx *txn.Tx, it *disklist.Item, hasEnded bool)
 	return loss.NoMember, hasEnded && it.Entry.To.Cluster == p.m.cfg.Cluster.ClusterID()
 }
 
-// continueLater divides long work among transactions.
+// continueLater schedules the partition again when this transaction is durable. It divides long work among transactions, and keeps that
+// work from running ahead of the disk.
 func (p *partition) continueLater(tx *txn.Tx) {
 	tx.Sync()
 	tx.OnDurable(p.schedule)
 }
 
-// hasWaited is true as well if the clock has been set back.
+// hasWaited reports whether a job was accepted at least d ago. It is also true if that time is in the future, as after the clock has been
+// set back.
 func hasWaited(tx *txn.Tx, it *disklist.Item, d time.Duration) bool {
 	return tx.Time()-it.Entry.Job.Since >= ticket.Time(d.Microseconds())
 }
 
+// choose returns the member that gets a job now, or nil if the job has to wait.
 func (p *partition) choose(tx *txn.Tx, it *disklist.Item) *dispatch.Worker {
 	j := &it.Entry.Job
 	if p.isByTopic(j) {
@@ -134,8 +144,14 @@ func (p *partition) choose(tx *txn.Tx, it *disklist.Item) *dispatch.Worker {
 	})
 }
 
-// dispatch moves a job into the queue of a member, or into the outbox that leads there. A stored job stays on disk. isOwned is
-// Arrival.IsOwned.
+// dispatch moves a job to a member. The job is in no segment any more. isOwned is Arrival.IsOwned.
+//
+// A job that was stored has to stay on some disk until it ends. Where that is depends on the member:
+//
+//   - The queue of a durable member stores the job. On this node, the job enters that queue directly. For another node, it waits in the
+//     outbox of the member's session until that queue has it on disk.
+//   - A clean member has no disk. The job therefore stays in this node's outbox for the groups of the member's node, until that node
+//     settles it. Only an unstored job for a member on this node can skip that outbox.
 func (p *partition) dispatch(tx *txn.Tx, w *dispatch.Worker, it *disklist.Item, isOwned bool) {
 	m, e := p.m, new(it.Entry)
 	e.QoS, e.SubscriptionIDs = w.QoS, w.SubscriptionIDs
@@ -198,6 +214,7 @@ func (p *partition) sessionOf(w *dispatch.Worker) message.SessionID {
 	return message.SessionID{Mountpoint: p.key.Mountpoint, ClientID: w.ClientID}
 }
 
+// targetOf returns the outbox for the jobs of a member. isKept is the result of isKeptByMember.
 func (p *partition) targetOf(w *dispatch.Worker, isKept bool) outbox.Target {
 	if isKept {
 		return outbox.Target{Kind: outbox.ToSession, Session: p.sessionOf(w)}

@@ -33,7 +33,8 @@ func CountStored(store disklist.Store, b *msgstore.Batch, k Key, accepted uint64
 	return err
 }
 
-// Summary is what a backup has to know about the snapshots of all nodes before it reads the jobs of one.
+// Summary has the jobs that appear twice in the snapshots of a cluster, because a holder has taken them from a replica or a member's node
+// has settled them. A backup merges the summaries of all nodes before it reads any jobs, and skips the outdated copies; see IsLeft.
 type Summary struct {
 	taken   Segments
 	settled ticket.Set
@@ -90,8 +91,8 @@ func (s *Summary) IsLeft(name message.SessionID, job *msgstore.Stored) bool {
 	return !isTally(&job.Entry) && !job.Entry.Job.IsKeyPage() && !s.taken[name].Has(ticket.Time(job.Seq)) && !s.settled.Has(job.Entry.Ticket.ID)
 }
 
-// Restorer adds the jobs of a backup file to segments of their own. The run in their names stands for the file. Its last hexadecimal
-// digit is 0, unlike that of any other segment.
+// Restorer adds the jobs of a backup file to segments of their own, so that a repeated restore can find and delete them. The run in the
+// names of these segments is derived from the file. Its last hexadecimal digit is 0, whereas the run of a process is always odd.
 type Restorer struct {
 	m  *Manager
 	id ticket.ID

@@ -16,7 +16,8 @@ import (
 
 func (p *partition) isByTopic(j *msgstore.Job) bool { return p.policyOf(j) == dispatch.ByTopic }
 
-// useOrder is called at each sign of the policy by_topic. Until the first one, a partition and its node spend nothing on order.
+// useOrder switches on the topic index of the partition, and the exchange of grants on its node. It is called whenever a job, a
+// declaration or a note shows the policy by_topic. A node that never sees that policy does no work for it.
 func (p *partition) useOrder() {
 	if !p.isOrdered {
 		p.isOrdered = true
@@ -110,7 +111,7 @@ func (p *partition) dispatchIndexed(tx *txn.Tx) bool {
 }
 
 // dispatchTurn returns false if the job cannot be read yet.
-func (p *partition) dispatchTurn(tx *txn.Tx, t order.Turn[*segment]) bool {
+func (p *partition) dispatchTurn(tx *txn.Tx, t order.Turn[*segment]) (wasReadable bool) {
 	s := t.Ref.Segment
 	if len(s.FrontAfter(t.Ref.Seq-1)) == 0 { // the next turns probably need the same page
 		s.readIfNeededSoon(tx)

@@ -12,10 +12,12 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// Each node counts the events that happen on it, in the batch that changes the job. Only the sums over all nodes add up, so the
-// counters of a node have to outlive it.
+// Each node counts the events that happen on it, in the batch that changes the job. For example, node A counts a job as accepted, and
+// node B counts it as completed. The figures of a group are the sums over all nodes, so they would no longer add up if the counters of a
+// node vanished with it. They are therefore adopted while the node is down, and inherited when it leaves or is removed.
 
-// tallies has the counters of other nodes.
+// tallies has the counters that have come from other nodes. A key is normally the id of a node or of its store; see also ownTally and
+// linkKey.
 type tallies map[message.NodeID]groupinfo.Counters
 
 func (t *tallies) set(node message.NodeID, c groupinfo.Counters) {
@@ -93,11 +95,13 @@ func readTallies(r *fields.Reader) (t tallies) {
 	return t
 }
 
-// ownTally is the key for the counters that move with a store, which are those of its node and of the nodes that have left.
+// ownTally is the key for the counters that belong to the store itself: those of its own node, and those that leaving nodes have sent to
+// it. Unlike the counters of a removed node, they never have to be given back.
 const ownTally = 0
 
-// linkKey is the key of an empty tally, which says that the store heir has the counters of another store too. All ids are random, so it
-// equals no other key, and older releases can add it up like any tally.
+// linkKey returns the key of an empty tally that serves as a marker. It records that the store heir had inherited the counters of another
+// store before heir itself was removed. If heir returns, deleteStore then gives back both. All ids are random, so their difference equals
+// no other key. An older release that does not know such markers just adds their zeros.
 func linkKey(store, heir message.NodeID) message.NodeID { return store - heir }
 
 // save adds the counters to the transaction, if they have changed.

@@ -47,9 +47,11 @@ func timeOf(t ticket.Time) time.Time { return time.UnixMicro(int64(t)) }
 // toWall converts a time of the steady clock for operators.
 func (m *Manager) toWall(t ticket.Time) time.Time { return m.cfg.Txns.Clock().ToWall(timeOf(t)) }
 
-// cursor is a range of a segment that is visited in several transactions.
+// cursor is the unread part of a segment for a command or a listing, which reads one page in each transaction. Jobs may leave the segment
+// between two pages.
 type cursor struct {
-	segment     *segment
+	segment *segment
+	// The range has the sequence numbers above after, up to and including last. last is fixed at the start, so later jobs are not visited.
 	after, last uint64
 	limit       int     // of a page; 0 for the default
 	search      *search // nil except in a filtered listing

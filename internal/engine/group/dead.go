@@ -53,10 +53,12 @@ func (p *partition) findLastRefuser(j *msgstore.Job) string {
 func (s *segment) hasOwnDead() bool         { return s.isDead() && s.isOwn() }
 func (s *segment) hasOwnOrdinaryDead() bool { return s.hasOwnDead() && !s.isExpendable }
 
-// isTrimmed leaves out the expendable dead letters that are held. They cannot be deleted, and the newer ones need a limit meanwhile.
+// isTrimmed reports whether the dead letters of the segment count against the limits. Expendable ones do not while they are held. They
+// cannot be deleted then, and would leave no room for the newer ones.
 func (s *segment) isTrimmed() bool { return s.hasOwnDead() && !(s.isExpendable && s.isHeld) }
 
-// keepsAllDead reports whether the group has promised not to delete jobs at a limit. The setting 0 asks for no dead letters at all.
+// keepsAllDead reports whether the group stops its members at the limit for dead letters, instead of deleting the oldest ones. A group
+// that refuses publishers does so, because it has promised to lose nothing. With max_dead_letters = 0, it keeps no dead letters at all.
 func (p *partition) keepsAllDead() bool {
 	if p.declared != nil && p.declared.DropsOldDead {
 		return false
@@ -102,8 +104,8 @@ func (p *partition) exceedsDeadLimit(dead amount) bool {
 	return dead.count > limit.count || dead.bytes > limit.bytes
 }
 
-// hasExpired is for a dead letter of a group that has ended; it may be nil. Its death has only a time of the wall clock, so the age of
-// the job keeps a step of that clock from deleting it.
+// hasExpired reports whether a dead letter of a group that has ended is old enough to be deleted, and is false for nil. The time of a
+// death comes from the wall clock, which may have been set forward. So the job must also be that old by the steady clock.
 func (p *partition) hasExpired(tx *txn.Tx, it *disklist.Item) bool {
 	expiry := p.m.cfg.Settings.GroupSettings().UndeclaredDeadExpiry
 	return it != nil && tx.WallTime() >= it.Entry.Job.Death.At+toTicketTime(expiry) && hasWaited(tx, it, expiry)

@@ -42,7 +42,8 @@ func (p *partition) isOverdue(tx *txn.Tx, it *disklist.Item) bool {
 	return p.declared != nil && p.declared.MessageExpiry > 0 && tx.Time() > it.Entry.Job.Since && hasWaited(tx, it, p.declared.MessageExpiry)
 }
 
-// hasEnded does not wait for lost members if an operator has deleted the group.
+// hasEnded reports whether the group has neither members nor a declaration, and no member is expected to return. After an operator has
+// deleted the group, it does not wait for the members that a failed node may have had.
 func (p *partition) hasEnded() bool {
 	if p.roster != nil {
 		return false
@@ -74,10 +75,12 @@ func (p *partition) onGroupsChanged(tx *txn.Tx) {
 	p.schedule(tx)
 }
 
-// afterlife is how long the counters and the expired dead letters of an undeclared group outlive its last member. If members return, either all
-// nodes or none must have reset their counters.
+// afterlife is how long the counters and the expired dead letters of an undeclared group outlive its last member. The nodes notice the
+// end of a group at slightly different times. If one of them reset its counters at once and a member then returned, the sums would no
+// longer add up.
 const afterlife = 10 * time.Minute
 
+// isForgettable reports whether the group has ended for long enough that its counters may be deleted.
 func (p *partition) isForgettable(tx *txn.Tx) bool {
 	if p.endedAt.IsZero() {
 		return false
@@ -86,7 +89,7 @@ func (p *partition) isForgettable(tx *txn.Tx) bool {
 }
 
 // forgetIfEnded deletes the counters of a group that has ended, and reports whether it did.
-func (p *partition) forgetIfEnded(tx *txn.Tx) bool {
+func (p *partition) forgetIfEnded(tx *txn.Tx) (isForgotten bool) {
 	if !p.hasEnded() && !p.isUnused() {
 		return false
 	}

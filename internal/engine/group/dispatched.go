@@ -47,7 +47,7 @@ func (m *Manager) OnJobUnderway(job *msgstore.Stored, to message.NodeID) {
 	}
 }
 
-// OnJobLeft implements outbox.Groups.
+// OnJobLeft implements outbox.Groups. It records that a job has reached its node, or has been removed from the outbox.
 func (m *Manager) OnJobLeft(tx *txn.Tx, job *msgstore.Stored, to message.NodeID, isRemoved bool) {
 	if !m.peers.isUsed {
 		return
@@ -71,7 +71,9 @@ func (p *partition) recordDeparture(tx *txn.Tx, topic uint64, since ticket.Time,
 	p.topics.RecordDeparture(&g, topic, since, to, tx.NewID().Time)
 }
 
-// IsMisdirected implements outbox.Groups. A grant is for one registration of a member, because older jobs can return at its end.
+// IsMisdirected implements outbox.Groups. With by_topic, it returns a job to its partition if the member has reconnected or moved since
+// the dispatch. The grant for the job was valid only for that earlier connection, because older jobs of the topic can have returned when
+// it ended.
 func (m *Manager) IsMisdirected(job *msgstore.Stored, to message.NodeID) bool {
 	p, e := m.partitions[keyOf(job)], &job.Entry
 	if p == nil || !p.isByTopic(&e.Job) {
@@ -99,6 +101,7 @@ func (m *Manager) describeArrival(tx *txn.Tx, a *account, d *queue.Delivery) top
 	}
 }
 
+// wouldOvertake reports whether the job has to return to the partition, because this node may have an older job of its topic.
 func (in *topicArrival) wouldOvertake() bool {
 	switch {
 	case in.p == nil:
@@ -134,7 +137,8 @@ func (p *partition) recordLeft(tx *txn.Tx, topic uint64, id ticket.ID) {
 	}
 }
 
-// forgetLeftJobs waits for the batch. Until then a crash would repeat the jobs, so their topics must not move to another member.
+// forgetLeftJobs removes the jobs that have left their members from the topic indexes, once the transaction is durable. Until then a
+// crash would bring the jobs back, so the next job of such a topic must not go to another member.
 func (m *Manager) forgetLeftJobs(tx *txn.Tx) {
 	jobs := m.leftJobs
 	m.leftJobs = nil

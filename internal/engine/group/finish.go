@@ -17,9 +17,11 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// This file carries out the decisions of package fate.
+// When a job leaves the queue of its member, package fate decides what becomes of it. The following functions carry that decision out.
 
-// FinishJob implements queue.Groups.
+// FinishJob implements queue.Groups. The queue of a member on this node calls it for each job that leaves, whether the member has
+// completed the job or not. It frees the job's place in the member's window, applies the fate, and settles the job with its dispatcher. A
+// job that returns enters the partition of this node, which need not be the one that has dispatched it.
 func (m *Manager) FinishJob(tx *txn.Tx, member message.SessionID, job *msgstore.Stored, end queue.JobEnd) {
 	k, id := keyOf(job), job.Entry.Job.DispatchID
 	a, p := m.findAccount(tx, member, k), m.findPartition(k)
@@ -153,8 +155,8 @@ func (p *partition) discard(tx *txn.Tx, it *disklist.Item, why loss.Reason) {
 	}
 }
 
-// IsBound reports whether no other member may get a job that may have reached its member [MQTT-4.8.2-5]. Only QoS 1 may repeat,
-// with which a built-in member gets every job.
+// IsBound reports whether a job that may have reached its member must not go to another one [MQTT-4.8.2-5]. That is so unless the job was
+// sent at QoS 1, which may repeat. A built-in member gets every job at QoS 1.
 func IsBound(job *msgstore.Stored) bool {
 	member := message.SessionID{ClientID: job.Entry.To.ClientID}
 	return min(job.Entry.QoS, job.Message.QoS) != 1 && !member.Has(message.ReportsResults)
@@ -164,7 +166,9 @@ func IsBound(job *msgstore.Stored) bool {
 // an outbox. The run of a process is always odd.
 const legacyRun = 2
 
-// OnUndelivered implements outbox.Groups.
+// OnUndelivered implements outbox.Groups. It takes back a job from an outbox, usually because its member has ended. mayHaveArrived says
+// that an offer of the job has no answer. A durable member may then have done the job, so a search first looks for its ticket on all
+// nodes; see searchNodes.
 func (m *Manager) OnUndelivered(tx *txn.Tx, from outbox.Target, job *msgstore.Stored, mayHaveArrived bool) {
 	kind := from.Kind
 	if kind == outbox.ToGroups && job.Entry.To.Run() == legacyRun {
@@ -181,7 +185,8 @@ func (m *Manager) OnUndelivered(tx *txn.Tx, from outbox.Target, job *msgstore.St
 	}
 }
 
-// recoverJob handles a job whose member has ended without reporting on it, or whose new partition is gone (see PassOn).
+// recoverJob handles a job whose member has ended without reporting on it, or that PassOn has sent to a node that is gone. The job
+// returns to the partition, unless it is bound and may have reached its member. It then becomes a dead letter.
 func (m *Manager) recoverJob(tx *txn.Tx, job *msgstore.Stored, mayHaveArrived bool) {
 	k, member, end := keyOf(job), job.Entry.To.ClientID, queue.JobEnd{Event: fate.Unavailable}
 	if member != "" && mayHaveArrived && IsBound(job) {

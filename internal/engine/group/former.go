@@ -13,8 +13,12 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// A dispatcher may not know whether a job has reached a durable member. Normally it offers the job again, and the queue recognizes the
-// ticket. So the tickets of a member have to outlive its session. A search then takes the job to each node, until one has seen it.
+// A dispatcher whose offer has no answer does not know whether the job has reached its durable member. Normally it offers the job again,
+// and the member's queue recognizes the ticket. If the session has ended meanwhile, there is no queue to ask, and returning the job to
+// the group could repeat it.
+//
+// A node therefore keeps the tickets of the members that have ended on it. The dispatcher then begins a search, which takes the job from
+// node to node. If one of them has seen the ticket, that node has already dealt with the job, and the search ends.
 
 // formerMember has the tickets of the sessions with one id that have ended on this node.
 type formerMember struct {
@@ -24,8 +28,8 @@ type formerMember struct {
 	bytes  int // of the note
 }
 
-// A disk with an unanswered offer can return at any time, so a node forgets tickets by their amount, and not by their age. The job
-// of a forgotten ticket counts as unfinished.
+// A node with an unanswered offer on its disk can return after any length of time, so the tickets are limited by their amount and not by
+// their age. If a search comes for a ticket that has been forgotten, its job counts as unfinished.
 const (
 	maxFormerMembers = 4096
 	maxFormerBytes   = 2 << 20
@@ -43,10 +47,13 @@ func (f *formerMember) encode() []byte {
 	return f.seen.AppendBinary(fields.AppendStrings(fields.AppendNumbers(nil, f.number), f.id.Mountpoint, f.id.ClientID))
 }
 
-// formerMembers has one formerMember for each id. Their notes form a ring. Guarded by the transaction lock.
+// formerMembers has one formerMember for each id. A member is stored in the note whose key is its number modulo maxFormerMembers, so a
+// new member replaces the oldest one. The transaction lock guards all fields.
 type formerMembers struct {
-	byID  map[message.SessionID]*formerMember
-	list  []*formerMember // by number
+	byID map[message.SessionID]*formerMember
+	// list has the same members as byID, sorted by number.
+	list []*formerMember
+	// bytes is the size of all their notes.
 	bytes int
 	// unsaved has the changed notes by their keys. A nil value deletes the note.
 	unsaved map[uint64][]byte
@@ -161,9 +168,10 @@ func (m *Manager) DeleteFinishedJobs(notes [][]byte) error {
 	return nil
 }
 
-// searchNodes reports whether a job has reached its former member on this node, or has left for the next node. A job that may repeat does
-// not wait for a node that is down.
-func (m *Manager) searchNodes(tx *txn.Tx, job msgstore.Stored) bool {
+// searchNodes takes one step of a search, and reports whether the caller is rid of the job. That is so if this node has seen the job's
+// ticket, or has sent the job on to a node that it has not visited yet. The result is false when no node is left to ask. A job that may
+// repeat does not wait for a node that is down.
+func (m *Manager) searchNodes(tx *txn.Tx, job msgstore.Stored) (isHandled bool) {
 	id := message.SessionID{Mountpoint: job.Message.Mountpoint, ClientID: job.Entry.To.ClientID}
 	if !job.Entry.To.IsSearch() {
 		job.Entry.BeginSearch(m.cfg.Self)

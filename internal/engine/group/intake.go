@@ -11,19 +11,27 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// intake receives the jobs of the kind outbox.ToGroups. A clean session has no disk and may end at any time, so its node recognizes
-// repeated offers, and the dispatcher keeps each job until the node has settled it. Guarded by the transaction lock.
+// intake receives the jobs that come through an outbox of the kind outbox.ToGroups. Those are the jobs for clean members on this node,
+// and the jobs that another node passes on to this node's partitions.
+//
+// The queue of a durable member recognizes a repeated offer by its ticket. A clean session cannot do that, because it has no disk and may
+// end at any time, so intake does it for the whole node. The dispatcher keeps each job in its outbox until this node has settled it. The
+// transaction lock guards all fields.
 type intake struct {
-	open    map[ticket.ID]receipt // by Job.DispatchID
+	// open has the jobs that have arrived and are not settled yet, by Job.DispatchID. It is only in memory.
+	open map[ticket.ID]receipt
+	// settled has the tickets of all other jobs that have arrived. A further offer of such a job is only settled again.
 	settled ticket.Set
-	// isUnsaved: settled has changed. mustSave: the transaction stores a job that must not be stored again.
+	// isUnsaved says that settled has changed since it was stored. mustSave says that it has to be stored in this transaction, which stores a
+	// job or its count. Otherwise an offer that is repeated after a crash would add the job a second time.
 	isUnsaved, mustSave bool
 }
 
-// receipt identifies an entry in the outbox of a node.
+// receipt names the outbox entry that the dispatcher of a job keeps, so that this node can settle it.
 type receipt struct {
 	from message.NodeID
-	// others have offered the same entry meanwhile, because the outbox has a replica. Each node waits for its own settlement.
+	// others are further nodes that have offered the same entry, as the stand-in of the dispatcher does. Each of them waits for a settlement
+	// of its own.
 	others []message.NodeID
 	ticket ticket.Ticket
 }
@@ -74,7 +82,9 @@ func (m *Manager) Receive(tx *txn.Tx, from message.NodeID, job *msgstore.Stored)
 	return nil
 }
 
-// settle has the dispatcher delete a job. If this node keeps the job, that has to be durable first.
+// settle tells the dispatcher of a job that it may delete its copy. It does nothing for a job that has not come through intake. isKept
+// says that this transaction stores the job or its count. The settlement then waits until the transaction is durable, because a crash
+// could otherwise lose both copies.
 func (m *Manager) settle(tx *txn.Tx, dispatchID ticket.ID, isKept bool) {
 	in := &m.intake
 	r, ok := in.open[dispatchID]

@@ -16,11 +16,14 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// A job with a key is stored at once, in a segment of classUnchecked. The partition then asks the other nodes about the first jobs of that
-// segment, in rounds. A new key is recorded in the batch that moves its job to the waiting ones, and a repeat is deleted. An unchecked
-// job fails over, moves and is saved like any other, and whichever node has it then does the check.
+// A declared group drops a job whose key it has recently seen. Each node knows only the keys that it has admitted itself, so it has to
+// ask the others.
+//
+// A job with a key is first stored in a segment of classUnchecked. The partition then asks all other nodes about the first jobs of that
+// segment, which is one "round". A repeat is deleted. A new job moves to the waiting ones, in the same batch that records its key. An
+// unchecked job fails over, moves and is saved like any other, and the node that has it then does the check.
 
-// keyCheck is the part of a partition that concerns keys.
+// keyCheck is the state of that check in one partition. At most one round runs at a time.
 type keyCheck struct {
 	// field is the parsed Declaration.KeyField, or nil.
 	field jsonfield.Path
@@ -48,6 +51,7 @@ type keyCheck struct {
 	publishers fifo.Queue[keyPublisher]
 }
 
+// keyPublisher is a publisher whose acknowledgement waits for the verdict on its job.
 type keyPublisher struct {
 	segment *segment
 	job     *disklist.Item
@@ -102,7 +106,8 @@ func (w keyPublisher) answer(tx *txn.Tx, f *jobkey.Finding) {
 	}
 }
 
-// answerPublisher passes a verdict on. The publishers of earlier jobs, which have expired or were deleted, get none.
+// answerPublisher gives the publisher of a job its verdict. Publishers that still wait for earlier jobs of the segment are answered
+// without one, because their jobs have expired or were deleted.
 func (k *keyCheck) answerPublisher(tx *txn.Tx, s *segment, seq uint64, f jobkey.Finding) {
 	for k.publishers.Len() > 0 && k.publishers.Front().segment == s && k.publishers.Front().job.Seq <= seq {
 		if w := k.publishers.PopFront(); w.job.Seq == seq {
@@ -168,7 +173,7 @@ func (k *keyCheck) endRound() {
 }
 
 // beginRound reports whether it has found jobs, and has asked about them.
-func (p *partition) beginRound(tx *txn.Tx) bool {
+func (p *partition) beginRound(tx *txn.Tx) (hasBegun bool) {
 	k := &p.keys
 	isKnown := p.declared != nil || p.m.cfg.Cluster.HasCurrentView() // only the declaration has the field and the window
 	if k.isStalled || k.pause.IsSet() || !isKnown {
@@ -203,7 +208,8 @@ func (p *partition) chooseUnchecked(tx *txn.Tx) (oldest *segment) {
 	return oldest
 }
 
-// keepRecordsFor follows a question about a job that has arrived at some time. The jobs behind an old one need old records too.
+// keepRecordsFor is called for each question about keys, with the time at which its first job has arrived. If that was long ago, a
+// backlog of old jobs is being checked, and the expired records have to stay for the jobs that follow.
 func (k *keyCheck) keepRecordsFor(tx *txn.Tx, since ticket.Time) {
 	if since+toTicketTime(keyGrace/2) < tx.Time() {
 		k.keptUntil = tx.Now().Add(keyGrace)
@@ -231,7 +237,7 @@ func (p *partition) finishRound(tx *txn.Tx) {
 }
 
 // carryOut admits or deletes a job of the round. f has the answers of the other nodes. It returns false if the job has to stay.
-func (p *partition) carryOut(tx *txn.Tx, it *disklist.Item, u jobkey.Use, f jobkey.Finding) bool {
+func (p *partition) carryOut(tx *txn.Tx, it *disklist.Item, u jobkey.Use, f jobkey.Finding) (isDecided bool) {
 	s := p.keys.segment
 	hasKey := p.declared != nil && u.Hash != jobkey.HashOf(it.Message.Topic, "") // the declaration may have changed since Accept
 	if !hasKey {

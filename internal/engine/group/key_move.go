@@ -14,8 +14,9 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/storedjob"
 )
 
-// The records of keys outlive their node. They travel in pages, each as the payload of a dead letter, like the counters. The node that
-// sends them keeps its own until they expire, so a key is never on no node. A record that arrives twice does no harm.
+// The records of keys have to outlive their node. They are sent in pages, and each page is the payload of an entry that looks like a dead
+// letter, so that the outboxes and backups can carry it. The counters travel in the same way. The sender keeps its own records until they
+// expire, so each key is always on at least one node. A record that arrives twice does no harm.
 
 // encodeKeyPage returns the entry with some records of a generation.
 func encodeKeyPage(k Key, g *generation, page []jobkey.Record) *msgstore.Stored {

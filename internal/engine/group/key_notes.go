@@ -46,7 +46,8 @@ func (ps *keyPeers) setCovered(node message.NodeID, isCovered bool) {
 	}
 }
 
-// needsAnswer is false for a node without a link for which this one answers, or whose records an operator has given up.
+// needsAnswer reports whether a round has to wait for a node. It need not if the node has no link, and either this node answers for it
+// from its replica, or an operator has released it.
 func (ps *keyPeers) needsAnswer(p Peer) bool {
 	isWrittenOff := p.State == GivenUp && p.IsReleased
 	return p.State == Linked || !isWrittenOff && !slices.Contains(ps.covered, p.Node)
@@ -99,7 +100,8 @@ func (p *partition) askAboutKeys(tx *txn.Tx) {
 	}
 }
 
-// receiveKeyQuestion stays silent if it cannot answer, and the other node then asks again.
+// receiveKeyQuestion answers the round of another node. If this node cannot answer at present, it sends nothing, and the other node asks
+// again at its next tick.
 func (m *Manager) receiveKeyQuestion(tx *txn.Tx, from message.NodeID, r *fields.Reader) {
 	k, _ := readMember(r)
 	round, window := ticket.ReadID(r), ticket.Time(r.Number())

@@ -20,7 +20,8 @@ import (
 // This file stores the records of the keys that a partition has admitted. They are divided into generations by age. A new record thus
 // never causes a compaction of old ones, and a whole generation is deleted with one write.
 
-// generation is a queue without messages in a store, whose notes are the records. Its name has all that a start needs to know.
+// generation has the records of the keys that one node has admitted during some period. In the store, it is a queue without messages,
+// whose notes are the records. Its name contains closesAt and capacity, so a start need not read the records.
 type generation struct {
 	name  message.SessionID
 	store Store

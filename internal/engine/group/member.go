@@ -15,7 +15,9 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// account is the state of a member on this node. Guarded by the transaction lock.
+// account is the state of one member of one group, on the node of that member. It knows the jobs that the member holds from all
+// partitions, and measures how fast the member finishes them. From that it derives the member's window, and divides the free places among
+// the partitions as credit. The transaction lock guards all fields.
 type account struct {
 	dispatch.Account
 	id  message.SessionID
@@ -24,16 +26,20 @@ type account struct {
 	isStalled bool
 	// isRefusing: the queue has not taken a job, so it gets no more until the next review.
 	isRefusing bool
-	isDue      bool
-	isDeleted  bool // no longer in Manager.accounts
-	place      queue.Place
-	builtIn    builtIn
+	// isDue is true from scheduleAccount until issueCredit.
+	isDue bool
+	// isDeleted says that the account is no longer in Manager.accounts. A dispatch.Worker may still point to it.
+	isDeleted bool
+	// place saves the queue manager a lookup of the member's queue.
+	place   queue.Place
+	builtIn builtIn
 	// lastWindow is the window at the last call of issueCredit.
 	lastWindow int
 	// allowsBatches is Settings.AllowsBatches as of the last review.
 	allowsBatches bool
 
-	declared  *groupinfo.Declaration // as of the last review; may be nil
+	declared *groupinfo.Declaration // as of the last review; may be nil
+	// completed counts the jobs that the member has completed, and lastAck is the time of the last one.
 	completed uint64
 	lastAck   time.Time
 	// oldest has been the job that the member works on at least since oldestSince.
@@ -46,6 +52,8 @@ type account struct {
 // stallTime is how long a job may stay unsent in the queue of a member while another member is online.
 const stallTime = ticket.Time(time.Second / time.Microsecond)
 
+// findAccount returns the account of a member on this node, and creates it if there is none. It also schedules the account, because
+// nearly every caller changes the member's free places.
 func (m *Manager) findAccount(tx *txn.Tx, id message.SessionID, k Key) *account {
 	if n := len(m.dueAccounts); n > 0 { // a transaction often finishes many jobs of one member
 		if a := m.dueAccounts[n-1]; a.isDue && a.id == id && a.key == k {
@@ -98,6 +106,8 @@ func (a *account) findDeclaredWindow() int {
 	return a.declared.Window
 }
 
+// issueCredit computes the window of a member, and tells the partitions how many further jobs each may dispatch to it. For example, if a
+// member with a window of 10 holds 6 jobs, and only one partition has jobs for it, that partition gets a credit of 4.
 func (m *Manager) issueCredit(tx *txn.Tx, a *account) {
 	a.isDue = false
 	c := m.cfg.Queues.Capacity(&a.place, a.id, a.key.Name, a.key.Filter)
@@ -146,6 +156,7 @@ func (m *Manager) EnqueueJob(tx *txn.Tx, dispatcher message.NodeID, id message.S
 	return m.enqueueFor(tx, dispatcher, m.findAccount(tx, id, Key{Mountpoint: id.Mountpoint, Name: d.Group, Filter: d.Filter}), d)
 }
 
+// enqueueFor adds a job to the account and to the queue of a member. If the queue does not take a new job, the account forgets it again.
 func (m *Manager) enqueueFor(tx *txn.Tx, dispatcher message.NodeID, a *account, d *queue.Delivery) error {
 	dispatched := dispatch.Job{Dispatcher: dispatcher, Since: tx.Time(), Bytes: d.Message.Size(), LeavesRoom: d.Job.LeavesRoom}
 	arrival := m.describeArrival(tx, a, d)
@@ -180,7 +191,7 @@ func (m *Manager) enqueueFor(tx *txn.Tx, dispatcher message.NodeID, a *account, 
 }
 
 // closeJob returns false if the account does not have the job.
-func (m *Manager) closeJob(tx *txn.Tx, a *account, id ticket.ID) (dispatch.Job, bool) {
+func (m *Manager) closeJob(tx *txn.Tx, a *account, id ticket.ID) (_ dispatch.Job, wasOpen bool) {
 	dispatched, ok := a.Close(id)
 	if dispatched.Topic != 0 {
 		m.findPartition(a.key).recordLeft(tx, dispatched.Topic, id)
@@ -188,7 +199,8 @@ func (m *Manager) closeJob(tx *txn.Tx, a *account, id ticket.ID) (dispatch.Job, 
 	return dispatched, ok
 }
 
-// WantsBack implements queue.Groups. A declared group needs no other member to keep the jobs of one that is offline.
+// WantsBack implements queue.Groups. It reports whether the queue of a member should return its free jobs. That is useful if another
+// member is online. A declared group also takes them back from an offline member, because it can keep jobs without any member.
 func (m *Manager) WantsBack(tx *txn.Tx, member message.SessionID, name, filter string, isOffline bool) bool {
 	if !m.isRunning {
 		return false
@@ -226,10 +238,12 @@ func (m *Manager) OnCapacityChanged(member message.SessionID) {
 	})
 }
 
-// aliveShare: a member is alive at a timeout if it has completed a job in this last part of the time.
+// aliveShare decides whether a member that has exceeded the ack timeout is still working. It is if it has completed some job during the
+// last third of that time.
 const aliveShare = 3
 
-// reviewAccounts takes the unsent jobs from members that do not keep up, and deletes unused accounts.
+// reviewAccounts runs once a second. It applies the ack timeout, takes the unsent jobs from members that do not keep up, and deletes
+// unused accounts. It calls the queues for these steps after its transaction.
 func (m *Manager) reviewAccounts() {
 	var stalled []message.SessionID
 	overdue := map[queue.CurrentJob]bool{} // whether the member is alive

@@ -18,7 +18,8 @@ import (
 // movePoll is the pause while jobs cannot be read yet.
 const movePoll = 10 * time.Millisecond
 
-// moveJobs calls put for all jobs in the selected segments, one page in each transaction. after follows each transaction.
+// moveJobs removes all jobs from the selected segments, and passes each to put. It takes one page of each partition in a transaction, and
+// calls after between the pages. It waits for segments that are held.
 func (m *Manager) moveJobs(
 	ctx context.Context, isSelected func(*segment) bool, put func(*txn.Tx, *segment, *disklist.Item), after func(context.Context) error,
 ) error {
@@ -85,8 +86,10 @@ func (m *Manager) InheritNotes(node message.NodeID, from disklist.Store) error {
 	return err
 }
 
-// PassOn moves the waiting jobs to the partitions of another node, before this one leaves, or stops without a node that takes over.
-// With onlyWanted it skips the groups that have no online member on another node. Without it, dead letters, keys and counters move too.
+// PassOn moves the waiting jobs to the partitions of another node.
+//
+// A node that leaves the cluster passes on everything, including dead letters, keys and counters. A node that only stops, and for which
+// no holder will take over, sets onlyWanted. It then passes on only the jobs of the groups that have an online member on another node.
 func (m *Manager) PassOn(ctx context.Context, to message.NodeID, onlyWanted bool) error {
 	isSelected := func(s *segment) bool {
 		isWanted := !s.mustStay() && s.hasJobs() && s.p.pool.Online > s.p.pool.OnlineLocal

@@ -14,40 +14,56 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// partition has the waiting jobs of one group on this node. Guarded by the transaction lock.
+// partition has the jobs of one group that wait on this node, and dispatches them to the members on all nodes. It also has this node's
+// dead letters and counters for the group. While this node stands in for another one, the partition includes the segments in that node's
+// replica.
+//
+// The transaction lock guards all fields. Any code may change a partition and call schedule. advance then runs at the end of the
+// transaction, and moves the jobs on.
 type partition struct {
-	m        *Manager
-	key      Key
-	segments []*segment // in the order in which their jobs are dispatched
+	m   *Manager
+	key Key
+	// segments are sorted by their names, which means by class and then by age. addSegment replaces the slice instead of changing it, so a
+	// loop over it may add segments.
+	segments []*segment
 
-	pool                 dispatch.Pool
-	roster               Roster // from which pool was filled
+	// pool has the members of the group on all nodes, and the credit that each has given to this partition.
+	pool dispatch.Pool
+	// roster is the source of pool. It is nil if the group has neither members nor a declaration.
+	roster Roster
+	// version and linkEdition are Roster.Version and Manager.linkEdition as of the last update of pool.
 	version, linkEdition uint64
-	hasFreshRoster       bool                   // a job of this transaction has brought the roster, so advance need not look it up
-	declared             *groupinfo.Declaration // as of updateMembers; may be nil
-	promise              promise
-	// isDeleted: the group has ended by losing its declaration.
+	// hasFreshRoster says that a job of this transaction has brought the roster along, so advance need not look it up.
+	hasFreshRoster bool
+	// declared is the declaration as of the last call of updateMembers. It is nil for a group that is not declared.
+	declared *groupinfo.Declaration
+	promise  promise
+	// isDeleted says that the group has ended because an operator has deleted its declaration. Its jobs are then dropped. If a group ends
+	// with its last member instead, they become dead letters.
 	isDeleted bool
 	// endedAt is the time since which the group has had neither members nor a declaration, or zero.
 	endedAt time.Time
 	// displaced is the room that the oldest jobs have to make for newer ones; see makeRoom.
 	displaced amount
 	surplus   surplus
-	topics    order.Index[*segment]
-	lockstep  lockstep
-	keys      keyCheck
+	// topics is the topic index. It is empty unless isOrdered is set.
+	topics   order.Index[*segment]
+	lockstep lockstep
+	keys     keyCheck
 	// indexBytes is the part of Manager.indexShare that topics uses.
 	indexBytes int
-	// isOrdered is explained at useOrder, and awaitsQueues at peers.awaitsQueues.
+	// isOrdered says that the partition has seen the policy by_topic, and never becomes false again; see useOrder. awaitsQueues stops the
+	// dispatch with that policy until the members of a failed node have their queues back; see peers.awaitsQueues.
 	isOrdered, awaitsQueues bool
 	// lastSince is the latest known Job.Since with the policy by_topic, and requestedSince the latest for which another node has asked.
 	lastSince, requestedSince ticket.Time
 	marks                     requestMarks
-	wakeUp                    txn.Alarm // see wakeAt
-	recheck                   txn.Alarm // see startTimer
+	// wakeUp schedules the partition when the next retry is due. recheck does so while jobs wait only in memory, or wait for a local member.
+	wakeUp  txn.Alarm
+	recheck txn.Alarm // see startTimer
 	// downgraded counts the jobs that this process has sent at QoS 0.
 	downgraded uint64
-	// attempts may be nil; see openAttempts.
+	// attempts has the durations and failures of the attempts on this node. It is nil until the first one has ended.
 	attempts *groupinfo.Attempts
 	// gap is zero unless the group is a history. savedGap is its version in the store.
 	gap, savedGap gap
@@ -55,22 +71,28 @@ type partition struct {
 	unlogged        unlogged
 	hasLoggedNoRoom bool
 
+	// counters has the events that have happened to the group's jobs on this node. Change it only through count, which has it saved. A job is
+	// often accepted on one node and completed on another, so only the sum over all nodes is meaningful.
 	counters     groupinfo.Counters
 	countersName message.SessionID // in the store
-	// inherited has the counters of removed nodes, and adopted those in the replicas of nodes that are down.
-	inherited           tallies
-	adopted             map[message.NodeID]tallies
-	isUnsaved, isStored bool   // about the counters
-	unstoredAtSave      uint64 // the jobs that the saved counters leave out
-	isDue               bool
+	// inherited has the counters of nodes that have left or were removed, and is stored with counters. adopted has those in the replicas of
+	// nodes that are down, and is forgotten when the takeover ends.
+	inherited tallies
+	adopted   map[message.NodeID]tallies
+	// isUnsaved says that the counters have changed since save. isStored says that the store has a record of them.
+	isUnsaved, isStored bool
+	// unstoredAtSave is the number of jobs that the saved counters leave out, because these jobs were only in memory.
+	unstoredAtSave uint64
+	// isDue is true from schedule until the end of the following advance.
+	isDue bool
 }
 
 const (
-	// memoryTime is how long a job may wait in memory, and its publisher for the acknowledgement. Members that are nearly as fast
-	// as the publishers thus need no disk.
+	// memoryTime is how long a job may wait in memory before it is stored. Its publisher gets no acknowledgement meanwhile. If the members
+	// are nearly as fast as the publishers, the jobs leave within that time, and the partition never writes them.
 	memoryTime = 20 * time.Millisecond
-	// cleanMemoryTime replaces memoryTime in a group that needs the disk for nothing else. Stored jobs cost such a group many times
-	// as much, so after one short delay it would stay behind.
+	// cleanMemoryTime replaces memoryTime in an undeclared group with only clean members. Such a group normally needs no disk, and is many
+	// times slower with stored jobs. With the shorter time, one brief delay would send it to the disk, and it would never catch up.
 	cleanMemoryTime = time.Second
 	// localTime is how long a job waits for a member on this node with the policy prefer_local.
 	localTime = 100 * time.Millisecond
@@ -78,6 +100,7 @@ const (
 	lookAhead = 1000
 )
 
+// findPartition returns the partition of a group, and creates it if there is none.
 func (m *Manager) findPartition(k Key) *partition {
 	if p := m.recent; p != nil && p.key == k {
 		return p
@@ -99,7 +122,7 @@ func keyOf(job *msgstore.Stored) Key {
 	return Key{Mountpoint: job.Message.Mountpoint, Name: job.Entry.Group, Filter: job.Entry.Filter}
 }
 
-// count returns the counters for a change.
+// count returns the counters so that the caller can change them, and arranges for them to be saved.
 func (p *partition) count(tx *txn.Tx) *groupinfo.Counters {
 	p.isUnsaved = true
 	p.schedule(tx)
@@ -109,6 +132,7 @@ func (p *partition) count(tx *txn.Tx) *groupinfo.Counters {
 // amount is a number of jobs and their size.
 type amount struct{ count, bytes int64 }
 
+// measure returns the jobs in the selected segments. It reads nothing from the disk.
 func (p *partition) measure(isSelected func(*segment) bool) (sum amount) {
 	for _, s := range p.segments {
 		if isSelected(s) {
@@ -148,7 +172,7 @@ func (p *partition) schedule(tx *txn.Tx) {
 	}
 }
 
-// startTimer looks at the jobs again after memoryTime.
+// startTimer makes the partition look at its jobs again after memoryTime. It then stores those that have waited in memory for too long.
 func (p *partition) startTimer() {
 	if p.recheck.IsSet() { // this saves an allocation for each job
 		return
@@ -196,8 +220,8 @@ func (p *partition) setDeclaration(d *groupinfo.Declaration) {
 	}
 }
 
-// applyChanges reports whether the roster still had all changes since p.version.
-func (p *partition) applyChanges(tx *txn.Tx, r Roster) bool {
+// applyChanges applies the changes of the roster since p.version to the pool. It returns false if the roster no longer has all of them.
+func (p *partition) applyChanges(tx *txn.Tx, r Roster) (isUpToDate bool) {
 	changes, ok := r.ChangesSince(p.version)
 	for _, c := range changes {
 		c.IsOnline = p.isReachable(&c.Member)
@@ -226,7 +250,8 @@ func (p *partition) isReachable(m *dispatch.Member) bool {
 	return m.IsOnline && (m.Node == p.m.cfg.Self || p.m.cfg.Cluster.CanDispatchTo(m.Node))
 }
 
-// tick repeats the questions whose answers may be lost, saves the counters, and deletes what is no longer used.
+// tick runs once a second. It asks again for the credit of members that seem to have no room, because a question or its answer may have
+// been lost. It also saves the counters, and deletes the segments and the partition when they are no longer used.
 func (p *partition) tick(tx *txn.Tx) {
 	p.updateMembers(tx, p.m.cfg.Cluster.FindRoster(p.key))
 	p.logWarnings(tx)

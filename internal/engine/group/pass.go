@@ -6,24 +6,27 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 )
 
-// pass is one visit of advance to the front of a segment with waiting jobs.
+// pass is the state of one call of advanceSegment, which walks through the front of a segment with waiting jobs.
 type pass struct {
 	p *partition
 	s *segment
 	// mayDispatch is false if the group is paused, or a job in an earlier segment has to leave first. Jobs are dropped even then.
 	mayDispatch bool
-	hasEnded    bool
+	// hasEnded says that the segment is an own one of a group that has ended, so its jobs are discarded.
+	hasEnded bool
 	// length is that of the segment before the pass.
 	length int
 	// skipped counts the first jobs of the front, which wait for a member that has not refused them.
 	skipped int
-	read    int
+	// read counts the jobs that this pass has read from the disk. At maxMoves it continues in another transaction.
+	read int
 }
 
 // passState is the result of one step of a pass.
 type passState byte
 
 const (
+	// passContinues: the next job can be looked at.
 	passContinues passState = iota
 	// passAtEnd: the segment has no further job.
 	passAtEnd
@@ -35,7 +38,7 @@ const (
 
 // advanceSegment drops and dispatches jobs in their order, until one has to wait. It reports whether the jobs of later segments may be
 // dispatched.
-func (p *partition) advanceSegment(tx *txn.Tx, s *segment, mayDispatch bool) bool {
+func (p *partition) advanceSegment(tx *txn.Tx, s *segment, mayDispatch bool) (mayDispatchLater bool) {
 	v := pass{p: p, s: s, mayDispatch: mayDispatch, hasEnded: s.isOwn() && p.hasEnded(), length: s.Len()}
 	state := passContinues
 	for state == passContinues && v.skipped < lookAhead {

@@ -15,8 +15,9 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
-// With by_topic, every node that may have jobs has to grant a dispatch. The holder of a replica covers a node that is down: once it has
-// taken over, its own grants include that node's jobs.
+// With by_topic, a partition may dispatch a job only when every other node has confirmed that it has no older job of the topic. That
+// answer is a "grant". A node that is down cannot give grants, so the group stops until the holder of its replica "covers" it. The holder
+// has then adopted its segments, and its own grants take those jobs into account.
 
 // Peer is another node that may have jobs.
 type Peer struct {
@@ -42,20 +43,24 @@ const (
 	GivenUp
 )
 
-// peers is the part of the order that all partitions of a node share. Guarded by the transaction lock.
+// peers knows which other nodes have to give grants. All partitions of a node with the policy by_topic share it. The transaction lock
+// guards all fields.
 type peers struct {
 	m     *Manager
 	woken chan struct{}
-	// isUsed: see partition.useOrder.
-	isUsed      bool
+	// isUsed says that some partition has seen the policy by_topic; see partition.useOrder.
+	isUsed bool
+	// list is the last result of Failover.ListPeers, and linkEdition is Manager.linkEdition at that time.
 	list        []Peer
 	linkEdition uint64
-	statuses    map[message.NodeID]*status
+	// statuses has the last status that each other node has sent.
+	statuses map[message.NodeID]*status
 	// heard is the result of listHeard, or nil after a change.
 	heard []ticket.Time
 
 	// epoch changes whenever the requests and grants of this node may no longer be valid.
-	epoch        ticket.ID
+	epoch ticket.ID
+	// hasLostNotes says that a frame with requests or grants may not have arrived. The next call of readList then begins a new epoch.
 	hasLostNotes bool
 	clock        sharedClock
 
@@ -65,12 +70,14 @@ type peers struct {
 	// isInventoryDue: a link or a replica has changed since own was taken.
 	isInventoryDue bool
 
-	// conclude derives these. awaited is the name of an Awaited node that is not covered, or "".
+	// conclude sorts the nodes in list into these fields. asked have a link, and have to give grants. givenUp are not waited for. covered are
+	// down, and a holder answers for them. If a node is in none of the three, awaited is its name, and all dispatch with by_topic stops.
 	asked, givenUp, covered []message.NodeID
 	awaited                 string
 	// warnAt is the time for a warning about that node, or zero.
 	warnAt time.Time
-	// uncounted has the nodes without whose jobs the next dispatch goes ahead, and counted those for which one has done so.
+	// The metric order_yielded counts each absence of a node once, when the first job is dispatched in spite of it. uncounted has the nodes
+	// for which that is still to come, and counted those for which it has happened.
 	uncounted []Peer
 	counted   map[message.NodeID]bool
 
@@ -78,7 +85,8 @@ type peers struct {
 	markedAt time.Time
 }
 
-// inventory describes the jobs that other processes have left on this node.
+// inventory describes the jobs that were dispatched before this process began, or by a node for which this one stands in. They are in
+// queues and outboxes, where the topic indexes have not seen them arrive. No grant is safe until they are known.
 type inventory struct {
 	// takenAt is 0 until the topic indexes have those in the queues.
 	takenAt ticket.Time
@@ -100,6 +108,7 @@ func (ps *peers) start() {
 	}
 }
 
+// knowsOwnJobs reports whether the topic index of a group has all dispatched jobs on this node.
 func (ps *peers) knowsOwnJobs(k Key) bool { return ps.own.takenAt != 0 && !ps.own.inOutboxes[k] }
 
 // firstPeerPoll is the time after a change at which a node looks for its consequences. It then slows down to tickInterval.
@@ -205,7 +214,8 @@ func (ps *peers) listCoveredHere() (nodes []message.NodeID) {
 	return nodes
 }
 
-// beginEpoch makes this node request all its grants again, and the others those of this node.
+// beginEpoch invalidates all grants to and from this node. This node requests its grants again. The other nodes see the new epoch in its
+// status, and repeat their requests to it.
 func (ps *peers) beginEpoch(tx *txn.Tx) {
 	if !ps.isUsed {
 		return
@@ -218,7 +228,7 @@ func (ps *peers) beginEpoch(tx *txn.Tx) {
 	}
 }
 
-// conclude decides for which nodes the partitions wait. forgetGrants has to follow a change.
+// conclude derives the nodes for which the partitions wait. If it reports a change, the caller has to call forgetGrants.
 func (ps *peers) conclude(tx *txn.Tx) (hasChanged bool) {
 	covered, awaitedBefore := ps.listCoveredHere(), ps.awaited
 	before := [][]message.NodeID{ps.asked, ps.givenUp, ps.covered}
@@ -283,8 +293,9 @@ func (ps *peers) classify(p Peer, isCovered bool) {
 	}
 }
 
-// awaitsQueues reports whether a member's queue is still in the replica of a covered node. No topic index has the jobs in such a queue.
-// It also reports a queue with jobs in doubt, which the member's younger jobs would overtake.
+// awaitsQueues reports whether a group has to stop because the queue of a durable member is still in the replica of a covered node. No
+// topic index has the jobs in such a queue, so younger jobs could overtake them. The same applies while a queue that has been fetched has
+// jobs in doubt.
 func (ps *peers) awaitsQueues(k Key) bool {
 	if len(ps.covered) == 0 {
 		return false

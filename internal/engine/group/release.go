@@ -129,8 +129,9 @@ func (r *Release) block(tx *txn.Tx, line bucket) (wasInLine bool) {
 	return false
 }
 
-// ReleaseDue is one turn. It calls route outside of a transaction for some messages, in the order of their due times. Unless route has
-// taken a message, it returns a name for the reason. The result is the time until the next turn, which must not overlap this one.
+// ReleaseDue releases some of the messages that are due, which is one "turn". It calls route for each, outside of a transaction and in
+// the order of their due times. route either calls Release.Take, or returns a name for the obstacle, such as the group that is full. The
+// result is the time until the next turn. Two turns must not overlap.
 func (w *Wheel) ReleaseDue(route func(*Release) (obstacle string)) time.Duration {
 	t := turn{w: w, pause: NoTurnNeeded}
 	w.m.cfg.Txns.Do(func(tx *txn.Tx) {
@@ -197,11 +198,12 @@ func (t *turn) begin(tx *txn.Tx) {
 	t.w.isInTurn = len(t.due) > 0
 }
 
-// setPace recognizes an outage by its effect, whether the node was down, could not route, or has taken over from another. A node that
-// falls behind gradually is overloaded, and would never catch up if it slowed down.
+// setPace limits the rate at which missed messages are released after an outage. It recognizes an outage by a sudden rise of the lag, so
+// it does not matter whether the node was down, could not route, or has taken over from another. A lag that rises gradually means
+// overload instead, and the node would never catch up if it slowed down then.
 func (t *turn) setPace(tx *txn.Tx, horizon ticket.Time, rate int) {
 	lag := tx.Time() - horizon
-	if lag > t.w.lag+micros(outageLag) {
+	if lag > t.w.lag+toTicketTime(outageLag) {
 		t.w.missedUntil = tx.Time()
 	}
 	t.w.lag = lag
@@ -246,7 +248,7 @@ func (t *turn) collectWheel(tx *txn.Tx) {
 	}
 }
 
-// isReached otherwise arranges for a turn at that time.
+// isReached reports whether a due time has come. If not, it arranges for a turn at that time.
 func (t *turn) isReached(tx *txn.Tx, due ticket.Time) bool {
 	wait := timeOf(due).Add(clockMargin).Sub(timeOf(tx.Time()))
 	if wait > 0 {
@@ -256,7 +258,7 @@ func (t *turn) isReached(tx *txn.Tx, due ticket.Time) bool {
 }
 
 // collect adds up to limit messages from the front of a segment, and reports whether it has no others.
-func (t *turn) collect(tx *txn.Tx, s *segment, limit int) bool {
+func (t *turn) collect(tx *txn.Tx, s *segment, limit int) (isExhausted bool) {
 	if len(s.Front()) == 0 && limit > 0 {
 		s.readJobs(tx, limit)
 	}

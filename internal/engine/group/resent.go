@@ -12,9 +12,15 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// A job is resent if its publisher may have given it to a node that cannot be asked. It is stored and acknowledged, but waits in a segment
-// of its own until that node has answered. A note of the segment has the queue.Attempt of each job.
+// A job is "resent" if its publisher may already have given it to a node that cannot be asked. For example, a client sends a QoS 2
+// PUBLISH to node A, which loses power before the client has the PUBREC. The client connects to node B, and sends the PUBLISH again. If A
+// has stored the job without B, dispatching it on B would repeat it.
+//
+// B therefore stores and acknowledges the job, but keeps it in a separate segment. When A has answered or is accounted for, SettleResent
+// either deletes the job or moves it to the waiting ones. For each job, a note of the segment has the queue.Attempt about which B has to
+// ask.
 
+// mayBeRepeat reports whether a job has to wait as a resent one. a is nil unless its publisher has sent it before.
 func (m *Manager) mayBeRepeat(a *queue.Attempt) bool {
 	return a != nil && m.cfg.Failover.MayHaveAccepted(a.Session)
 }
@@ -59,7 +65,7 @@ func (m *Manager) ListResent() (list []queue.Attempt) {
 	return list
 }
 
-// resentJob is a job in such a segment.
+// resentJob is a resent job with its place in a segment.
 type resentJob struct {
 	queue.Attempt
 	segment *segment

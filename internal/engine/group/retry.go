@@ -8,10 +8,12 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// The segments of classRetry are an index of due times on disk. Each segment is sorted by that time, so the node needs only its first job
-// to know when to wake up. A job goes to a segment in which it would be the last one due. Jobs with the same pause are due in the order
-// of their arrival, so a partition has about one segment for each step of the schedule. Being segments, they fail over and move like the
-// others.
+// Jobs that wait for a retry are in segments of classRetry. Each of these is sorted by due time, so the node needs only the first job of
+// each to know when to wake up. A job is appended to a segment in which it is the last one due, and opens a new segment if there is none.
+//
+// For example, with pauses of 1 s and 60 s, the jobs with the short pause are due in the order in which they fail, and so are those with
+// the long pause. The partition thus needs about one segment for each different pause. Like all segments, these fail over and move with
+// their node's data.
 
 // openRetrySegment returns the segment of a run that stays sorted with a job, and leaves the smallest gap before it.
 func (p *partition) openRetrySegment(tx *txn.Tx, due ticket.Time, run ticket.Run) (best *segment) {

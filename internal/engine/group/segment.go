@@ -13,58 +13,82 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// segment is a list of waiting jobs. Only one process ever appends to it, so the name of the segment and a sequence number identify a job
-// in the store and in its replica.
+// segment is one list of jobs in a partition. It is a queue in the message store, of which only the front is in memory.
+//
+// Only one process ever appends to a segment, and the next process of the node opens new ones. A sequence number is therefore never used
+// twice, and the name of the segment together with that number identifies a job, both in the store and in its replica. Takeovers depend
+// on this: the holder can report "jobs 1 to 40 of this segment", and the node that returns deletes exactly those.
+//
+// A segment is "own" if it is in this node's store. It is "adopted" if it is in the replica of a node that is down.
 type segment struct {
 	*disklist.List
 	p     *partition
 	class class
-	// isExpendable: its dead letters use only the room that others leave; see unconfirmed.go.
+	// isExpendable says that the segment has dead letters that may use only the room that the other dead letters leave.
 	isExpendable bool
-	// isOpen: new jobs of its class are appended to it.
+	// isOpen says that this process may append new jobs of the class to the segment. It is false for the segments of earlier processes, for
+	// adopted ones, and for those that a hold has stopped.
 	isOpen bool
-	// isHeld: another node may have dispatched its jobs from the replica; see Manager.Hold.
+	// isHeld says that another node may have dispatched these jobs from the replica, and has not reported yet. No job of a held segment is
+	// dispatched or moved; see Manager.Hold. Only an own segment can be held.
 	isHeld bool
+	// isIdle says that the segment has been empty since the last tick. The next tick deletes it, so whoever appends a job must clear the
+	// flag.
 	isIdle bool
 	// isMoving: moveJobs has asked for its next jobs since the last tick, so they stay in memory.
 	isMoving bool
-	// gone has the sequence numbers of the jobs that were dispatched from a replica.
+	// gone has the sequence numbers of jobs that the list may still contain, although the holder of the replica has taken them. They must not
+	// be dispatched again. In an own segment, the numbers come from the holder's report. In an adopted one, they come from an earlier
+	// takeover on this node.
 	gone ticket.Spans
-	// swept is the sequence number up to which those jobs have been removed.
+	// swept is the sequence number up to which sweepGone has removed those jobs. Whoever adds to gone sets it back to 0.
 	swept uint64
-	// isSweeping: the last call of sweepGone has left some.
+	// isSweeping says that the last call of sweepGone has not finished.
 	isSweeping bool
-	// taken is set if the segment is in the replica of another node.
+	// taken is nil for an own segment. For an adopted one, it records the jobs that this node has taken, and is the entry in Manager.taken.
 	taken *takenJobs
-	// mayBeSplitBrain: that node may be dispatching the same jobs.
+	// mayBeSplitBrain says that the node of an adopted segment may still be running behind a network cut, and dispatching the same jobs. Only
+	// the jobs that may repeat are dispatched then; see isWithheld.
 	mayBeSplitBrain bool
-	// stopsTopics: a job with the policy by_topic is withheld for that reason, and younger ones must not overtake it.
+	// stopsTopics says that a QoS 2 job with the policy by_topic has been withheld for that reason. Younger jobs must not overtake it, so the
+	// topic index stops.
 	stopsTopics bool
-	// resent is nil unless the jobs of the segment may be repeats; see resent.go. Its keys are their sequence numbers.
+	// resent is nil except in a segment whose jobs another node may have accepted too; see addResent. It has the PUBLISH of each job, by the
+	// job's sequence number.
 	resent map[uint64]queue.Attempt
-	// indexed is the sequence number up to which its jobs are in the topic index, and indexedSince the time of the youngest of them.
+	// indexed is the sequence number up to which the jobs are in the topic index, and indexedSince is the Job.Since of the youngest of them.
+	// resetIndex sets both to 0.
 	indexed      uint64
 	indexedSince ticket.Time
 	// lastSince is the time of the last job that this process has appended.
 	lastSince ticket.Time
-	// For classRetry: the run in its name, and the time at which its last job is due.
+	// run is the run in the name of a segment of retries, resent jobs or delayed messages. In classRetry, lastDue is the time at which the
+	// last job is due. A job that is due earlier must go to another segment.
 	run     ticket.Run
 	lastDue ticket.Time
-	// For delayed messages, which use run too: see wheel.go.
+	// bucket is the span of time that a segment of delayed messages covers.
 	bucket bucket
 }
 
-// class orders the segments. It is a part of their names.
+// class says what kind of entries a segment has. It is a part of the segment's name in the store, so the values must never change.
 type class byte
 
 const (
-	classReturned  class = '0'
-	classNew       class = '1'
-	classDead      class = '2'
-	classRetry     class = '3'
-	classDelayed   class = '4'
-	classBlocked   class = '5'
-	classHistory   class = '6'
+	// classReturned has jobs that have come back from a member, or whose retry is due. They are dispatched before new jobs.
+	classReturned class = '0'
+	// classNew has jobs that wait for their first attempt.
+	classNew class = '1'
+	// classDead has dead letters.
+	classDead class = '2'
+	// classRetry has jobs that have failed, and wait for the time of their next attempt.
+	classRetry class = '3'
+	// classDelayed has delayed messages that wait for their due time.
+	classDelayed class = '4'
+	// classBlocked has delayed messages that are due, but that a destination has refused.
+	classBlocked class = '5'
+	// classHistory has the messages of a history, which are never dispatched.
+	classHistory class = '6'
+	// classUnchecked has jobs whose keys have not been checked for repeats yet.
 	classUnchecked class = '7'
 )
 
@@ -76,13 +100,14 @@ func (s *segment) hasJobs() bool    { return s.isWaiting() || s.isRetrying() || 
 func (s *segment) isRetrying() bool { return s.class == classRetry }
 func (s *segment) isWaiting() bool  { return s.class == classReturned || s.class == classNew }
 
-// mustStay reports whether its jobs may not leave this node before another one has answered.
+// mustStay reports whether the jobs of the segment may be neither dispatched nor moved until another node has answered.
 func (s *segment) mustStay() bool { return s.isHeld || s.resent != nil }
 
 // isCounted reports whether the counters of the group have its entries as accepted and not yet ended.
 func (s *segment) isCounted() bool { return s.hasJobs() || s.isHistory() }
 
-// isLimited excludes the jobs of a node that is down, because they were accepted under that node's limits.
+// isLimited reports whether the jobs of the segment count against the limits of the group. Adopted jobs do not, because they were
+// accepted under the limits of their own node.
 func (s *segment) isLimited() bool { return s.isOwn() && s.hasJobs() }
 
 func (p *partition) addSegment(store disklist.Store, name message.SessionID, on msgstore.QueueInfo) *segment {
@@ -99,8 +124,11 @@ func (p *partition) addSegment(store disklist.Store, name message.SessionID, on 
 	return s
 }
 
-// add appends a job, and returns its segment. A dead letter, a message of a history, and a job that is unchecked or not due go to segments of their own classes
-// instead of c.
+// add appends a job to a segment of class c, and returns that segment. A dead letter, a message of a history, an unchecked job and a job
+// that is not due yet go to segments of their own classes instead.
+//
+// If it.IsStored is set, the job is written in this transaction, together with all jobs before it in the segment. Otherwise it waits in
+// memory, and its publisher gets the answer only when the job has been stored or has reached a member.
 func (p *partition) add(tx *txn.Tx, c class, it *disklist.Item) *segment {
 	e := &it.Entry
 	cluster := cmp.Or(e.To.Cluster, p.m.cfg.Cluster.ClusterID()) // see findDropReason
@@ -194,7 +222,8 @@ func (p *partition) addOpenSegment(tx *txn.Tx, c class, isExpendable bool) *segm
 	return s
 }
 
-// take removes a job from the segment.
+// take removes a job from the segment. An own job is deleted from the store. An adopted job stays in the replica, so this node records in
+// its own store that it has taken the job. That record is in the same batch as the job's next place, so a crash keeps both or neither.
 func (s *segment) take(tx *txn.Tx, it *disklist.Item) *disklist.Item {
 	s.remove(tx, it)
 	if t := s.taken; t != nil {
@@ -214,7 +243,8 @@ func (s *segment) remove(tx *txn.Tx, it *disklist.Item) {
 	}
 }
 
-// sweepGone removes some of the jobs that were dispatched from a replica, and reports whether none is left. No job may be taken before.
+// sweepGone removes the jobs in s.gone from the list, a few pages in each transaction, and reports whether it has finished. Until then
+// the caller must not take a job from the segment, because the holder may have dispatched that job already.
 func (s *segment) sweepGone(tx *txn.Tx) (isDone bool) {
 	defer func() { s.isSweeping = !isDone }()
 	for pages := 0; s.swept < uint64(s.gone.Latest()); pages++ {
@@ -255,7 +285,7 @@ func (s *segment) secureIfOverdue(tx *txn.Tx) {
 }
 
 // dropIfUnused deletes a segment that has been empty since the previous call, and reports whether it did.
-func (s *segment) dropIfUnused(tx *txn.Tx) bool {
+func (s *segment) dropIfUnused(tx *txn.Tx) (isDropped bool) {
 	if !s.isIdle {
 		s.isIdle = s.Len() == 0
 		return false

@@ -7,8 +7,9 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 )
 
-// Several partitions may use the same free place of a member at once. The surplus waits unsent in the member's queue, and so gives each
-// partition its turn. So does the job in a standby place. Neither may wait behind a slow job while another member is idle.
+// The credit of a member can be used by several partitions at once, so the member can get more jobs than its window allows. This
+// "surplus" waits unsent in the member's queue, which gives each partition its turn. A job in the standby place waits there too. If the
+// member is slow and another one is idle, these jobs return to the partition, so that the idle member can do them.
 
 // surplus has the slow members on this node that may have such jobs.
 type surplus struct {

@@ -30,7 +30,7 @@ func (m *Manager) DropExpired(ctx context.Context) (failure error) {
 }
 
 // prepareSweep reports whether expired jobs may be deleted from the segment now.
-func (s *segment) prepareSweep(tx *txn.Tx) bool {
+func (s *segment) prepareSweep(tx *txn.Tx) (maySweep bool) {
 	return s.p.m.isRunning && s.isOwn() && !s.isHeld && s.hasJobs() && s.sweepGone(tx)
 }
 
@@ -44,7 +44,7 @@ func (s *segment) newExpirer(tx *txn.Tx) func(*disklist.Item) bool {
 }
 
 // checkFull reports whether the partition has no room for a job, after it has dropped expired ones.
-func (p *partition) checkFull(tx *txn.Tx, a *Arrival) bool {
+func (p *partition) checkFull(tx *txn.Tx, a *Arrival) (isStillFull bool) {
 	isFull := func() bool { return p.isFull(p.measureFor(a)) }
 	if !isFull() {
 		return false

@@ -13,8 +13,9 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// The holder also takes the jobs in the outboxes of a replica, if their members have ended. It records them as it does for a segment.
-// An outbox reuses its sequence numbers, so each run has a record of its own, which has the times of the tickets.
+// The holder also takes the jobs in the outboxes of a replica, if their members have ended. It records them in a takenJobs, as it does
+// for a segment. Unlike a segment, an outbox uses its sequence numbers again, so the record identifies the jobs by their tickets. There
+// is one record for each run, and it has the times of that run's tickets.
 
 func nameOutboxRun(t outbox.Target, run ticket.Run) message.SessionID {
 	name := t.Name()

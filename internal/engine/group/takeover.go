@@ -15,12 +15,24 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// While a node is down, the holder of its replica dispatches its jobs. The holder never changes the replica. It records in its own store
-// which jobs it has taken, in the batch that dispatches them. A node that returns asks for these records before it dispatches its jobs.
+// While a node is down, the holder of its replica dispatches its jobs. No job may be dispatched by both, so each side follows a rule:
+//
+//   - The holder never changes the replica. It records in its own store which jobs it has taken, in the batch that dispatches them.
+//   - A node that returns holds its stored jobs until it has these records, and has deleted the jobs that they name.
+//
+// For example, node A fails with the jobs 1 to 100 in a segment, and B holds its replica:
+//
+//  1. B calls AdoptReplica, and dispatches the jobs 1 to 40. Its takenJobs for the segment now has that span.
+//  2. A starts, and New marks the segment as held. A sends the result of ListSegments to B.
+//  3. B calls ReportTaken, which ends the adoption and returns the span.
+//  4. A calls DeleteTaken with the span, and then Release. It continues with job 41.
+//
+// Package failover makes the calls on A, and package standin those on B.
 
-// takenJobs are the jobs that this node has taken from one segment or outbox of another node.
+// takenJobs records the jobs that this node has taken from one segment or outbox of another node. It is stored as a note.
 type takenJobs struct {
 	node message.NodeID
+	// seqs has the sequence numbers of the jobs, or for an outbox the times of their tickets. It only grows.
 	seqs ticket.Spans
 }
 
@@ -62,8 +74,12 @@ func (t *takenJobs) save(tx *txn.Tx, segment message.SessionID) {
 	tx.Batch().PutNote(nameTaken(segment), 0, t.seqs.AppendBinary(fields.AppendNumbers(nil, uint64(t.node))))
 }
 
-// AdoptReplica dispatches the jobs in the replica of a node, until DropReplica. Both functions are called inside the transaction.
-// isDown makes sure that no job is taken after the node has asked. Unless isTrusted, the node may be dispatching its jobs too.
+// AdoptReplica adds the segments, counters and keys in the replica of a node to the partitions of this node, until DropReplica. A second
+// call for the same node replaces the first.
+//
+// Both functions are called inside the transaction that adopts the segments. If isDown returns false, nothing is adopted, because the
+// node may have returned and got its report already. If isTrusted returns false, the node may be dispatching its jobs too, so only those
+// that may repeat are dispatched here.
 func (m *Manager) AdoptReplica(node message.NodeID, store Store, isTrusted, isDown func() bool) error {
 	counters, gaps := map[Key]tallies{}, map[Key]gap{}
 	copies, generations := map[message.SessionID][]byte{}, map[Key][]*generation{}
@@ -113,8 +129,8 @@ func (m *Manager) AdoptReplica(node message.NodeID, store Store, isTrusted, isDo
 	return nil
 }
 
-// RescueJob takes a job from a segment in the replica of a node, unless this node has taken it before. The job is recorded like a
-// dispatched one, because that node may have it too.
+// RescueJob moves a job from the last commit in the replica of a node into this node's store, unless this node has taken it before. The
+// store of that node may have lost the commit. It may also have kept it, so the job is recorded as taken, like a dispatched one.
 func (m *Manager) RescueJob(tx *txn.Tx, node message.NodeID, segment message.SessionID, job *msgstore.Stored) {
 	if t := m.taken[segment]; t != nil && t.seqs.Has(ticket.Time(job.Seq)) {
 		return
@@ -157,7 +173,8 @@ func (m *Manager) dropReplica(tx *txn.Tx, node message.NodeID) {
 	}
 }
 
-// Segments has sequence numbers for each of some segments.
+// Segments maps the names of segments and outboxes to sequence numbers. A node that asks for a report lists its names without numbers,
+// and the report has the jobs that were taken from each.
 type Segments map[message.SessionID]ticket.Spans
 
 // AppendBinary appends the encoding that DecodeSegments reads.
@@ -178,8 +195,9 @@ func DecodeSegments(b []byte) (Segments, error) {
 	return s, r.Err
 }
 
-// ReportTaken answers a node that has returned with some segments. It stops dispatching from the node's replica, and forgets the segments
-// that the node no longer has.
+// ReportTaken answers a node that has returned and has listed its segments. It stops dispatching from that node's replica, and returns
+// the jobs that this node has taken from these segments. It keeps those records, because the node may fail again before it has deleted
+// the jobs. It forgets the records of the segments that the node no longer has.
 func (m *Manager) ReportTaken(ctx context.Context, node message.NodeID, segments Segments) (Segments, error) {
 	taken := Segments{}
 	m.cfg.Txns.Do(func(tx *txn.Tx) {
@@ -196,7 +214,8 @@ func (m *Manager) ReportTaken(ctx context.Context, node message.NodeID, segments
 	if len(taken) == 0 {
 		return taken, nil
 	}
-	return taken, m.cfg.Txns.Flush(ctx) // the node deletes these jobs
+	// The node will delete these jobs, so the batches that have taken them must be durable first.
+	return taken, m.cfg.Txns.Flush(ctx)
 }
 
 // ListTaken returns the jobs that this node has taken from another one, and has not forgotten in ReportTaken.
@@ -225,8 +244,9 @@ func (m *Manager) ReadTaken(replica disklist.Store) (Segments, error) {
 
 // hold is the state of Hold.
 type hold struct {
+	// edition counts the calls of Hold. A report covers only the hold during which it was requested, so Release has to name the edition.
 	edition uint64
-	// isLong: new jobs no longer wait behind the held ones.
+	// isLong says that the report is not expected soon, so new jobs no longer wait behind the held ones; see BypassHeld.
 	isLong bool
 }
 
@@ -254,7 +274,8 @@ func (m *Manager) ownSegments(yield func(*segment) bool) {
 	}
 }
 
-// ListSegments returns the argument for ReportTaken on other nodes, and the one for Release.
+// ListSegments returns the names of this node's segments and of its outboxes with jobs, which are the argument for ReportTaken on other
+// nodes. edition is the argument for Release. isHeld reports whether any of these lists is held.
 func (m *Manager) ListSegments() (segments Segments, edition uint64, isHeld bool) {
 	segments = Segments{}
 	m.cfg.Txns.Do(func(tx *txn.Tx) {
@@ -270,7 +291,8 @@ func (m *Manager) ListSegments() (segments Segments, edition uint64, isHeld bool
 	return segments, edition, isHeld
 }
 
-// DeleteTaken deletes the jobs that another node has taken.
+// DeleteTaken deletes the jobs that another node has reported as taken. A long segment needs several transactions for that, and
+// dispatches nothing until they are done; see IsDeletingTaken.
 func (m *Manager) DeleteTaken(taken Segments) {
 	m.cfg.Txns.Do(func(tx *txn.Tx) {
 		taken.DeleteFrom(tx, m.cfg.Outboxes)
@@ -294,7 +316,8 @@ func (m *Manager) IsDeletingTaken() (isDeleting bool) {
 	return isDeleting
 }
 
-// ReleaseNewer ends a Hold for the segments whose jobs were all stored after a position.
+// ReleaseNewer ends a Hold for the segments whose jobs were all stored after a position. The caller knows that the holder has never had
+// those jobs.
 func (m *Manager) ReleaseNewer(after msgstore.Position) {
 	m.cfg.Txns.Do(func(tx *txn.Tx) {
 		for s := range m.ownSegments {

@@ -58,8 +58,9 @@ func (p *partition) resetIndex() {
 // isUncertain reports whether the segment may have jobs that another node has dispatched.
 func (s *segment) isUncertain() bool { return s.mustStay() || s.isSweeping || s.stopsTopics }
 
-// findHorizon returns a time that is not later than any by_topic job of the segment that the index lacks. It is 0 if such a job may
-// have been with a member.
+// findHorizon returns the time before which the index has all by_topic jobs of the segment. For example, if the segment has fresh jobs
+// with the times 10, 20 and 30, and the first two are indexed, the result is 20. The result is order.NoLimit if nothing is missing, and 0
+// if the missing jobs may be of any age or may be with a member.
 func (s *segment) findHorizon() ticket.Time {
 	isEmpty := len(s.Front()) == 0 && !s.HasUnread() && !s.stopsTopics
 	isIndexed := s.indexed == s.Last() && !s.isUncertain()
@@ -124,7 +125,7 @@ func (p *partition) findOldestHead(isSelected func(*segment) bool) ticket.Time {
 }
 
 // indexPage extends the front or the index with jobs from the disk. It returns false if they cannot be read yet.
-func (s *segment) indexPage(tx *txn.Tx) bool {
+func (s *segment) indexPage(tx *txn.Tx) (hasAdvanced bool) {
 	if s.readIfNeededSoon(tx) {
 		return true
 	}
@@ -166,7 +167,8 @@ func (p *partition) chargeIndex(bytes int) {
 	p.indexBytes = bytes
 }
 
-// findGrantHorizon stops the new jobs of other nodes while attempted ones fill the index, because each that fails here would join them.
+// findGrantHorizon limits the grants for other nodes while the index is full, and mostly of jobs that have had an attempt. The index has
+// to take every job that fails on this node, so granting younger jobs would let it grow without a limit.
 func (p *partition) findGrantHorizon() ticket.Time {
 	isMostlyAttempted := 2*p.measure((*segment).hasAttempted).count > int64(p.topics.Len())
 	if isMostlyAttempted && p.isLookAheadFull() {

@@ -10,12 +10,16 @@ import (
 // A group that is not declared, and has had only clean members, is transient. Nobody has asked the broker to keep its jobs, so a client
 // that has hung or left must not fill the disk with them. When room is short, its oldest dead letters and jobs are dropped.
 
-// promise says whether anybody has asked the broker to keep the entries of a partition.
+// promise says whether anybody has asked the broker to keep the entries of a partition, by declaring the group or by joining it with a
+// durable session.
 type promise byte
 
 const (
+	// promiseUnknown: this process has seen neither a member nor a stored segment of the group.
 	promiseUnknown promise = iota
+	// promiseNone: the group has had only clean members.
 	promiseNone
+	// promiseMade: the group has been declared, or has had a durable member.
 	promiseMade
 )
 

@@ -89,7 +89,8 @@ func (s *segment) waitsInOrder() bool {
 	return head != nil && s.p.isByTopic(&head.Entry.Job)
 }
 
-// requestMarks tell the age of a request for a grant from its number, so that a request needs no time of its own.
+// requestMarks finds the requests for grants that have waited for long. Requests are numbered in order, so it is enough to remember the
+// number of the last one every quietWait. A request needs no time of its own then.
 type requestMarks struct {
 	// last is the number of the last request at peers.markedAt.
 	last uint64

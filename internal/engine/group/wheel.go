@@ -31,9 +31,8 @@ type bucket struct {
 	level int
 }
 
-func micros(d time.Duration) ticket.Time { return ticket.Time(d.Microseconds()) }
 
-func widthOf(level int) ticket.Time { return micros(finestWidth) << (levelShift * level) }
+func widthOf(level int) ticket.Time { return toTicketTime(finestWidth) << (levelShift * level) }
 
 func bucketOf(due ticket.Time, level int) bucket { return bucket{due - due%widthOf(level), level} }
 
