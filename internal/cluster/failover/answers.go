@@ -28,7 +28,8 @@ func (f *Failover) AwaitSessionKnown(ctx context.Context, id message.SessionID) 
 // AcceptsOffers implements router.Cluster.
 func (f *Failover) AcceptsOffers() bool { return f.tracker.acceptsOffers.Load() }
 
-// HasCurrentView implements router.Cluster.
+// HasCurrentView implements router.Cluster. It reports whether the metadata of this node is complete and confirmed by a majority, so that
+// something which the metadata lacks can be treated as deleted.
 func (f *Failover) HasCurrentView() bool {
 	if !f.isReconciled() {
 		return false
@@ -97,7 +98,9 @@ func (f *Failover) ListNodes() (nodes []message.NodeID) {
 	return nodes
 }
 
-// HasLatestState implements queue.Failover.
+// HasLatestState implements queue.Failover. It reports whether the queue of a session on this node is the latest version, so that no
+// other node can know more about its entries. With exceptSources, the queues that are still to be fetched from former owners do not
+// count.
 func (f *Failover) HasLatestState(id message.SessionID, exceptSources bool) bool {
 	p := f.Phase()
 	s, isRegistered := f.cfg.Meta.Session(id)
@@ -115,8 +118,9 @@ func (f *Failover) HasLatestState(id message.SessionID, exceptSources bool) bool
 	return p.KnowsSources() && !awaitsSource
 }
 
-// isBetweenClusters reports whether this node was given up or is joining. Its metadata then does not show which of its queues other
-// nodes have fetched from the replica. A job that left such a queue would get a new ticket, and be delivered a second time.
+// isBetweenClusters reports whether this node was given up or is joining. Its metadata then does not show which of its queues other nodes
+// have fetched from the replica. It must not return the jobs of any queue to their groups meanwhile. Such a job would get a new ticket,
+// so nobody would recognize it as one that another node has delivered.
 func (f *Failover) isBetweenClusters() bool { return !f.cfg.Meta.Stage().IsSettled() }
 
 // AwaitsCluster is isBetweenClusters, and includes the time before the join of a node that has lost its metadata.
@@ -134,7 +138,8 @@ func (f *Failover) isAwaited(src state.Source) bool {
 // OnResumedAlone is called when a client has resumed its session here without a majority.
 func (f *Failover) OnResumedAlone() { f.hasAcceptedAlone.Store(true) }
 
-// HadSplitBrain implements queue.Failover.
+// HadSplitBrain implements queue.Failover. It reports whether another node has fetched the queue of a session from the replica, although
+// this node may have changed the queue since. Both nodes may then have delivered the same entries.
 func (f *Failover) HadSplitBrain(id message.SessionID) bool {
 	s, ok := f.cfg.Meta.Session(id)
 	if !ok {
@@ -144,7 +149,8 @@ func (f *Failover) HadSplitBrain(id message.SessionID) bool {
 	return isCopied && (!q.Exact || f.hasAcceptedAlone.Load())
 }
 
-// WasFetched implements queue.Failover.
+// WasFetched implements queue.Failover. It reports whether a new owner has fetched a job from the replica of this node, so that this node
+// must not return the job to its group.
 func (f *Failover) WasFetched(job ticket.ID) bool {
 	r, _ := f.cfg.Meta.Replica(f.cfg.Self)
 	return r.FetchedJobs.Has(job)
@@ -164,14 +170,16 @@ func (f *Failover) MayHaveSources() bool { return !f.Phase().KnowsSources() }
 // IsProvisional implements handover.Failover.
 func (f *Failover) IsProvisional() bool { return f.cfg.Meta.Status().Provisional }
 
-// IsLastNode reports whether this node is the survivor of two, and no longer waits for the other one before it deletes expired data.
-// It stops waiting when it sees that node end, and otherwise after reassign_after. An operator cannot shorten that, because no work waits.
+// IsLastNode reports whether this node is the survivor of a pair, and has stopped waiting for the other node. It then deletes expired
+// data on its own. The wait ends when this node sees the other one end, or otherwise after reassign_after. An operator cannot shorten it,
+// because it delays no work.
 func (f *Failover) IsLastNode() bool {
 	partner, ok := f.findLostPartner()
 	return ok && (f.hasSeenEnd(partner) || f.hasTimedOut(partner))
 }
 
-// IsOnlyRunningNode is IsLastNode if the other node cannot have clients behind a cut.
+// IsOnlyRunningNode is a stricter IsLastNode. It also requires that the other node is known to have ended, so that it cannot be serving
+// clients behind a network cut.
 func (f *Failover) IsOnlyRunningNode() bool {
 	partner, ok := f.findLostPartner()
 	return ok && f.hasSeenEnd(partner)
@@ -190,8 +198,8 @@ func (f *Failover) findLostPartner() (message.NodeID, bool) {
 	return 0, false
 }
 
-// hasSeenEnd reports whether a member has ended. One that ended before this process began may have served clients alone, so it gets
-// reassign_after to return with their sessions.
+// hasSeenEnd reports whether a member has ended, and nothing more is expected from it. If it ended before this process began, it may have
+// served clients alone until then. It therefore gets reassign_after to return with their sessions.
 func (f *Failover) hasSeenEnd(node message.NodeID) bool {
 	return f.cfg.Port.StateOf(node).HasEnded() && (f.contacts.hadLink(node) || f.hasTimedOut(node))
 }

@@ -26,11 +26,12 @@ func (f *Failover) OnLink(node message.NodeID, isUp bool) {
 	}
 }
 
-// OnHolderLinked follows OnLink for the holder of this node's replica, which may have dispatched jobs while the link was down.
-// It can wait for the disk.
+// OnHolderLinked follows OnLink for the holder of this node's replica, which may have dispatched this node's jobs while the link was
+// down. It can wait for the disk.
 //
-// A node that needs a majority commits nothing between a new takeover and OnTakeover, so it holds its jobs here only while an earlier
-// takeover is in force. Otherwise they would wait for a holder whose start fails before it has reported.
+// A node that may go alone cannot know whether that has happened, so it always holds its jobs. A node that needs a majority learns of a
+// new takeover before its store answers another commit, and OnTakeover then holds the jobs. It holds them here only if an earlier
+// takeover is still in force. Otherwise they would wait needlessly if the holder failed again before its report.
 func (f *Failover) OnHolderLinked() {
 	if r, _ := f.cfg.Meta.Replica(f.cfg.Self); r.MayGoAlone || f.isOwnReplicaInUse() {
 		f.holdJobs()
@@ -101,7 +102,8 @@ func (f *Failover) endsCleanSessions(e state.MemberChanged) bool {
 	return e.New.ID != f.cfg.Self && e.New.Incarnation != e.Old.Incarnation
 }
 
-// contacts has the history of the links to the members. The zero value is ready to use.
+// contacts has what this process remembers about its links to the other members, and about their present outages. All maps have a
+// message.NodeID as their key. The zero value is ready to use.
 type contacts struct {
 	// waitBegan has the time from which the outage of each node counts. It is never before the last change of the link, nor before
 	// the start of this process, so a time limit can be too long but not too short.

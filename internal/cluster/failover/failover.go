@@ -35,13 +35,15 @@ import (
 
 // Primary maintains the replica of this node's store. Implemented by replica.Primary.
 type Primary interface {
-	// AwaitChecked returns when the store is not suspected of being older than its replica, and no comparison is about to correct it.
+	// AwaitChecked returns when the store may be used: the holder has compared it with the replica and found it up to date, or the node may
+	// continue without that comparison.
 	AwaitChecked(ctx context.Context) error
 	// NameAwaitedHolder returns the unreachable holder without whose answer the store is not used, or "". WaiveHolder ends that wait.
 	NameAwaitedHolder() string
 	WaiveHolder()
 	// FindExposed returns the position up to which the holder may have handed out stored work without reporting it, or 0.
 	FindExposed() msgstore.Position
+	// FindTaker returns the node that was the holder at that position. It can differ from the present holder.
 	FindTaker() message.NodeID
 	// EndExposure sets that position to 0, also for later processes, unless ctx has ended.
 	EndExposure(ctx context.Context) error
@@ -52,7 +54,7 @@ type StandIns interface {
 	// ResentKeeper is for the outboxes in the replicas that are in use.
 	queue.ResentKeeper
 	// TakeOver sends the outboxes and dispatches the jobs in the replica of a member that is down. It reports whether it does.
-	TakeOver(node message.NodeID, how phase.Takeover) bool
+	TakeOver(node message.NodeID, how phase.Takeover) (isTakenOver bool)
 	// DescribeUse returns how much of a member's replica this node hands out.
 	DescribeUse(node message.NodeID) phase.Use
 	// CountJobs returns the number of jobs that wait in the replica of a member, for each group.
@@ -82,7 +84,7 @@ type Sessions interface {
 
 // Remnants are the records that older versions have left in the store. Implemented by upgrade.Remnants.
 type Remnants interface {
-	// DropRecorded deletes the messages of a session that such a version has fetched from the replica.
+	// DropRecorded deletes the messages of a session that a new owner of such a version has fetched from the replica.
 	DropRecorded(ctx context.Context, s *state.Session) error
 }
 
@@ -119,23 +121,32 @@ type Config struct {
 	Metrics *metrics.Registry
 }
 
-// Failover is the part of one node in all stops, takeovers and returns. Its methods may be called from any goroutine.
+// Failover is the part that one node plays in all stops, takeovers and returns. It has two main tasks:
+//
+//   - It finds out what this node has missed while it was stopped, stalled or cut off. Until then, the node's phase keeps it from using
+//     data that may be outdated. answerQuestions drives this task.
+//   - It follows the outage of each other member, and decides when that member's work moves to other nodes. One goroutine for each member
+//     runs followOutages.
+//
+// Its methods may be called from any goroutine.
 type Failover struct {
 	cfg      Config
 	tracker  *tracker
 	report   collector
 	contacts contacts
 
-	// workersLostAt is explained at ExpectWorkers. generation is that of the last Reset.
+	// workersLostAt is the time of the last call of ExpectWorkers, or 0.
 	workersLostAt monotonic.Atomic
-	generation    atomic.Uint32
+	// generation is that of the cluster at the last call of OnReset. A higher one shows a forced recovery.
+	generation atomic.Uint32
 	// apartAt is when isApart was last seen to be true, or 0.
 	apartAt monotonic.Atomic
 	// hasAcceptedAlone: this process has resumed a session without a majority, so even a sealed replica may be outdated.
 	hasAcceptedAlone atomic.Bool
 	// isStopping: this node has announced its stop.
 	isStopping atomic.Bool
-	// expectsJoin is explained at minJoinWait.
+	// expectsJoin says that this node has lost its metadata but still has jobs, which stay held until it has joined its cluster again; see
+	// awaitJoin. Only New sets it.
 	expectsJoin atomic.Bool
 	downs       *metrics.Counter
 	yields      metrics.DisorderCounters
@@ -167,7 +178,7 @@ func (f *Failover) Start() {
 	f.cfg.Go(f.followResent)
 }
 
-// Phase returns the phase of this node. Its mutex is never locked during another call, so the caller may have locked any other.
+// Phase returns the phase of this node. The caller may hold any lock, because the tracker takes no other lock under its own.
 func (f *Failover) Phase() phase.Phase { return f.tracker.current().Phase }
 
 // Await returns when the phase permits something, such as phase.Phase.ServesClients.
@@ -178,7 +189,8 @@ func (f *Failover) Await(ctx context.Context, permits func(phase.Phase) bool) er
 	return fmt.Errorf("this node is still receiving the changes that other nodes have made without it: %w", ctx.Err())
 }
 
-// followMembers follows the journal and the outages of each other member, for as long as it is one.
+// followMembers starts two goroutines for each other member, and stops them when that member is removed. One follows the member's overlay
+// journal, and the other its outages.
 func (f *Failover) followMembers() {
 	following := map[message.NodeID]context.CancelFunc{}
 	for {

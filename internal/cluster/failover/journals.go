@@ -15,8 +15,10 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// A member records in its journal the clients that it accepts and the queues that it fetches without a majority. After each
-// change of contact, this node asks every member whether that journal is committed.
+// A member without a majority records the clients that it accepts and the queues that it fetches in its overlay journal. That file
+// belongs to the metadata, and has nothing to do with the journal of the message store. Until the leader has merged those changes, this
+// node cannot know whether its sessions have moved. After each change of contact, it therefore asks every member whether its journal has
+// been merged.
 
 // The pause before a member is asked again, if the call has failed or the member's version does not wait for a change.
 const (
@@ -34,10 +36,13 @@ type journals struct {
 	reports map[message.NodeID]journalReport
 }
 
+// journalReport is the last answer of one member about its overlay journal.
 type journalReport struct {
-	journal        phase.Journal
+	journal phase.Journal
+	// hasServedAlone says that the member has been open to clients without a majority since its last merge.
 	hasServedAlone bool
-	hasFailed      bool // the call has, so hasServedAlone is not known
+	// hasFailed says that the call has failed, so hasServedAlone is not known.
+	hasFailed bool
 }
 
 func newJournals(ctx context.Context) *journals {
@@ -177,13 +182,14 @@ func (s restartService) DescribeJournal(ctx context.Context, req *clusterpb.Desc
 	return resp, nil
 }
 
-// Knowledge says whether a node would know that one of its clients has connected to another member.
+// Knowledge says whether this node would know if one of its clients had connected to another member. Whoever acts on the absence of a
+// client, as by publishing its will, needs that answer.
 type Knowledge uint8
 
 const (
-	// Informed means that it would, because the majority waits for this node before it answers such a client.
+	// Informed means that it would know. It holds a lease, so the majority waits for it before it answers such a client.
 	Informed Knowledge = iota
-	// CatchingUp means that it is finding out. The phases limit how long that takes.
+	// CatchingUp means that it is still finding out what it has missed. The phases limit how long that takes.
 	CatchingUp
 	// Unleased means that its links reach a majority, but no leader waits for it.
 	Unleased

@@ -18,7 +18,7 @@ import (
 // This file says what other packages can expect of a member and of its replica: for which nodes the groups with the policy by_topic
 // wait, for how long the order of messages waits, and whether a replica can be used.
 
-// takeoverPatience is how long after reassign_after they wait for a takeover that keeps failing.
+// takeoverPatience is how long after reassign_after the groups with the policy by_topic still wait for a takeover that keeps failing.
 const takeoverPatience = 5 * time.Minute
 
 // ListPeers implements group.Failover.
@@ -70,13 +70,15 @@ func (f *Failover) expectsTakeoverOf(m *state.Member, role phase.Role) bool {
 	return f.HasReplica(m.ID) && (role == phase.Survivor || isDownForMajority)
 }
 
-// AwaitsQueue implements group.Failover.
+// AwaitsQueue implements group.Failover. It is true while the node still owns the session, or is a source whose queue can still be
+// fetched.
 func (f *Failover) AwaitsQueue(id message.SessionID, from message.NodeID) bool {
 	s, ok := f.cfg.Meta.Session(id)
 	return ok && (s.Owner == from || slices.ContainsFunc(s.Sources, func(src state.Source) bool { return src.Node == from && f.isAwaited(src) }))
 }
 
-// IsAccounted implements handover.Failover.
+// IsAccounted implements handover.Failover. It reports whether work no longer has to wait for a node, because the node was removed or has
+// the verdict phase.Accounted.
 func (f *Failover) IsAccounted(node message.NodeID) bool {
 	return !f.cfg.Meta.IsMember(node) || f.contacts.findVerdict(node) == phase.Accounted
 }
@@ -108,7 +110,8 @@ func (f *Failover) FindHolder(node message.NodeID) (message.NodeID, bool) {
 	return r.Holder, ok && f.cfg.IsRunning(r.Holder)
 }
 
-// MayTakeOver reports whether a subscriber that waits for a member without a link justifies a takeover. It counts as a worker does.
+// MayTakeOver reports whether the replica of a member without a link may be taken over because a subscriber waits for that member's
+// messages. The decision is the same as if a shared group had workers.
 func (f *Failover) MayTakeOver(node message.NodeID) bool {
 	m, isMember := f.cfg.Meta.Member(node)
 	if !isMember || !f.Phase().ServesClients() {

@@ -12,8 +12,9 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
-// An operator can end the time limits for a member that is out of reach. The usual rules then apply, as if the operator had set that
-// time and it had passed.
+// With "mqadmin node release-held", an operator declares that a member which is out of reach will not deliver its work. This node records
+// that as a waiver. A waiver has no rules of its own: the usual ones apply, as if the operator had set reassign_after and that time had
+// passed.
 
 // Releases keeps the decisions of operators for the next process of this node.
 type Releases interface {
@@ -24,7 +25,8 @@ type Releases interface {
 	Forget(node message.NodeID) error
 }
 
-// waiver is the part of the waits for a member that an operator has ended. It lasts for one outage, also if this node restarts.
+// waiver says which waits for a member an operator has ended. It lasts for one outage of that member, even if this node restarts
+// meanwhile.
 type waiver uint8
 
 const (
@@ -107,7 +109,8 @@ func (f *Failover) grantWaiver(m *state.Member) {
 	}
 }
 
-// chooseWaiver keeps the wait for a takeover only if the waiver itself makes this node begin one.
+// chooseWaiver returns timeWaived if the waiver will make this node take over from the member. That happens at once and keeps the order
+// of topics, so it is worth the wait. In any other case, the operator's decision ends the wait for a takeover too.
 func (f *Failover) chooseWaiver(node message.NodeID) waiver {
 	if holder, ok := f.FindHolder(node); ok && holder == f.cfg.Self && !f.isReleased(node) {
 		return timeWaived
@@ -121,8 +124,9 @@ const (
 	noticePoll = 100 * time.Millisecond
 )
 
-// AwaitOutages returns when each other data node has answered, or the waits for it are known. A node that has only just failed still
-// has its link, and no work waits for it before netsplit_grace. isAwaited reports whether an operator can already end a wait for a node.
+// AwaitOutages returns when each other data node has either answered, or has been absent for long enough that the waits for it are known.
+// An operator may run release-held right after a failure, when the link still seems to be up and no work waits yet. isAwaited reports
+// whether there already is a wait for a node that an operator can end.
 func (f *Failover) AwaitOutages(ctx context.Context, isAwaited func(message.NodeID) bool) error {
 	limited, cancel := context.WithTimeout(ctx, f.cfg.Grace+f.cfg.Port.StretchLimit(noticeTime))
 	defer cancel()

@@ -17,9 +17,10 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// A publisher that has lost its node sends its unacknowledged QoS 2 messages again. That node may have accepted them after its replica
-// ended. The groups and the outboxes therefore store such a message, but pass it on only when every node has denied having it, or is
-// accounted for.
+// A publisher that has lost its node connects to another one, and sends its unacknowledged QoS 2 messages again. The first node may have
+// accepted them without its replica, so the new node cannot tell whether they are repeats. The groups and the outboxes store and
+// acknowledge such a message, but keep it back. followResent then asks the other nodes. The message is deleted if one of them has
+// accepted it, and is passed on when each has denied that or is accounted for.
 
 // abandonedRetention is how long after the last outage this node can still answer for the packet identifiers that clients have left open.
 // It also asks for that long after a netsplit, because the registrations of the other side arrive later than its link and the leader.
@@ -27,7 +28,9 @@ const abandonedRetention = time.Minute
 
 const resentPoll = 10 * time.Millisecond
 
-// MayHaveAccepted implements group.Failover.
+// MayHaveAccepted implements group.Failover. It reports whether a message that a publisher resends has to wait for the answers of the
+// other nodes. That is so if a node without a link may have served the publisher, or if a netsplit has ended so recently that this node
+// may not know where the publisher has been.
 func (f *Failover) MayHaveAccepted(publisher message.SessionID) bool {
 	s, isRegistered := f.cfg.Meta.Session(publisher)
 	return slices.ContainsFunc(f.listOthers(), func(m *state.Member) bool {
@@ -63,12 +66,13 @@ func (f *Failover) listOthers() []*state.Member {
 	})
 }
 
-// listUnaccounted returns those of them that cannot answer at present.
+// listUnaccounted returns the nodes of listOthers that have no link, and so cannot answer at present.
 func (f *Failover) listUnaccounted() []*state.Member {
 	return slices.DeleteFunc(f.listOthers(), func(m *state.Member) bool { return f.cfg.Port.IsUp(m.ID) })
 }
 
-// followResent runs until the node stops.
+// followResent settles the resent messages whenever all nodes can answer. When the cluster has been complete for abandonedRetention, it
+// also lets the queues forget the packet identifiers that they have kept for such questions. It runs until the node stops.
 func (f *Failover) followResent() {
 	ctx, lastOutage, hasYielded := f.cfg.Context(), time.Now(), false
 	for ctx.Err() == nil {

@@ -11,7 +11,11 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/failover/phase"
 )
 
-// tracker keeps the state machine of this node. It performs the one action that never waits, ForgetJournals, and returns the others.
+// tracker holds the phase.State of this node, and is the only place where that state changes. It adds what package phase leaves out: a
+// lock, the times of events, and contexts that end when a question is outdated.
+//
+// A transition returns actions. The tracker performs ForgetJournals itself, because that never waits. It returns the others to its
+// caller, which performs them without the lock.
 type tracker struct {
 	ctx    context.Context
 	stalls *monotonic.StallDetector
@@ -50,7 +54,8 @@ func newTracker(ctx context.Context, stalls *monotonic.StallDetector, s phase.St
 	return t
 }
 
-// snapshot is a tracker at one moment.
+// snapshot is a consistent copy of a tracker's fields. A goroutine that looks for the answer to a question keeps the snapshot with that
+// question, so that tracker.answer can ignore the answer if another round has begun.
 type snapshot struct {
 	phase.State
 	round                       context.Context
@@ -67,7 +72,8 @@ func (t *tracker) current() snapshot {
 	return snapshot{t.state, t.round, t.journals, t.stalledAt, t.contactChangedAt, t.phaseChangedAt, t.resumptions, t.isWaking}
 }
 
-// lock takes mu, and then looks for a stall. After a stall, any goroutine may be the first to run.
+// lock takes mu, and then applies the event Stalled if the process has stalled since the last call. When a frozen process continues, any
+// goroutine may run first. Checking here makes sure that none of them acts on the phase from before the stall.
 func (t *tracker) lock() {
 	t.mu.Lock()
 	if n := t.stalls.Count(); n != t.stallCount {
@@ -77,7 +83,7 @@ func (t *tracker) lock() {
 	}
 }
 
-// watchStalls runs until the node stops.
+// watchStalls notices a stall even if no other goroutine asks for the phase. It runs until the node stops.
 func (t *tracker) watchStalls() {
 	for {
 		stalled := t.stalls.Next()
@@ -133,7 +139,9 @@ func (t *tracker) adopt(next phase.State, actions phase.Actions) phase.Actions {
 	return actions
 }
 
-// answerQuestions finds the answer to the question of each phase, until the node stops.
+// answerQuestions moves this node through its phases, until the node stops. Each phase has a question, such as "Has the holder
+// reported?". The function for that question blocks until it has the answer or the round ends, and passes the answer to the state
+// machine. After an ordinary start, the questions are AskStore, AskMembers, AskQueues and AskHolder, in that order.
 func (f *Failover) answerQuestions() {
 	for f.cfg.Context().Err() == nil {
 		s := f.tracker.current()
@@ -176,7 +184,8 @@ func (f *Failover) perform(actions phase.Actions) {
 	}
 }
 
-// askStore waits for the holder's comparison, for at most the time that an operator has set.
+// askStore waits until the holder has compared this node's store with the replica. If an operator has set reassign_after, the node stops
+// waiting for an absent holder after that time.
 func (f *Failover) askStore(s snapshot) {
 	f.cfg.Go(func() {
 		if f.awaitEndOfWithholding(s.round, f.cfg.Settings.HasChosenReassignAfter) {
@@ -206,7 +215,8 @@ func (f *Failover) askMembers(s snapshot) {
 	}
 }
 
-// askQueues waits for the tasks that the metadata has caused so far.
+// askQueues waits until the queues and connections of this node agree with the merged metadata. Each change of the metadata has queued a
+// task for that, and tasks run in order, so it is enough to wait for one more.
 func (f *Failover) askQueues(s snapshot) {
 	f.cfg.Meta.AwaitObserved()
 	done := make(chan struct{})
@@ -218,7 +228,9 @@ func (f *Failover) askQueues(s snapshot) {
 	}
 }
 
-// askTimer gives the holder as long to return as the holder would give this node. The default time releases only the jobs that may repeat.
+// askTimer runs while the node withholds its stored work because its holder is absent. It waits for reassign_after, which is as long as
+// the holder would wait for this node. If that setting has its default, the time releases only the segments whose jobs may all repeat.
+// The other jobs wait until the holder returns or is accounted for, or until an operator releases them.
 func (f *Failover) askTimer(s snapshot) {
 	if !f.awaitEndOfWithholding(s.round, func() bool { return true }) {
 		return
@@ -234,14 +246,16 @@ func (f *Failover) askTimer(s snapshot) {
 	}
 }
 
-// needsProofOfHolder reports whether held jobs of QoS 0 and 2 outlast the timer. The replica of an accounted holder has its report.
+// needsProofOfHolder reports whether held jobs of QoS 0 and 2 have to keep waiting after reassign_after. They need not if an operator has
+// set that time, or if the absent holder is accounted for.
 func (f *Failover) needsProofOfHolder() bool {
 	r, _ := f.cfg.Meta.Replica(f.cfg.Self)
 	absent := f.findAwaited(r, f.cfg.Port.IsUp)
 	return !f.cfg.Settings.HasChosenReassignAfter() && f.contacts.findVerdict(absent) != phase.Accounted
 }
 
-// awaitEndOfWithholding returns true when that time has come while the limit applies, and false if ctx ends first.
+// awaitEndOfWithholding waits until the time of findEndOfWithholding has come and applies returns true. It returns false if ctx ends
+// first.
 func (f *Failover) awaitEndOfWithholding(ctx context.Context, applies func() bool) bool {
 	for {
 		changed := f.tracker.changes.Next() // the setting may change

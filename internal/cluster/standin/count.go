@@ -38,7 +38,8 @@ func (s *Service) CountJobs(node message.NodeID) (jobs map[group.Key]int64, err 
 	return jobs, err
 }
 
-// readCopy opens a checkpoint of its own, so the replica is not fenced.
+// readCopy calls read with a temporary checkpoint of the replica of a node. Unlike find, it begins no takeover, so the node can keep
+// writing to its replica.
 func (s *Service) readCopy(node message.NodeID, read func(*msgstore.Store) error) error {
 	record, _ := s.cfg.Meta.Replica(node)
 	dir, err := s.cfg.Holder.Checkpoint(node, record.Store)

@@ -9,7 +9,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// FlushReplica implements gaps.StandIns.
+// FlushReplica implements gaps.StandIns. It offers an owner the entries that a node which is down has left for it in its outboxes. The
+// newer messages of that owner's sessions wait for these entries.
 func (s *Service) FlushReplica(ctx context.Context, node, owner message.NodeID, mayTakeOver bool) (isComplete bool, err error) {
 	if s.needsNewTakeover(node) {
 		if !mayTakeOver {
@@ -27,7 +28,7 @@ func (s *Service) FlushReplica(ctx context.Context, node, owner message.NodeID, 
 	return in.flushTo(ctx, owner)
 }
 
-// FlushRemoved implements gaps.StandIns.
+// FlushRemoved implements gaps.StandIns. It is FlushReplica for the open stand-ins of all removed nodes.
 func (s *Service) FlushRemoved(ctx context.Context, owner message.NodeID) (err error) {
 	s.eachOpen(func(in *standIn) {
 		if !s.cfg.Meta.IsMember(in.node) {

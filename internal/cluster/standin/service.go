@@ -1,7 +1,17 @@
-// Package standin serves the queues of a node that is down, from the replica of its message store.
+// Package standin does the work of a node that is down, from the replica of that node's message store.
 //
-// The holder of the replica opens a checkpoint of it as a message store of its own, the stand-in. New owners read their queues
-// from it, its outboxes are sent, and its jobs are dispatched. The replica stays unchanged, so the stand-in can be discarded at any moment.
+// The holder of the replica takes a checkpoint of it, and opens the checkpoint as a separate message store with its own queues and
+// outboxes. That is the stand-in. It does three things in place of the node:
+//
+//   - It hands the queues of the node's sessions to their new owners (Service.ReadQueue).
+//   - It offers the entries in the node's outboxes to their receivers.
+//   - It lets the holder's groups dispatch the node's waiting jobs (group.Manager.AdoptReplica).
+//
+// The stand-in writes only to its checkpoint, never syncs it, and leaves the replica unchanged. Everything that has to last is stored
+// elsewhere: the receiving queues remember the tickets that they have seen, and the holder's own store records the jobs that it has
+// taken. A stand-in can therefore be discarded at any moment, and a new one can begin from the same replica.
+//
+// Package failover decides when a takeover begins, and package replica stops the node from writing to its replica meanwhile.
 package standin
 
 import (
@@ -62,16 +72,21 @@ type Config struct {
 	Clock *steady.Clock
 }
 
-// Service runs the stand-ins of one node, and reaches those of other nodes. Its methods may be called from any goroutine.
+// Service runs the stand-ins of one node. There is at most one for each node whose replica this node holds. Its methods may be called
+// from any goroutine.
 type Service struct {
 	cfg  Config
 	ctx  context.Context // ends with Run
 	stop context.CancelFunc
-	// opening is locked while a stand-in is looked up or opened. It guards standIns.
-	opening  *semaphore.Weighted
+	// opening is locked while a stand-in is looked up or opened, and guards standIns. It is a semaphore because opening can take long, and a
+	// caller must be able to give up.
+	opening *semaphore.Weighted
+	// standIns has the last stand-in of each node, which may have ended since.
 	standIns map[message.NodeID]*standIn
-	open     sync.Map    // its keys are the stand-ins that are not closed
-	running  latch.Tasks // the stand-ins until they are closed
+	// The keys of open are the stand-ins that are not closed. Unlike standIns, it can be read while another stand-in is being opened.
+	open sync.Map
+	// running has one goroutine for each stand-in, which closes it when it has ended.
+	running latch.Tasks
 }
 
 // New returns a Service.
@@ -94,19 +109,21 @@ func (s *Service) Run(ctx context.Context) {
 	s.opening.Release(1)
 }
 
-// ReadQueue implements handover.StandIns.
+// ReadQueue implements handover.StandIns. It returns a page of a session's queue to the session's new owner, and begins a takeover if
+// there is none yet. The response says whether the replica was exact. If it was not, the former owner may have delivered entries that the
+// replica still shows as waiting.
 func (s *Service) ReadQueue(ctx context.Context, owner message.NodeID, req *clusterpb.ReadQueueRequest) (*clusterpb.ReadQueueResponse, error) {
 	node, epoch := message.NodeID(req.GetReplicaOf()), req.GetClaim().GetEpoch()
-	// The record is read after the registration. If it does not say Behind then, the source was waiting for its replica
-	// for as long as it had the client.
+	// The record of the replica is read only after this node has applied the client's new registration. If the record does not say Behind
+	// even then, the former owner has acknowledged nothing without its replica while it had the client.
 	if err := handover.AwaitRegistration(ctx, s.cfg.Meta, epoch); err != nil {
 		return nil, err
 	}
 	if s.isReachable(ctx, node) {
 		return nil, errStillReachable
 	}
-	// A restart makes the replica stale, although the client would have got its session from it before. Without the session, the
-	// owner would accept the client's resent QoS 2 messages a second time.
+	// A restart of this node makes the replica stale. If this node has outlived the former owner, that restart has added no doubt, so the
+	// replica is still used. Without the session's state, the new owner would accept the client's resent QoS 2 messages a second time.
 	in, record, err := s.find(ctx, replica.TakeoverRequest{Node: node, AcceptsStale: s.cfg.HasOutlived(node)})
 	if err != nil {
 		return nil, err
@@ -123,7 +140,8 @@ func (s *Service) ReadQueue(ctx context.Context, owner message.NodeID, req *clus
 		return nil, err
 	}
 	resp.Store, resp.Log = record.Store, record.Log // no position; see state.CopiedQueue
-	// A registration that is only in a journal has no order with the record.
+	// A registration that was made without a majority is not in the Raft log, so nothing shows whether it came before or after a change of
+	// the record. Only a seal makes the queue exact then.
 	isExact := record.IsExact() && epoch < state.OverlayIndex(0)
 	isSealed := !record.Behind && s.cfg.Holder.Describe(node).IsSealed
 	resp.Exact = record.Log == in.frozen.Log && (isExact || isSealed)
@@ -132,6 +150,7 @@ func (s *Service) ReadQueue(ctx context.Context, owner message.NodeID, req *clus
 
 func isShared(s message.Subscription) bool { return topic.IsShared(s.Filter) }
 
+// eachOpen calls fn for each stand-in that has not ended, and keeps it open during the call.
 func (s *Service) eachOpen(fn func(*standIn)) {
 	for key := range s.open.Range {
 		if in, ok := key.(*standIn); ok && in.acquire() {
@@ -141,7 +160,8 @@ func (s *Service) eachOpen(fn func(*standIn)) {
 	}
 }
 
-// Settle implements group.StandIns.
+// Settle implements group.StandIns. The caller is inside a transaction of this node, and a stand-in takes that lock inside its own
+// transactions. The work therefore runs on another goroutine.
 func (s *Service) Settle(node message.NodeID, id ticket.ID) {
 	go s.eachOpen(func(in *standIn) { in.txns.Do(func(tx *txn.Tx) { in.outboxes.Settle(tx, node, id) }) })
 }

@@ -32,28 +32,41 @@ const (
 )
 
 // standIn is the message store of a node that is down, opened from a checkpoint of its replica.
+//
+// It has a transaction lock of its own. Code inside one of its transactions may take the lock of this node, as OnUndelivered does, but
+// never the other way round.
 type standIn struct {
 	queue.Standalone // its queues have no clients, so they ask only WasFetched
 
-	s        *Service
-	node     message.NodeID
-	frozen   replica.Frozen
+	s *Service
+	// node is the node that is down.
+	node message.NodeID
+	// frozen describes the checkpoint. Its channel Ended is closed when the takeover is over.
+	frozen replica.Frozen
+	// store is the open checkpoint. The following four fields work on it as their counterparts do on a node's own store.
 	store    *msgstore.Store
 	queues   *queue.Manager
 	sender   *handover.Sender
 	txns     *txn.Manager
 	outboxes *outbox.Manager
-	// isRemoved: the node will not return, so the stand-in counts its losses.
-	isRemoved     bool
+	// isRemoved says that the node was removed from the cluster and will not return. The stand-in then finishes all its work and counts its
+	// losses. It never changes: after a removal, Service.find replaces the stand-in.
+	isRemoved bool
+	// isDispatching says that the groups of this node have adopted the node's segments. A stand-in that was opened only to read a queue has
+	// not done that. It never becomes false again.
 	isDispatching atomic.Bool
-	// isTrusted: the node has done nothing that the replica lacks, or an operator accepts that. Until then, its jobs of QoS 0 and 2 stay.
+	// isTrusted says that the node has done nothing that the replica lacks, or that an operator accepts the risk. While it is false, the node
+	// may be dispatching its jobs behind a network cut, so the stand-in hands out only those of QoS 1, which may repeat.
 	isTrusted atomic.Bool
-	closed    chan struct{}
+	// closed is closed when the stand-in has ended and its checkpoint has been deleted.
+	closed chan struct{}
 
 	// ctx ends when the node has returned, when the store has failed, or when this node stops.
-	ctx   context.Context
-	end   context.CancelFunc
-	mu    sync.Mutex // orders additions to users and the end of ctx
+	ctx context.Context
+	end context.CancelFunc
+	// mu makes sure that acquire adds no user after close has begun to wait for them.
+	mu sync.Mutex
+	// users counts the callers between acquire and release, and the goroutine that sends the outboxes.
 	users sync.WaitGroup
 }
 
@@ -80,7 +93,8 @@ func openStandIn(s *Service, node message.NodeID, frozen replica.Frozen, isRemov
 	})
 	s.open.Store(in, nil)
 	in.outboxes.SetGroups(in)
-	taken := s.cfg.Groups.ListTaken(node) // by an earlier stand-in
+	// The checkpoint is new, so its outboxes still have the jobs that an earlier stand-in has returned to their groups.
+	taken := s.cfg.Groups.ListTaken(node)
 	in.txns.Do(func(tx *txn.Tx) { taken.DeleteFrom(tx, in.outboxes) })
 	if !in.isTrusted.Load() {
 		in.outboxes.HoldSelected(func(job *message.Message) bool { return !group.MayRepeat(job) })
@@ -136,8 +150,12 @@ func (in *standIn) WasFetched(job ticket.ID) bool {
 	return r.FetchedJobs.Has(job)
 }
 
-// OnUndelivered implements outbox.Groups. A QoS 2 job is left to the node, unless that was removed. So is any job once the node
-// can have asked for the records.
+// OnUndelivered implements outbox.Groups. It is called for a job in the node's outboxes whose member has ended, and moves that job to the
+// groups of this node.
+//
+// Unless the node was removed, two kinds of job are left to it. One is a bound job, which no other member may get anyway. The other is
+// any job once the node has a link again, because the node may already have asked which jobs were taken. Such a job disappears only from
+// the checkpoint, and the node still has it in its own store.
 func (in *standIn) OnUndelivered(_ *txn.Tx, from outbox.Target, job *msgstore.Stored, _ bool) {
 	in.s.cfg.Txns.Do(func(tx *txn.Tx) {
 		if in.isRemoved || !group.IsBound(job) && in.s.isAbsent(in.node) {
@@ -146,16 +164,19 @@ func (in *standIn) OnUndelivered(_ *txn.Tx, from outbox.Target, job *msgstore.St
 	})
 }
 
-// IsMisdirected implements outbox.Groups. All its jobs are in doubt, so they follow their members.
+// IsMisdirected implements outbox.Groups. The node may have offered any job in its outboxes before it failed, so the member may have that
+// job already. Only the member's queue can recognize the repeat. The job is therefore sent to wherever that queue is now, and never
+// returns to its group because the member has moved.
 func (*standIn) IsMisdirected(*msgstore.Stored, message.NodeID) bool { return false }
 
-// OnJobUnderway implements outbox.Groups. The groups call FindInheritedJobs instead of following each job.
+// OnJobUnderway implements outbox.Groups. It does nothing, because the topic indexes do not track the single jobs of a stand-in. A group
+// with the policy by_topic instead waits until FindInheritedJobs finds none of its jobs.
 func (*standIn) OnJobUnderway(*msgstore.Stored, message.NodeID) {}
 
-// OnJobLeft implements outbox.Groups in the same way.
+// OnJobLeft implements outbox.Groups. It does nothing, for the same reason as OnJobUnderway.
 func (*standIn) OnJobLeft(*txn.Tx, *msgstore.Stored, message.NodeID, bool) {}
 
-// dispatchJobs adds the jobs of the node to the partitions of this one, once.
+// dispatchJobs adds the waiting jobs of the node to the partitions of this one. Further calls do nothing.
 func (in *standIn) dispatchJobs() error {
 	if in.isDispatching.Load() {
 		return nil
@@ -163,6 +184,8 @@ func (in *standIn) dispatchJobs() error {
 	return in.adoptReplica(func() bool { return !in.isDispatching.Swap(true) })
 }
 
+// adoptReplica has the groups adopt the segments, if the node is still absent and isDue agrees. Both are checked inside the transaction
+// that adopts them, so a node that returns at that moment cannot get its report first.
 func (in *standIn) adoptReplica(isDue func() bool) error {
 	return in.s.cfg.Groups.AdoptReplica(in.node, in.store, in.isTrusted.Load, func() bool {
 		isGone := in.isRemoved || in.s.isAbsent(in.node)
@@ -170,7 +193,8 @@ func (in *standIn) adoptReplica(isDue func() bool) error {
 	})
 }
 
-// trust hands out the jobs that the stand-in has left to its node so far.
+// trust hands out the jobs of QoS 0 and 2 that the stand-in has left to its node so far. If the segments are adopted already, it adopts
+// them again, so that the groups read the jobs that they have skipped.
 func (in *standIn) trust() error {
 	in.isTrusted.Store(true)
 	in.outboxes.ReleaseJobs()
@@ -217,6 +241,8 @@ func (in *standIn) hasEnded() bool {
 	}
 }
 
+// close ends the stand-in, waits for its users, and deletes the checkpoint. It also handles a stand-in that could not be opened
+// completely.
 func (in *standIn) close() {
 	in.mu.Lock()
 	in.end()

@@ -17,7 +17,12 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// RescueTail is replica.Host.RescueTail. The messages keep their tickets, so a queue that has had one ignores it.
+// RescueTail is replica.Host.RescueTail.
+//
+// A node writes each commit to its own disk and to its replica at the same time, so after a crash the last commit may be only in the
+// replica. A client may have repeated its PUBLISH on this node, and got its acknowledgement because of that commit. If an operator then
+// lets the node continue with its own store, the message would be lost. RescueTail therefore copies the messages of the commit into this
+// node's own outboxes and partitions. They keep their tickets, so a queue that has had one of them ignores it.
 func (s *Service) RescueTail(lost replica.LostTail) (failure error) {
 	store, err := s.openCheckpoint(lost.Dir, nil, s.cfg.Logger)
 	if err != nil {
@@ -41,7 +46,7 @@ func (s *Service) RescueTail(lost replica.LostTail) (failure error) {
 	return nil
 }
 
-// ConfirmRescue is replica.Host.ConfirmRescue.
+// ConfirmRescue is replica.Host.ConfirmRescue. It waits until the messages of RescueTail are durable.
 func (s *Service) ConfirmRescue() error {
 	err := s.cfg.Txns.Flush(s.ctx)
 	if errors.Is(err, msgstore.ErrNoCopy) { // they are on this disk, and the other node may be waiting in the same way
@@ -50,8 +55,9 @@ func (s *Service) ConfirmRescue() error {
 	return err
 }
 
-// ReportTaken is group.Manager.ReportTaken. It forgets no segment of a replica that was taken over: the node may never have had the
-// segment, and RescueTail would take its jobs again.
+// ReportTaken is group.Manager.ReportTaken, except that it keeps all records for a node while its replica is taken over. The node lists
+// only the segments that it has. If it has lost its last commit, it may lack a segment from which this node has taken jobs, and without
+// that record RescueTail would take the same jobs again.
 func (s *Service) ReportTaken(ctx context.Context, node message.NodeID, segments group.Segments) (group.Segments, error) {
 	if s.cfg.Holder.HasTakeover(node) {
 		maps.Copy(segments, s.cfg.Groups.ListTaken(node))

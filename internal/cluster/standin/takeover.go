@@ -19,15 +19,19 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
-// Every use of a replica begins in find: the takeover of a member that is down, a request for one of its queues, and its removal.
+// Every stand-in is opened by find. There are three main reasons to open one: package failover takes over from a member that is down, a
+// new owner asks for one of its queues, or the member was removed.
 
-// errNoReplica has the code by which the owner of a session knows that asking again is of no use.
+// errNoReplica means that this node has no usable replica. Its code tells the owner of a session that asking again is of no use.
 var errNoReplica = status.Error(codes.NotFound, "there is no current second copy of its messages")
 
 var errStillReachable = status.Error(codes.FailedPrecondition, "the node that holds its second copy can still reach it")
 
-// find returns the stand-in for a node, which the caller has to release. A replica that is behind is used only after its
-// node was removed: until then the node may return, and its messages then arrive once and in order.
+// find returns the stand-in for a node, and the metadata's record of the replica. The caller has to release the stand-in. If there is no
+// suitable one, find records a takeover, which fences the replica, and opens a new stand-in.
+//
+// A replica that is behind is used only after its node was removed. It lacks some messages, and still has others that were delivered. As
+// long as the node may return with the correct store, it is better to wait for it.
 func (s *Service) find(ctx context.Context, req replica.TakeoverRequest) (*standIn, state.Replica, error) {
 	if err := s.opening.Acquire(ctx, 1); err != nil {
 		return nil, state.Replica{}, err
@@ -81,8 +85,9 @@ func (s *Service) freeze(req replica.TakeoverRequest) (frozen replica.Frozen, er
 	return frozen, err
 }
 
-// TakeOver implements failover.StandIns.
-func (s *Service) TakeOver(node message.NodeID, how phase.Takeover) bool {
+// TakeOver implements failover.StandIns. Package failover repeats the call for as long as the node is down, so a later call can retry a
+// failed step, or trust a stand-in that an earlier one has opened.
+func (s *Service) TakeOver(node message.NodeID, how phase.Takeover) (isTakenOver bool) {
 	if s.isReachable(s.ctx, node) {
 		return false
 	}
@@ -100,7 +105,8 @@ func (s *Service) TakeOver(node message.NodeID, how phase.Takeover) bool {
 	return err == nil
 }
 
-// hasProof reports whether a node that was silent at the takeover has turned out to have ended with its replica current.
+// hasProof reports whether a stand-in can be trusted after all. The node was only silent when the takeover began, but is now known to
+// have ended without doing anything that its replica lacks.
 func (s *Service) hasProof(node message.NodeID) bool {
 	if !s.cfg.Port.StateOf(node).HasEnded() {
 		return false
@@ -177,8 +183,11 @@ const (
 	probeTimeout = 200 * time.Millisecond
 )
 
-// isReachable reports whether a node that another one has lost is still running. A node whose replica is used has to restart, so
-// a link that is only reconnecting is waited for.
+// isReachable reports whether this node can reach a node that the caller believes to be down. A takeover forces that node to reopen its
+// store, so it should not begin because of a short interruption.
+//
+// The function waits for up to silenceTimeout to be sure. If there is a link, it waits for that link to end, because this node may only
+// be slower to notice the failure. If there is none but the node shows signs of life, it waits for the link to come up.
 func (s *Service) isReachable(ctx context.Context, node message.NodeID) bool {
 	ctx, cancel := context.WithTimeout(ctx, silenceTimeout)
 	defer cancel()
@@ -192,7 +201,7 @@ func (s *Service) isReachable(ctx context.Context, node message.NodeID) bool {
 	return !port.Changes().Await(ctx, func() bool { return !port.IsUp(node) })
 }
 
-// needsNewTakeover reports whether find would end the present log of a member.
+// needsNewTakeover reports whether find would have to fence the replica of a member, because no stand-in uses it yet.
 func (s *Service) needsNewTakeover(node message.NodeID) bool {
 	_, isMember := s.cfg.Meta.Member(node)
 	record, _ := s.cfg.Meta.Replica(node)
@@ -201,8 +210,8 @@ func (s *Service) needsNewTakeover(node message.NodeID) bool {
 	return isMember && !record.Behind && !isUsed
 }
 
-// mayBeConnecting looks for a sign that a member without a link is running. One lost packet makes the probe time out, so it is
-// enough that the member's host has stopped refusing connections.
+// mayBeConnecting reports whether a member without a link seems to be running. It opens a connection to find out. A single lost packet
+// makes that attempt time out, so a timeout counts as a good sign if the member's host was refusing connections until then.
 func (s *Service) mayBeConnecting(ctx context.Context, node message.NodeID) bool {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
