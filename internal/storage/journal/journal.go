@@ -1,11 +1,14 @@
-// Package journal stores a sequence of records in files, so that they can be read again after a crash. The caller numbers the records,
-// and releases the oldest ones when it has stored their content elsewhere.
+// Package journal is a write-ahead log. It stores a sequence of records in files, so that they can be read again after a crash. The
+// caller gives each record a key, and releases the oldest records when it has stored their content elsewhere.
+//
+// A record passes three stages. Append queues it in memory. Write passes it to the operating system, after which it survives a crash of
+// the process. Sync waits for the disk, after which it survives a power failure.
 //
 // The package keeps these invariants:
 //
 //   - A crash keeps a prefix of the records, which includes all that were synced. Each record is kept whole or not at all.
-//   - If a synced record cannot be read, the journal is damaged. That is never taken for its end; see synced.go.
-//   - A record that was released, truncated or torn never comes back, although files are reused; see segment.go.
+//   - If a synced record cannot be read, the journal is damaged. That is never mistaken for its end; see syncedName.
+//   - A record that was released, truncated or torn never comes back, although files are reused; see segment.
 //   - After a failed write, the Journal writes nothing more.
 package journal
 
@@ -18,7 +21,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// ErrDamaged means that a file is missing or does not have the content that was written. Unlike an I/O error, it does not pass.
+// ErrDamaged means that a file is missing or does not have the content that was written. Unlike an I/O error, it will not go away on
+// another attempt.
 var ErrDamaged = errors.New("a file is damaged")
 
 // ErrClosed is the error of a Journal after Close.
@@ -41,9 +45,10 @@ type Options struct {
 type Record struct {
 	// Key is the caller's number. The keys of a journal never fall, but may repeat.
 	Key uint64
-	// Data stays valid, and is not changed.
+	// Data is the content. The journal never changes or reuses this memory, so the caller may keep it.
 	Data []byte
-	end  place
+	// end is the place after the record, at which Truncate cuts the journal.
+	end place
 }
 
 // Journal is an open journal. Its methods may be called from any goroutine.
@@ -51,7 +56,9 @@ type Journal struct {
 	o     Options
 	bytes atomic.Int64 // see Bytes
 
-	mu          sync.Mutex // guards the three fields below
+	// mu guards the three fields below. It is never locked during I/O, so Append does not wait for a sync.
+	mu sync.Mutex
+	// queued has the records that have been appended but not written, and queuedBytes is their size.
 	queued      []queuedRecord
 	queuedBytes int
 	isEnding    bool // see EndSegment
@@ -59,22 +66,29 @@ type Journal struct {
 	// turn is locked during each operation on the files, and guards the fields below. It is a channel because a goroutine that waits
 	// for a mutex would stop the virtual time of a test.
 	turn chan struct{}
-	// segments have the records from the key from on, oldest first. The last one is being written.
+	// segments are the files with the records that have not been released, oldest first. An open journal has at least one. Only the last is
+	// written, and all others are completely on the disk.
 	segments []segment
-	from     uint64
-	lastKey  uint64
-	// lastNumber is the highest number that any segment has had.
+	// from is the lowest key that has not been released. The first segment may still have older records, which Read skips.
+	from uint64
+	// lastKey is the key of the last record that has been written.
+	lastKey uint64
+	// lastNumber is the highest number that any segment has had, including discarded ones. A number is never used twice.
 	lastNumber uint64
 	// spares are released segments whose files can be written again.
 	spares []segment
-	// pins counts the readers, during which nothing is released.
-	pins    int
-	writer  writer
-	synced  syncedFile
-	writing []queuedRecord // memory for the next queued
-	err     error
+	// pins counts the calls of Pin that are still in force. While it is above 0, Release does nothing, so a reader can use the files without
+	// the turn.
+	pins   int
+	writer writer
+	synced syncedFile
+	// writing is empty. writeQueued swaps it with queued, so that the two slices are reused.
+	writing []queuedRecord
+	// err is the first failure of a write, or ErrClosed. Once it is set, every operation that writes returns it.
+	err error
 }
 
+// queuedRecord has the arguments of one call of Append.
 type queuedRecord struct {
 	key           uint64
 	head, rest    []byte
@@ -99,8 +113,9 @@ func Create(o Options) (*Journal, error) {
 	})
 }
 
-// Open continues the journal in a directory. It must still have the records from the key from on. Open finds damage only in the newest
-// segment, and Read finds it in the others.
+// Open continues the journal in a directory, which must still have all records whose key is at least from. It ignores a torn record at
+// the end, makes the intact ones durable, and begins a new segment. Open finds missing files and damage in the newest segment. Damage
+// within the other segments is found by Read.
 func Open(o Options, from uint64) (*Journal, error) {
 	found, err := survey(o.FS, o.Dir, from)
 	if err != nil {
@@ -141,7 +156,8 @@ func (j *Journal) lock() (unlock func()) {
 	return func() { <-j.turn }
 }
 
-// change runs an operation that writes. Its error is final, because a sync that has failed once may later succeed without writing anything.
+// change runs an operation that writes, while it has the turn. An error is final, and all later operations fail with it. Trying again
+// would not be safe, because a sync that has failed once may later succeed without writing anything.
 func (j *Journal) change(write func() error) error {
 	defer j.lock()()
 	if j.err == nil {
@@ -151,8 +167,8 @@ func (j *Journal) change(write func() error) error {
 	return j.err
 }
 
-// Append adds a record, which consists of head and rest, and is not empty. It does no I/O, and the bytes must not change until the
-// next Write or Sync has returned.
+// Append adds a record whose data is head followed by rest, so that the caller need not join them. The data must not be empty. Append
+// does no I/O and does not copy the bytes, so they must not change until the next Write or Sync has returned.
 func (j *Journal) Append(key uint64, head, rest []byte) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -233,6 +249,9 @@ func (j *Journal) syncSegment() error {
 }
 
 // Truncate discards the records after one that Read has returned, and waits for the disk. No record may be queued.
+//
+// It overwrites nothing. It begins a new segment whose link names the end of that record, and readers follow the links. A crash therefore
+// keeps either all of the discarded records or none.
 func (j *Journal) Truncate(after Record) error {
 	return j.change(func() error {
 		if err := j.finishSegment(); err != nil {

@@ -7,7 +7,8 @@ import "slices"
 // spareSegments is the size of the files that are kept for reuse, as a multiple of Options.SegmentBytes.
 const spareSegments = 6
 
-// Release gives up the records below a key, unless the journal is pinned. They must never be needed again, even after a power failure.
+// Release gives up the records below a key. They must never be needed again, even after a power failure, because their files may be
+// overwritten at once. It does nothing while the journal is pinned, so the caller should repeat it from time to time.
 func (j *Journal) Release(below uint64) error {
 	return j.change(func() error {
 		if j.pins > 0 {

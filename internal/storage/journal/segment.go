@@ -12,16 +12,19 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
 )
 
-// A segment is one file of a journal. It consists of frames, and may have zeros or the frames of an earlier use after them:
+// segment is one file of a journal. It consists of frames, and may have zeros or the frames of an earlier use after them. A frame is:
 //
 //	size of the data (4 bytes) | key (8) | CRC of the data (4) | CRC of these 16 bytes (4) | data
 //
-// The second CRC begins with the offset of the frame and the salt, a random number in the name of the file. So a frame is valid only
-// at its own place. The frames of an earlier use became invalid when the file was renamed, and no payload can imitate a frame.
+// The seed of the second CRC is the offset of the frame plus the salt, a random number in the name of the file. A frame is thus valid
+// only at its own place in its own file. A reused file gets a new salt when it is renamed, which invalidates all its old frames at once.
+// For the same reason, a payload that looks like a frame is not taken for one.
 //
-// The first frame is the link. Its data is the place where the previous segment ends, and its key is the last key up to there. A
-// segment is synced before its successor exists, so all of it must be readable. A process never appends to a segment of an earlier
-// one, where intact records might follow a torn one.
+// The first frame is the link. Its data is the place where the previous segment ends, and its key is the last key up to there. A segment
+// is synced before its successor is created, so everything up to that place must be readable.
+//
+// A process never appends to a segment of an earlier process. A power failure can leave a torn record with intact ones after it, and
+// these would come back if the torn one were overwritten.
 type segment struct {
 	number uint64
 	salt   uint32
@@ -29,13 +32,14 @@ type segment struct {
 	size int64
 	// previousKey is the highest key in all earlier segments.
 	previousKey uint64
-	// isReusable: the file has no other name. That is known only for a file which this process has created.
+	// isReusable says that the file may be overwritten after its release. That is not so if a checkpoint may share it through a hard link,
+	// which can be ruled out only for a file that this process has created.
 	isReusable bool
 	// fileBytes is the size of a file that this process has finished.
 	fileBytes int64
 }
 
-// place is the end of a frame. Segments are numbered from 1.
+// place is a position in a journal, and is always the end of a frame. Segments are numbered from 1, so the zero value means none.
 type place struct{ Segment, Offset uint64 }
 
 const placeBytes = 16
@@ -113,7 +117,7 @@ func (j *Journal) finishSegment() error {
 	return j.writer.close()
 }
 
-// continueInNewSegment follows segments that are on the disk, and waits until the link to them is too.
+// continueInNewSegment begins a segment, and waits until its link is on the disk. All earlier segments must be on the disk already.
 func (j *Journal) continueInNewSegment() error {
 	if err := j.addSegment(); err != nil {
 		return err

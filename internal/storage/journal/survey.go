@@ -30,7 +30,9 @@ func (s *surveyed) addDamage(format string, args ...any) {
 	s.damage = cmp.Or(s.damage, fmt.Errorf("%w: %s", ErrDamaged, fmt.Sprintf(format, args...)))
 }
 
-// survey follows the links from the newest segment back to the one with the key from. It fails only if the disk does.
+// survey finds the segments of a journal. It begins with the newest file, and follows the links backwards until it has the segment with
+// the key from. A file that no link leads to is unused. Missing and damaged files are reported in the result, so survey fails only if the
+// disk does.
 func survey(fs vfs.FS, dir string, from uint64) (found surveyed, err error) {
 	files, err := listSegments(fs, dir)
 	if err != nil {

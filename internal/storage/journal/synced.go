@@ -11,15 +11,18 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
 )
 
-// syncedName is the file that records how far the journal has been synced. A bad frame after that place is a write that a power
-// failure has torn, and one before it is damage.
+// syncedName is the file that records how far the journal has been synced. It tells a torn write from damage. For example, let it name
+// offset 9,000 of the newest segment. A bad frame at offset 9,500 was not known to be synced, so the journal simply ends there. A bad
+// frame at offset 5,000 was acknowledged, so the journal is damaged.
 //
-// The file is written after each sync, and is itself synced only by Close. It may therefore be outdated or invalid after a power
-// failure, but never reports too much.
+// The file is written after each sync, but is itself synced only by Close, which saves a second sync for each commit. After a power
+// failure it may therefore be outdated or invalid, but it never reports too much.
 const syncedName = FilePrefix + "synced"
 
+// syncedFile is the open file syncedName.
 type syncedFile struct {
-	file   vfs.File // nil until open
+	file vfs.File // nil until open
+	// last is the place up to which this process has synced the journal.
 	last   place
 	buffer []byte
 }

@@ -18,18 +18,24 @@ const (
 	maxGrowth  = 256 << 10
 )
 
-// writer appends to a file in whole blocks. Each write repeats the last block of the previous one if that was not full.
+// writer appends to a file in whole blocks, as direct I/O requires. It fills the last block with zeros, and the next write repeats that
+// block with the new bytes added. For example, after 5,000 bytes the file has two blocks of 4,096, and the buffer keeps the 904 bytes of
+// the second.
 type writer struct {
 	file     vfs.File // nil between two segments
 	isDirect bool
-	// buffer has the bytes from offset on, which is the beginning of a block. The first written of them are in the file already.
-	buffer    []byte
-	offset    int64
-	written   int
+	// buffer has the content of the file from offset on, including the bytes that have not been written yet. Its memory is aligned to a
+	// block, and its capacity is always bufferBytes.
+	buffer []byte
+	// offset is always a multiple of blockBytes.
+	offset int64
+	// written is the number of bytes at the start of buffer that are in the file already. It is less than blockBytes.
+	written int
+	// fileBytes is the size of the file. It includes the zeros or the old content that follow the last frame.
 	fileBytes int64
 }
 
-// open begins at the start of a file that has some size.
+// open makes the writer begin at the start of a file. fileBytes is 0 for a new file, and otherwise the size of the reused one.
 func (w *writer) open(o Options, path string, fileBytes int64) error {
 	file, err := o.FS.OpenReadWrite(path, vfs.WriteCategoryUnspecified)
 	if err != nil {
@@ -95,7 +101,7 @@ func (w *writer) writeBlocks(b []byte) error {
 	return err
 }
 
-// sync is needed after a direct write too, because the disk has a cache of its own.
+// sync writes the buffer and waits for the disk. A direct write needs that too, because the disk has a cache of its own.
 func (w *writer) sync() error {
 	if err := w.flush(); err != nil {
 		return err

@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// answer is the outcome of a batch. It does not keep the batch's data, for which there is room again.
+// answer is the outcome of a batch on its way to the callback. It has none of the batch's data, because that no longer counts against
+// Config.PendingBytes.
 type answer struct {
 	done        func(error)
 	err         error

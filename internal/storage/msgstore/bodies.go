@@ -17,8 +17,12 @@ const (
 	maxOrigins = 1024
 )
 
-// bodies is the committer's cache of reference counts. Every stored body whose sequence is above the floor of its origin is in
-// the cache, so a new message usually needs no search in Pebble.
+// bodies is the committer's cache of reference counts. A body is a message that several queue records can share, and is deleted with its
+// last reference.
+//
+// Most messages are new, and searching Pebble for each would be slow. So the cache keeps an invariant: every stored body whose sequence
+// is above the floor of its origin is in counts. A message above the floor that counts lacks is therefore known to be new. When trim
+// evicts a body, it raises the floor.
 type bodies struct {
 	counts map[message.ID]body
 	floors map[origin]uint64

@@ -11,8 +11,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/young"
 )
 
-// Position numbers the commits of a store that has a replica. Positions grow, also across restarts, and have gaps.
-// Records that were written before the store first had a Log have position 0.
+// Position is the number of a commit in a store that has a replica. Positions rise, also across restarts, and have gaps. Two copies of a
+// store that are at the same position have the same commits. Records that were written before the store first had a Log have position 0.
 type Position uint64
 
 // StoreID distinguishes a store from all others. A replica has the id of its original.
@@ -23,8 +23,9 @@ type Lineage struct {
 	Store StoreID
 	// Position is that of the last commit.
 	Position Position
-	// Copied is the last position that a replica is known to have had. Unlike Position it does not advance while the
-	// store is written alone, so it reveals a store that was restored from an old image.
+	// Copied is the last position that a replica is known to have had. It reveals a store that was restored from an old disk image. Position
+	// cannot do that, because such a store soon passes its replica when it is written alone. Copied does not advance then, so it stays below
+	// the value that the replica has seen.
 	Copied Position
 }
 
@@ -129,13 +130,14 @@ func (s *Store) SetLog(l Log) { s.changeLog.Store(&l) }
 // Lineage returns the lineage on the disk. A store that has never had a Log has an id, but no positions.
 func (s *Store) Lineage() Lineage { return *s.lineage.Load() }
 
-// copying is the committer's state for a Log.
+// copying is the part of the committer's state that concerns the Log.
 type copying struct {
 	position Position // of the commit that is being written; 0 if the store has never had a Log
 	previous Position // see Changes.Previous
 	refuses  bool     // see Log.Begin
 	deferred int      // the number of waiting batches that a deferred commit has written already
-	// isCollecting: the writePath keeps the writes since previous.
+	// isCollecting says that the writePath keeps all writes since the commit at previous, for the next Changes. If it is false, the replica
+	// can catch up only with a snapshot.
 	isCollecting bool
 }
 
@@ -165,8 +167,9 @@ func (in *instance) stopCollecting() {
 	in.path.dropUnsent()
 }
 
-// firstPosition skips a deferred commit and the one after it, which only the replica may have. The clock keeps a store
-// that was restored from an old image from using positions again.
+// firstPosition returns the position of a process's first commit. The replica may have two commits that this store has lost, a deferred
+// one and the one after it, so their positions are skipped. The result is also at least the present time in microseconds, so that a store
+// that was restored from an old image does not use a position again.
 func firstPosition(stored Position) Position { return max(stored+3, Position(time.Now().UnixMicro())) }
 
 // beginCommit returns the Log of the next commit, or nil, and the position that its replica has.

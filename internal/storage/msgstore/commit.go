@@ -2,9 +2,10 @@ package msgstore
 
 import "sync"
 
-// commit has the batches of one fsync. It copies their operations into two arrays, so that writers reuse a batch while it is
-// in the processor's cache, and the committer reads memory in order.
+// commit has the batches that share one fsync. It copies their operations into two arrays of its own. A writer can thus reuse its batch
+// at once, while that is still in the processor's cache, and the committer reads memory in order.
 type commit struct {
+	// batches are copies, in the order of their arrival. Their operations are slices of ops, and point to the elements of entries.
 	batches []Batch
 	ops     []op
 	entries []Entry
@@ -44,6 +45,7 @@ func (c *commit) free() {
 	unusedCommits.Put(c)
 }
 
+// countUrgent returns the number of batches that are not lazy.
 func (c *commit) countUrgent() (n int) {
 	for i := range c.batches {
 		if !c.batches[i].isLazy {

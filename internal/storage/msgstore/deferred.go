@@ -7,8 +7,11 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/latch"
 )
 
-// A commit of lazy batches is deferred if the Log can pass it to the memory of another node. It is written without an fsync, and
-// its batches are answered with the next commit, which is never deferred. To everybody else, it is a commit whose write takes long.
+// A commit that has only lazy batches, such as the deletions of finished jobs, is not worth an fsync on two disks. If the Log can pass it
+// to the memory of the holder, it is deferred: the store writes it without an fsync, and answers its batches together with the next
+// commit. That one follows within maxDeferral, and is never deferred. To the callers, a deferred commit just looks like a slow one.
+//
+// A power failure of this node can undo such a commit. The holder then still has it, unless it has failed too.
 
 // maxDeferral is the longest time for which a deferred commit waits for the next one.
 const maxDeferral = time.Second
@@ -27,8 +30,8 @@ func (in *instance) mayDefer(batches []Batch, errs []error) bool {
 	return in.deferred == 0 && !isAwaited && firstError(errs...) == nil
 }
 
-// putBack returns the batches of a deferred commit to the front. They keep their room, and if the instance fails, its successor
-// writes them like any other waiting batch.
+// putBack makes the batches of a deferred commit the first ones of the next commit. copying.deferred keeps the committer from applying
+// them twice. They still count against the limit. If the instance fails, its successor writes them like any other waiting batch.
 func (p *pending) putBack(c *commit) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

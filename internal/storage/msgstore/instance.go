@@ -20,8 +20,8 @@ const extendLog = 256 << 10
 // closingFlushTime limits the wait of flushBeforeClose.
 const closingFlushTime = 2 * time.Second
 
-// instance is one opening of the Pebble database with its committer. After an
-// I/O error it is given up whole and another takes its place.
+// instance is one opening of the database, together with its committer. After an I/O error, nothing in it can be trusted, and its
+// committer may hang in the disk for ever. The keeper therefore abandons the whole instance, and opens another.
 type instance struct {
 	s      *Store
 	db     *pebbledb.DB
@@ -36,8 +36,12 @@ type instance struct {
 	journaled atomic.Pointer[journaled]
 
 	// mu guards current, disowned and snapshots.
-	mu        sync.Mutex
-	current   []Batch // of the commit that is being written
+	mu sync.Mutex
+	// current has the batches of the commit that is being written. Whoever sets it to nil has to answer them, which is normally the
+	// committer.
+	current []Batch
+	// disowned says that the keeper has given the instance up, and has answered the current batches. The committer must neither answer nor
+	// take any batch from then on.
 	disowned  bool
 	snapshots []*Snapshot // that are open
 
@@ -162,7 +166,9 @@ func (in *instance) takeCommit() (c *commit, more bool) {
 func (in *instance) writeAndAnswer(c *commit) {
 	errs := make([]error, len(c.batches))
 	isDeferred, err := in.writeCommit(c.batches, errs)
-	in.mu.Lock() // until the answers are in line, or the keeper could answer later batches first
+	// mu stays locked until the answers are queued. Otherwise the keeper could fail later batches first, and the callbacks would be out of
+	// order.
+	in.mu.Lock()
 	defer in.mu.Unlock()
 	if in.disowned {
 		return
@@ -178,8 +184,11 @@ func (in *instance) writeAndAnswer(c *commit) {
 	c.free()
 }
 
-// writeCommit makes batches durable with one wait for the disk, or defers them. Its error applies to all of them, and errs gets
-// those of single ones.
+// writeCommit makes batches durable with one wait for the disk, or defers them. err applies to all of them. errs has one element for each
+// batch, and gets the errors that concern only that batch.
+//
+// With a Log, the commit is written to the local disk and to the replica at the same time, and the function returns when the Log allows
+// the answer. A power failure in between can leave the commit on only one of the two disks; see Tail.
 func (in *instance) writeCommit(batches []Batch, errs []error) (isDeferred bool, err error) {
 	if len(batches) == 0 { // the last commit has taken them
 		return false, nil

@@ -10,8 +10,9 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/young"
 )
 
-// journalPath is the writePath of a store with a journal. A write has two parts: operations on the young part of queues, and keys for
-// everything else. Neither changes anything until the write is in the journal.
+// journalPath is the writePath of a store with a journal. It builds each write from two parts: operations on the young part of the
+// queues, and Pebble keys for everything else. Building changes nothing. writeBuilt first appends the write to the journal, and only then
+// applies both parts.
 type journalPath struct {
 	*journaled
 	*pebbledb.Draft
@@ -19,7 +20,8 @@ type journalPath struct {
 	operations *young.Builder
 	view       view
 	promotion  promotion
-	// unsent are the writes for the next Changes, each after a journalKind, and with room for the last numbers.
+	// unsent has the writes of the present commit, for its Changes. Each slice begins with the byte journalKind, and has spare capacity for
+	// the numbers at the end of Changes. A commit with a single write can thus be sent without a copy.
 	unsent      [][]byte
 	unsentBytes int
 	// isFlushRequested: see writePath.requestFlush.

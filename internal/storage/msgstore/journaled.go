@@ -16,11 +16,13 @@ import (
 // This file has what a store and a replica both do with their journal. A record of the journal is a summary and any number of
 // young.Writes. Its key is one below the number of the write that follows it.
 
-// summary describes a store or a replica after a record.
+// summary begins each record of the journal. It describes the store or the replica as it is after that record, so the last record tells a
+// start where it stands.
 type summary struct {
 	lineage  Lineage
 	progress Progress // zero in a store
-	// isComplete: no write follows the commit at the position of the lineage.
+	// isComplete says that the record ends the commit at lineage.Position. It is false for the writes that follow, which belong to a commit
+	// that has not ended yet.
 	isComplete bool
 }
 
@@ -54,7 +56,11 @@ func eachWrite(writes []byte, fn func(*young.Write) error) error {
 	return nil
 }
 
-// journalMark is the value of storeJournal, which each batch for Pebble sets. So the tables say how much of the journal they need.
+// journalMark connects Pebble's tables with the journal. Pebble has no log of its own here, so a crash loses its memory table. Each batch
+// for Pebble also sets the key storeJournal to a mark, so the mark that a start finds in the tables describes exactly those tables.
+//
+// For example, with start 200 and applied 900, the replay passes the writes from 200 on to the young state. It passes their keys to
+// Pebble only from 900 on.
 type journalMark struct {
 	// applied is the number of the first write whose keys Pebble may lack.
 	applied uint64
@@ -89,12 +95,13 @@ func readMark(db *pebbledb.DB) (m journalMark, exists bool, err error) {
 	return m, true, err
 }
 
-// journaled is a database with its journal.
+// journaled is a Pebble database together with its journal. A write is always appended to the journal before Pebble gets its keys, and
+// the journal is synced before Pebble records a new table. The tables therefore never have a write that the journal can lose.
 type journaled struct {
 	db      *pebbledb.DB
 	journal *journal.Journal
 
-	// These belong to the goroutine that writes.
+	// The following three fields belong to the goroutine that writes. summary is that of the last record.
 	summary summary
 	// next is the number of the next write.
 	next uint64
@@ -103,7 +110,8 @@ type journaled struct {
 
 	// start is the last young.Write.Start, and records counts the appended records.
 	start, records atomic.Uint64
-	// flushedStart is the start in the tables, as of some number of flushes.
+	// flushedStart is journalMark.start as it is in the tables on the disk. The journal may be released only up to there, and not up to
+	// start, because a crash would begin its replay there. flushes is the number of Pebble's flushes at which it was read.
 	flushedStart atomic.Uint64
 	flushes      atomic.Int64
 }
@@ -211,7 +219,8 @@ func addEncodedBatch(pb *pebble.Batch, encoded []byte) error {
 // by itself.
 const flushSegments = 4
 
-// shorten keeps the journal short while it is being written. A flush makes all commits so far final, so that DropTail cannot undo them.
+// shorten releases the part of the journal that the tables no longer need, and begins a flush if that would release much more. After a
+// flush, DropTail cannot undo the commits so far, so the caller must not have one that may still be dropped.
 func (d *journaled) shorten() {
 	if d.flushes.Load() != d.db.Flushes() {
 		d.releaseFlushed()

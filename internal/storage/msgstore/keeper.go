@@ -22,9 +22,8 @@ const (
 	maxBackoff    = 16          // times Config.RetryInterval
 )
 
-// keep owns the instance: it starts the committer, watches for I/O errors, and replaces an instance
-// after one. Without an instance it fails all batches. It returns when the store is closed and no
-// batch waits.
+// keep is the keeper, the goroutine that owns the instance. It starts the committer, watches the free space, and replaces the instance
+// after an I/O error. While there is no instance, it fails all batches. It returns when the store is closed and no batch waits.
 func (s *Store) keep(in *instance) {
 	space := time.NewTicker(spaceInterval)
 	defer space.Stop()

@@ -1,7 +1,14 @@
-// Package msgstore stores the data that the broker has acknowledged but not yet delivered: the queues of durable
-// sessions, the packet identifiers of received QoS 2 messages, session records, wills, outboxes, and the jobs of
-// shared groups. A batch of changes is written atomically and is on disk before its callback runs, so a message
-// that is acknowledged in the callback survives a crash. Many batches share one fsync.
+// Package msgstore stores the data that the broker has acknowledged but not yet delivered: the queues of durable sessions, the packet
+// identifiers of received QoS 2 messages, session records, wills, outboxes, and the jobs of shared groups.
+//
+// Changes are grouped on three levels:
+//
+//   - A batch is what a caller passes to Store.Commit or Store.Submit. It is atomic, and is on disk before its callback runs, so a
+//     message that is acknowledged in the callback survives a crash.
+//   - A write is the unit that the journal stores. It has one or more batches, or the store's own housekeeping.
+//   - A commit consists of all batches that share one fsync, and usually has one write. The replica receives whole commits.
+//
+// One goroutine, the committer, does all writing. Reads can run on any goroutine. DESIGN.md has a map of the files.
 package msgstore
 
 import (

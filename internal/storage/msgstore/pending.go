@@ -8,18 +8,21 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/latch"
 )
 
-// pending has the batches that wait for the committer, limited in bytes. The current ones count
-// until they are on disk.
+// pending has the batches that wait for the committer, and limits their size. Writers add to it while the committer is busy with the
+// previous commit. The slower the disk is, the more batches therefore share the next fsync.
 type pending struct {
 	wake     chan struct{} // has a token when batches have to be written, or closed is set
 	gathered chan struct{} // has a token when there are as many batches as gather expects
 
 	isCongested atomic.Bool // see Store.IsCongested
 
-	mu     sync.Mutex
-	space  sync.Cond // bytes went down, or closed was set
-	next   *commit   // never nil
-	bytes  int64
+	mu    sync.Mutex
+	space sync.Cond // bytes went down, or closed was set
+	// next is the commit that the committer will take next. It is never nil.
+	next *commit
+	// bytes is the size of the batches in next, plus that of the batches that the committer has taken and not yet finished.
+	bytes int64
+	// limit is Config.PendingBytes. A negative value means no limit.
 	limit  int64
 	closed bool
 	// isStalled suspends the limit; see Log.Await. The in-flight limits of clients and links still apply.
@@ -107,9 +110,12 @@ const (
 	maxGather = 2 * time.Millisecond
 )
 
-// gather waits until the writers of the last commit have passed in their next batches, for at most half of the time
-// that the commit's fsync took. Without it they would miss the next commit, and two halves would take turns, each with an
-// fsync of its own.
+// gather delays the next commit until the writers that have just been answered have sent their next batches. It waits for at most half of
+// the time that the last fsync took.
+//
+// For example, take ten publishers that each wait for an acknowledgement before they send again. While the batches of five are being
+// synced, the other five arrive. If the next commit began at once, the first five would just miss it. The two halves would take turns for
+// ever, and each message would wait for two fsyncs. After one short wait, all ten share each fsync.
 func (p *pending) gather(answered int, syncTime time.Duration) {
 	limit := min(syncTime/2, maxGather)
 	if answered == 0 || limit < minGather {
@@ -135,8 +141,7 @@ func (p *pending) gather(answered int, syncTime time.Duration) {
 	p.expected = 0
 }
 
-// take returns all that waits; more is false when nothing does and nothing
-// will come.
+// take returns the batches that wait, which may be none. more is false if there are none and the store is closed.
 func (p *pending) take() (c *commit, more bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -4,11 +4,13 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/young"
 )
 
-// To promote a young item or record is to give it keys in Pebble. That bounds the memory of the young parts, and the part of the journal
-// that a start has to replay. The bound is the window: a number of bytes of the journal, see Store.window.
+// To promote a young item or record is to give it keys in Pebble, after which it needs neither memory nor the journal. The window is the
+// number of bytes of the journal for which something may stay young; see Store.window. It bounds the memory of the young parts, and the
+// part of the journal that a start has to replay.
 //
-// A pass begins after each quarter of the window. It promotes everything that is older than the other three quarters, in steps that
-// follow the ordinary writes. Then it records the oldest write that is still needed.
+// For example, with a window of 32 MiB, a pass begins after every 8 MiB of writes. It promotes everything that is more than 24 MiB old.
+// It works in steps that follow the ordinary writes, so that no commit waits for a whole pass. At its end, it records the oldest write
+// that is still needed.
 
 const (
 	// promotionStep is the size of the keys of one step. A step after a large write is larger, so that the pass keeps up.
@@ -19,7 +21,7 @@ const (
 	itemOverhead = 192
 )
 
-// promotion is the state of the passes.
+// promotion is the progress of the present pass, or describes the last one.
 type promotion struct {
 	// queues are the numbers of those that the present pass has not finished. No pass runs while there are none.
 	queues []uint64

@@ -38,8 +38,11 @@ func decodeProgress(v []byte) Progress {
 	return Progress{numberAt(v, 0), numberAt(v, 1), Position(numberAt(v, 2))}
 }
 
-// Replica is a copy of the store of another node. It changes only by that store's Changes; a Checkpoint of it can be
-// opened as a Store. It is not safe for concurrent use. After a failed write it has to be closed and opened again.
+// Replica is a copy of the store of another node, the original. It changes only by the Changes of that store. It appends their writes to
+// its own journal and gives their keys to Pebble, but keeps no young state and decodes no message. To read it, open a Checkpoint of it as
+// a Store, which replays the journal.
+//
+// A Replica is not safe for concurrent use. After a failed write, it has to be closed and opened again.
 type Replica struct {
 	db    *pebbledb.DB
 	cache *pebble.Cache

@@ -8,8 +8,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
 )
 
-// A seal is the last commit that a process writes. It reaches the replica through the Log like any other commit, so a
-// replica that has the seal is equal to the store.
+// A seal is the last commit that a process writes at a planned stop. It reaches the replica through the Log like any other commit. A
+// replica whose last commit is a seal is therefore known to be equal to the store, and its holder can use it without any doubt.
 
 // storeSealed is the record with the position of the seal. It applies only while that is the last position.
 const storeSealed = "sealed"

@@ -24,34 +24,43 @@ const (
 	maxScratch = 1 << 20
 )
 
-// state is the state of the committer, which alone uses it. After an error it is read again.
+// state is the part of an instance that belongs to the committer, and has no lock. Its caches may include the write that is being built,
+// so reset empties them whenever a write is discarded.
 type state struct {
-	path      writePath
-	journal   *journalPath  // path, if the store has a journal
-	format    byte          // of the store
-	isSynced  bool          // all writes are on the disk
-	syncTime  time.Duration // of the last write that waited for the disk
+	path     writePath
+	journal  *journalPath  // path, if the store has a journal
+	format   byte          // of the store
+	isSynced bool          // all writes are on the disk
+	syncTime time.Duration // of the last write that waited for the disk
+	// nextQueue is the number that the next new queue gets. Numbers are never used again, so a new session cannot meet the records of a
+	// deleted one.
 	nextQueue uint64
 	headers   map[message.SessionID]*cachedHeader
 	bodies    bodies
-	purges    []uint64      // queues of deleted sessions
-	busy      chan struct{} // closed
-	deleted   atomic.Int64  // bytes deleted since Pebble's last flush
+	// purges has the numbers of deleted queues whose records are still to be removed, a few between two commits.
+	purges []uint64
+	// busy is a closed channel. The committer selects on it while it has a purge to do.
+	busy    chan struct{}
+	deleted atomic.Int64 // bytes deleted since Pebble's last flush
 
-	// Of the write being built:
+	// These two fields belong to the write that is being built. used has the headers that it has touched, and dropped the queues that it
+	// deletes.
 	used    []*cachedHeader
 	dropped []uint64 // queues to purge
 	// key, val and body are memory for encoding.
 	key, val, body []byte
 }
 
-// cachedHeader is a header in the cache.
+// cachedHeader is the committer's copy of a queue's header. It describes only the part of the queue that is in Pebble.
 type cachedHeader struct {
 	header
-	sid    message.SessionID
-	exists bool // false: known to be absent
-	stray  int  // dequeues since then that did not move head
-	seekAt int  // how many of them make the committer look
+	sid message.SessionID
+	// exists is false if the queue is known not to exist.
+	exists bool
+	// stray counts the dequeues that have not moved head, because they were out of order. When it reaches seekAt, catchUp searches for the
+	// first record that is left.
+	stray  int
+	seekAt int // how many of them make the committer look
 	// storedInbound has the packet identifiers of the inbound records in Pebble. It is nil until they are needed.
 	storedInbound map[uint16]struct{}
 

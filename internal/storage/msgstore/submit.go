@@ -62,7 +62,8 @@ func (s *Store) AwaitRoom() {
 // RequireCopy makes the batch fail with ErrNoCopy whenever a batch with new messages would.
 func (b *Batch) RequireCopy() { b.grows = true }
 
-// unwritten has the submitted batches that have failed with their instance.
+// unwritten keeps the batches of Submit that have failed with their instance. Their callers have already made the same changes in memory
+// and cannot undo them, so the next instance writes these batches before any other.
 type unwritten struct {
 	mu     sync.Mutex
 	failed commit

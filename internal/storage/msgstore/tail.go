@@ -15,7 +15,12 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
 )
 
-// After a crash, a store and its replica may differ in their last writes, the tail. This file gives the store the tail of the replica.
+// After a crash, a store and its replica may differ in their last writes, which are called the tail. If the holder has used the replica
+// meanwhile, the store has to become equal to it. Fetching the whole replica would take long, so the store replaces only its tail.
+//
+// For example, both copies have commit 41, and the power fails while the store alone has written 42. No client has had an answer for that
+// commit, so the store may cut its journal after 41. If only the replica has 42, the store appends that commit instead. The change is
+// prepared in a file, and the next Open applies it before the replay.
 
 // tailFile has a Tail that the next Open applies.
 const tailFile = "tail"

@@ -14,8 +14,11 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/young"
 )
 
-// view is a pebbledb.Reader that shows the young parts of the queues as if they had been promoted, except that they have no references.
-// A scan includes them if it is one of headers, or stays within the messages, inbound records or notes of one queue.
+// view is the pebbledb.Reader of a store with a journal. It shows the young parts of the queues as if they had been promoted, so the code
+// that reads need not know where a message is.
+//
+// There are two limits. Young messages have no reference keys. And a scan includes young data only if it is a scan of headers, or stays
+// within the messages, the inbound records or the notes of one queue.
 type view struct {
 	// mu guards young, and is locked while a write is applied to it and to db. It is never locked while the journal is written.
 	mu    sync.RWMutex

@@ -8,11 +8,13 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// Builder encodes the next Write. It changes nothing, so a write can be discarded at any point. It belongs to the goroutine that calls Apply.
+// Builder encodes the next Write. It reads the state but does not change it, so a write can be discarded at any point. It must be used by
+// the goroutine that calls State.Apply.
 type Builder struct {
 	state      *State
 	operations []byte
-	queues     int
+	// queues is the number of queues that the write has introduced, which is also the last Ref.
+	queues int
 	// bodies are the messages that the write introduces.
 	bodies []*message.Message
 	// shared has the last message with each ID that the write has used.
@@ -22,6 +24,7 @@ type Builder struct {
 	parts   [][]byte
 }
 
+// sharedMessage says where a write finds the body of a message that it has already used.
 type sharedMessage struct {
 	message *message.Message
 	// index is the place in Builder.bodies, or isInState.
@@ -57,7 +60,7 @@ func (b *Builder) addBytes(v []byte) {
 type Place struct {
 	Queue Ref
 	Seq   uint64
-	// Age is the position of the write minus that of the item.
+	// Age is the position of the write minus that of the item. It is 0 except for an item that keeps the position of an earlier commit.
 	Age uint64
 }
 

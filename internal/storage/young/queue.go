@@ -10,32 +10,40 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// Queue is the young part of a queue.
+// Queue is the young part of a queue in the store. All its sequences are above those that the queue has in Pebble, so a reader takes
+// Pebble's part first and this one afterwards.
 type Queue struct {
 	Number uint64
 	Name   message.SessionID
 
-	// items are in the order of their sequences. A removed one stays as a gap until half of them are gaps. All before first are gaps,
-	// and the one at first is not.
-	items        []Item
-	first        int
+	// items are sorted by their sequences. Removing one from the middle would move all later ones, so it stays as a gap that has only its
+	// Seq. remove deletes all gaps when they are half of the slice.
+	items []Item
+	// first is the index of the first item that is not a gap. It is 0 in a queue without items.
+	first int
+	// count and bytes are the number of items and the size of their messages, without the gaps.
 	count, bytes int
-	// next is one above the highest sequence of any young item so far, or 0 if Pebble knows that sequence. It outlives the item, and
-	// depends on the write with the number nextSince.
+	// next is one above the highest sequence that has been young, even if that item has been removed. The store must not forget this number,
+	// but the header in Pebble does not have it yet. So the queue depends on the write that has set it, whose number is nextSince. When a
+	// promotion has brought the header up to date, next becomes 0.
 	next, nextSince uint64
-	records         smallmap.Map[RecordKey, record]
+	// records has the young data of the queue other than messages: its inbound packet identifiers and its notes.
+	records smallmap.Map[RecordKey, record]
 }
 
 // Item is a message in a queue. A reader may keep a copy of it after it has released its lock.
 type Item struct {
+	// Seq is the item's place in its queue, and Position is that of the commit that has added it.
 	Seq, Position uint64
-	Entry         []byte
+	// Entry is the encoded state of the delivery.
+	Entry []byte
 
 	// Either embedded or body is set, unless the item is a gap.
 	embedded []byte
 	body     *body
 	size     int
-	// number is that of the oldest write on which the item depends.
+	// number is that of the oldest write on which the item depends: the one with its body if that is shared, and otherwise the one that has
+	// added it.
 	number uint64
 }
 
@@ -70,6 +78,7 @@ type RecordKey struct {
 	Number uint64
 }
 
+// record is the stored value of a RecordKey.
 type record struct {
 	value []byte
 	// number is that of the write with the value.
@@ -150,8 +159,11 @@ func (q *Queue) Oldest(limit uint64) uint64 {
 	return limit
 }
 
-// FindBoundary returns the lowest sequence from which no item depends on a write below a number. The items before it have to be
-// promoted together, because all young sequences are above those in Pebble.
+// FindBoundary returns the sequence below which the items have to be promoted, so that the queue depends on no write below a number.
+//
+// That can include newer items. For example, let the items 7, 8 and 9 depend on the writes 500, 100 and 600, because item 8 shares an old
+// body. For the number 200, the result is 9. Item 7 has to be promoted with item 8, because all young sequences must be above those in
+// Pebble.
 func (q *Queue) FindBoundary(number uint64) uint64 {
 	if q.nextSince < number {
 		return q.next

@@ -14,13 +14,14 @@ import (
 // Each body is an encoded message after its size (4 bytes). The other numbers are uvarints. A replica stores a Write without decoding
 // the operations.
 type Write struct {
-	// Number is the size of all earlier writes of the store, so the difference of two numbers is an age in bytes.
+	// Number is the offset of the write in the stream of all writes of its store. It identifies the write, and the difference of two numbers
+	// is an age in bytes.
 	Number uint64
 	// Position is that of the commit to which the write belongs.
 	Position uint64
-	// Start, unless it is 0, says that nothing young depends on a write with a lower number any more.
+	// Start, unless it is 0, announces that nothing young depends on a write with a lower number any more. A later replay begins there.
 	Start uint64
-	// Keys is a batch for Pebble, or empty.
+	// Keys is an encoded batch for Pebble with the changes that are not young, such as sessions and promoted messages. It is usually empty.
 	Keys []byte
 	// Encoded is the whole write.
 	Encoded []byte

@@ -1,14 +1,19 @@
 // Package young keeps the newest part of each queue of a message store in memory. Most messages are delivered within milliseconds, so
-// they never need keys in Pebble.
+// they never need keys in Pebble. A message that stays for longer is promoted: the store gives it keys, and this package forgets it.
 //
-// The state changes only by Apply, and the store keeps each Write in its journal. So a start restores the state with the code that
-// maintains it. The package keeps these invariants:
+// A Builder encodes the changes of the queues as a Write. The store appends the Write to its journal, and passes it to State.Apply.
+// Nothing else changes the content of a State, so a start restores it by applying the writes in the journal again.
 //
-//   - Everything in the state depends only on the writes from Oldest on.
-//   - A replay may begin with any write up to that one. An operation on something older has no effect, and a later write forgets or
-//     removes each item whose body is older.
+// The package keeps these invariants:
 //
-// Entries and records are opaque here, and share the memory of their writes.
+//   - Everything in the state depends only on the writes from State.Oldest on, so the journal may release the earlier ones.
+//   - A replay may begin with any write up to that one, and ends with the same items and records.
+//
+// For example, let write 100 add message A, write 200 add B, and write 300 remove A. Oldest is now 200. A replay from there adds B, and
+// ignores the removal of A, which it does not have. If a replay meets an item whose body is in a write before its start, that item has no
+// message for a while, and a later write forgets or removes it.
+//
+// This package does not interpret entries and records. They are slices of the memory of their writes.
 package young
 
 import (
@@ -20,30 +25,35 @@ import (
 
 // State has the young parts of all queues of a store. It has no lock: the caller keeps readers out during Apply and Prune.
 type State struct {
+	// queues has the queues by their numbers in the store. A queue with nothing young stays until Prune.
 	queues map[uint64]*Queue
+	// bodies has the messages that items share. Between two writes, each of them has at least one item.
 	bodies map[message.ID]*body
-	// size counts the items and records.
+	// size is the number of items and records in all queues.
 	size int
 
 	// OnRemove, if it is set, is called for each item or record that a write deletes, even if the state lacks it. For an item, the
 	// Kind is 0 and the Number is its sequence.
 	OnRemove func(queue uint64, k RecordKey)
 
-	// These belong to the write that is being applied.
+	// The remaining fields belong to the write that is being applied, and are empty otherwise. refs has the queues that the write has
+	// introduced, and newBodies its encoded messages. Its operations name both by their index.
 	refs      []*Queue
 	newBodies [][]byte
-	// released are the bodies that have had no item for a moment. A message that moves between two queues keeps its body.
+	// released has the bodies that have lost their last item during the write. They are deleted only at its end, because a message that moves
+	// between two queues is removed from one before it is added to the other.
 	released []*body
 }
 
-// body is a message that items share.
+// body is a message that is stored once for all items with its ID, as when it goes to several queues.
 type body struct {
 	id message.ID
 	// encoded is nil in a replay that began after the write with the body.
 	encoded []byte
 	// number is that of the write with the body.
 	number uint64
-	items  int
+	// items is the number of items that point to the body.
+	items int
 }
 
 // NewState returns an empty state.
