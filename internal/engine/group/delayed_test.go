@@ -19,7 +19,7 @@ func (r *rig) delay(first int, delays ...time.Duration) {
 	r.cfg.Txns.Do(func(tx *txn.Tx) {
 		for i, d := range delays {
 			msg := &message.Message{ID: message.ID{Sequence: uint64(first + i + 1)}, Topic: strconv.Itoa(first + i), QoS: 2}
-			r.wheel.Add(tx, msg, tx.Time()+micros(d), dispatch.Random, nil)
+			r.wheel.Add(tx, msg, tx.Time()+toTicketTime(d), dispatch.Random, nil)
 		}
 	})
 	r.must(r.cfg.Txns.Flush(r.t.Context()))

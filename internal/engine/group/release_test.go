@@ -19,7 +19,7 @@ import (
 func (n *node) delayMessage(msg message.Message, d time.Duration) {
 	n.published++
 	msg.ID = message.ID{Origin: n.id, Sequence: n.published}
-	n.cfg.Txns.Do(func(tx *txn.Tx) { n.wheel.Add(tx, &msg, tx.Time()+micros(d), dispatch.Random, nil) })
+	n.cfg.Txns.Do(func(tx *txn.Tx) { n.wheel.Add(tx, &msg, tx.Time()+toTicketTime(d), dispatch.Random, nil) })
 	rest()
 }
 
