@@ -78,7 +78,7 @@ func New(o Options) *Registry {
 // Attach appends a plugin to the order. It takes effect with the next call of each
 // chain. The name is that of the setting, such as "vmq_acl".
 func (r *Registry) Attach(name string, value any) error {
-	if len(pointsOf(value)) == 0 {
+	if len(PointsOf(value)) == 0 {
 		return fmt.Errorf("attaching %s: %w", name, ErrNoHooks)
 	}
 	r.mu.Lock()
@@ -288,15 +288,15 @@ func implements[T any](points []Point, v any, p Point) []Point {
 
 // usedPoints returns the hooks at which v is called.
 func usedPoints(v any) []Point {
-	points := pointsOf(v)
+	points := PointsOf(v)
 	if s, ok := v.(Selective); ok {
 		points = slices.DeleteFunc(points, func(p Point) bool { return !s.Uses(p) })
 	}
 	return points
 }
 
-// pointsOf returns the hooks that v implements.
-func pointsOf(v any) []Point {
+// PointsOf returns the hooks that the plugin v implements.
+func PointsOf(v any) []Point {
 	var ps []Point
 	if _, ok := v.(Interceptor); ok { // so that operators see who decides
 		ps = []Point{PointAuthOnRegister, PointAuthOnPublish, PointAuthOnSubscribe}

@@ -4,6 +4,9 @@ import (
 	"slices"
 
 	"github.com/mqadmin/mqadmin/internal/base/fields"
+	"github.com/mqadmin/mqadmin/internal/base/wake"
+	"github.com/mqadmin/mqadmin/internal/engine/disklist"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
@@ -75,4 +78,118 @@ func (o *Offer) addEntry() *Offered {
 func (o *Offer) Reset() {
 	clear(o.Entries)
 	o.Message, o.Entries = nil, o.Entries[:0]
+}
+
+// Parcel is one offer on its way, with the outboxes that wait for its answer. A message for many sessions on one node crosses the link
+// once, in one Parcel.
+type Parcel struct {
+	node    message.NodeID
+	senders []sender
+	// isShared: further entries for the same message may join.
+	isShared bool
+	// Most parcels have one entry, which then needs no allocation of its own.
+	oneSender [1]sender
+}
+
+// sender is an outbox with the entry that it offers. The other fields are those of Offered.
+type sender struct {
+	box     *box
+	item    *disklist.Item
+	follows ticket.ID
+	inDoubt bool
+}
+
+// maxParcelEntries limits the size of a frame.
+const maxParcelEntries = 256
+
+// addToParcel adds an entry to the last offer for its node if that has the same message. Entries that have failed before travel
+// alone, because one refusal fails the whole offer.
+func (m *Manager) addToParcel(s sender) {
+	b := s.box
+	isShared := b.target.Kind == ToSession && b.pause == 0 && s.item.Entry.Job.Since == 0
+	var p *Parcel
+	for _, last := range slices.Backward(m.parcels) {
+		if last.node == b.node {
+			p = last
+			break
+		}
+	}
+	if p == nil || !isShared || !p.isShared || p.senders[0].item.Message != s.item.Message || len(p.senders) == maxParcelEntries {
+		p = &Parcel{node: b.node, isShared: isShared}
+		p.senders = p.oneSender[:0]
+		m.parcels = append(m.parcels, p)
+	}
+	p.senders = append(p.senders, s)
+}
+
+// FinishTx sends the outboxes that the transaction has touched. It implements txn.Finisher.
+func (m *Manager) FinishTx(tx *txn.Tx) {
+	for next := 0; next < len(m.due); {
+		for next < len(m.due) {
+			b := m.due[next]
+			b.isDue = false
+			b.advance(tx)
+			b.returnMemory(tx)
+			next++
+		}
+		m.sendParcels(tx)
+	}
+	for _, b := range m.due {
+		b.updateIndexes()
+	}
+	clear(m.due)
+	m.due = m.due[:0]
+}
+
+func (m *Manager) sendParcels(tx *txn.Tx) {
+	var full []message.NodeID // a later offer must not overtake one that was not sent
+	for _, p := range m.parcels {
+		if slices.Contains(full, p.node) || !m.sendParcel(tx, p) {
+			full = append(full, p.node)
+			p.applyAnswer(tx, Refused)
+		}
+	}
+	clear(m.parcels)
+	m.parcels = m.parcels[:0]
+}
+
+func (m *Manager) sendParcel(tx *txn.Tx, p *Parcel) (isSent bool) {
+	o, first := &m.offer, &p.senders[0]
+	defer o.Reset()
+	o.Kind, o.Message = first.box.target.Kind, first.item.Message
+	for _, s := range p.senders {
+		e := o.addEntry()
+		e.Entry = s.item.Entry
+		e.InDoubt, e.Follows = s.inDoubt, s.follows
+	}
+	return m.cfg.Network.SendOffer(p.node, o, tx.LateWaker(), p)
+}
+
+func (p *Parcel) txns() *txn.Manager { return p.senders[0].box.m.cfg.Txns }
+
+// Answer reports the result of the offer. It must be called outside of a transaction.
+func (p *Parcel) Answer(a Answer, w wake.Waker) {
+	tx := p.txns().Begin(w)
+	defer tx.Commit()
+	p.applyAnswer(tx, a)
+}
+
+// AcceptAll is Answer with Accepted for as many of the first parcels as fit into one transaction. It returns their number, which is at
+// least 1.
+func AcceptAll(parcels []*Parcel, w wake.Waker) (n int) {
+	txns := parcels[0].txns() // those of a stand-in have another one
+	tx := txns.Begin(w)
+	defer tx.Commit()
+	for entries := 0; n < len(parcels) && entries < txn.VisitsPerTx && parcels[n].txns() == txns; {
+		entries += len(parcels[n].senders)
+		parcels[n].applyAnswer(tx, Accepted)
+		n++
+	}
+	return n
+}
+
+func (p *Parcel) applyAnswer(tx *txn.Tx, a Answer) {
+	for _, s := range p.senders {
+		s.box.onAnswer(tx, s.item, a)
+	}
 }

@@ -1,10 +1,13 @@
 package queue
 
 import (
+	"strings"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/monotonic"
 	"github.com/mqadmin/mqadmin/internal/engine/group/fate"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
@@ -143,4 +146,72 @@ func (a *Attachment) Discard(o *Out) {
 		return true
 	}
 	_ = a.acknowledge(o.PacketID, bind, fate.TooLarge, packet.Success) // an error means that the message is not in flight any more
+}
+
+// A client may still hold the packet identifier of a message that the broker has given up, and would take the next message with that
+// identifier for a repetition. PUBREL would free the identifier, but many clients begin to process a message at PUBREL, and this one
+// must not be processed. So a retired entry without a payload takes the place of the message. It keeps the identifier in use, and sends
+// nothing unless the client continues the exchange.
+
+const (
+	// retiredExpiry marks the message of a retired entry, like releaseExpiry.
+	retiredExpiry = 2
+	// maxRetired limits the retired entries of a queue. Beyond it, the oldest identifiers are released.
+	maxRetired = 1000
+)
+
+func (e *entry) isRetired() bool { return e.state == entryReceived && e.msg.Expires == retiredExpiry }
+
+// retireID adds a retired entry for a message that has left the queue, if the client may hold its identifier. was is a copy of the entry
+// from before its removal. The caller has locked q.mu.
+func (q *Queue) retireID(tx *txn.Tx, was *entry) {
+	isHere := was.sentHere && q.att != nil // the client counts it against its receive maximum
+	isOpenAtClient := was.state >= entrySent && (was.qos == 2 || isHere)
+	if !isOpenAtClient || q.inflight.byID.find(was.pid) != nil {
+		return
+	}
+	e := &entry{
+		msg:         &message.Message{Mountpoint: q.id.Mountpoint, Topic: strings.Clone(was.msg.Topic), QoS: 2, Expires: retiredExpiry},
+		entryOrigin: &entryOrigin{}, pid: was.pid, qos: was.qos, state: entryReceived, ready: true, sentHere: isHere, sentAt: max(was.sentAt, 1),
+	}
+	q.inflight.addEntry(e)
+	if isHere {
+		q.inflight.sentHere.add(e)
+	}
+	if q.stored && e.qos == 2 {
+		tx.Issuer().Observe(q.ledger.seen.Latest())
+		e.ticket = tx.Issue(q.sessionID())
+		e.seq = q.ledger.add(e.ticket)
+		q.addStored(e)
+	}
+}
+
+// carryRetired prepares a retired entry for a new connection, and reports whether that connection has to send its PUBREL. It does so
+// only if there are too many retired entries. One of QoS 1 is removed, because only the old connection has counted it.
+func (w *inflight) carryRetired(e *entry) (sendsPubrel bool) {
+	e.sentHere = false
+	if e.qos < 2 {
+		w.removeEntry(e)
+	} else if w.retired-w.retiredHere > w.findRetiredLimit() {
+		w.retiredHere++
+		return true
+	}
+	return false
+}
+
+// findRetiredLimit leaves half of the client's Receive Maximum to new messages.
+func (w *inflight) findRetiredLimit() int {
+	if w.receiveMaximum == 0 {
+		return maxRetired
+	}
+	return min(maxRetired, w.receiveMaximum/2)
+}
+
+// findLimit returns maxMessages without the places that the client may still keep for the retired entries of earlier connections.
+// MQTT.js does that, and closes a connection that exceeds its Receive Maximum.
+func (w *inflight) findLimit() int {
+	if w.receiveMaximum == 0 {
+		return w.maxMessages
+	}
+	return min(w.maxMessages, max(w.receiveMaximum-w.retired+w.retiredHere, 1))
 }

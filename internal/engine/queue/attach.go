@@ -111,35 +111,102 @@ func (a *Attachment) Trim() {
 	}
 }
 
-// shareOptions returns a pointer to o, the one of the last call if the options are the same: most
-// clients have those of the configuration.
-func (m *Manager) shareOptions(o Options) *Options {
-	if last := m.lastOptions.Load(); last != nil && *last == o {
-		return last
-	}
-	own := new(o)
-	m.lastOptions.Store(own)
-	return own
-}
-
-// setOptions applies the options of a registration. The caller has locked q.mu, and no message
-// that is on disk waits in memory.
-func (q *Queue) setOptions(o Options) {
-	if q.id.Has(message.Configured) {
-		o = q.m.cfg.Settings.ConfiguredOptions(q.id, o)
-	}
-	q.opts = q.m.shareOptions(o)
-	q.inflight.setLimits(o, q.stored)
-	if order := orderOf(o); order != q.backlog.order {
-		q.backlog.order = order
-		q.backlog.rewind()
-	}
-}
-
 // wakeConsumer wakes the connection of the queue, if there is one.
 func (q *Queue) wakeConsumer() {
 	q.mu.Lock()
 	a := q.att
 	q.mu.Unlock()
 	a.wake()
+}
+
+// Consumer is the connection that a queue delivers to. Neither method may
+// block or call back into the queue.
+type Consumer interface {
+	// Wake reports that Pull may return something. It may be called more often than needed
+	// and from any goroutine.
+	Wake()
+	// Close reports that the connection has lost the queue, for the given reason.
+	Close(reason packet.Reason)
+}
+
+// SetMaxInflight changes Options.MaxInflight until the session is opened again. Messages that are in
+// flight already stay in flight.
+func (q *Queue) SetMaxInflight(n int) {
+	q.lock()
+	o := *q.opts
+	o.MaxInflight = n
+	q.inflight.setLimits(o, q.stored)
+	q.mu.Unlock()
+	q.wakeConsumer()
+	q.reportCapacity()
+}
+
+// Before a planned stop, or the planned end of one connection, a queue sends no new messages, so that the open exchanges can finish.
+
+// StopSending makes all queues send nothing but PUBREL, and take no further jobs.
+func (m *Manager) StopSending() { m.isStopping.Store(true) }
+
+// StopSending does the same for one connection, until its end.
+func (a *Attachment) StopSending() {
+	q := a.q
+	q.mu.Lock()
+	hasChanged := q.att == a && a.isSending()
+	a.isFinishing = true
+	q.mu.Unlock()
+	if hasChanged {
+		q.reportCapacity()
+		a.wake()
+	}
+}
+
+// isSending reports whether the connection gets new messages. The caller has locked q.mu.
+func (a *Attachment) isSending() bool { return !a.isFinishing && !a.q.m.isStopping.Load() }
+
+// Exchanges counts the unfinished exchanges of a connection.
+type Exchanges struct {
+	// Outbound is the number of acknowledgements that the client owes, and Inbound that of its PUBREL packets.
+	Outbound, Inbound int
+	// IsFragile says that an outbound exchange is open which no later connection can finish, so a planned end should wait for it. That is
+	// the case for a job or a QoS 2 message if the session ends with this connection, and for a job that would become a dead letter.
+	IsFragile bool
+}
+
+// CountExchanges returns the unfinished exchanges of the connection.
+func (a *Attachment) CountExchanges() (x Exchanges) {
+	q := a.q
+	q.lock()
+	defer q.mu.Unlock()
+	if q.att != a {
+		return x
+	}
+	x.Inbound = q.inbound.len()
+	endsWithConnection := !q.stored || q.expiry == 0
+	for _, e := range q.inflight.byID.all() {
+		switch {
+		case e.isRetired():
+			continue
+		case e.state == entryReceived:
+			x.Outbound++
+		case e.sentHere:
+			x.Outbound += int(e.qos)
+		default:
+			continue
+		}
+		switch {
+		case x.IsFragile:
+		case endsWithConnection:
+			x.IsFragile = e.qos == 2 || e.isJob()
+		default:
+			x.IsFragile = e.qos == 2 && q.buriesIfInterrupted(e)
+		}
+	}
+	return x
+}
+
+// SaveChanges passes to the store all changes that are only in memory.
+func (m *Manager) SaveChanges() {
+	m.wills.awaitPublished()
+	for _, q := range m.everyQueue() {
+		q.saveChanges()
+	}
 }

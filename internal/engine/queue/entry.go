@@ -1,6 +1,9 @@
 package queue
 
 import (
+	"sync"
+
+	"github.com/mqadmin/mqadmin/internal/base/fifo"
 	"github.com/mqadmin/mqadmin/internal/base/monotonic"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
@@ -168,4 +171,220 @@ func (d *Delivery) SetEntry(m *message.Message, e *msgstore.Entry) {
 	d.Group, d.Filter = e.Group, e.Filter
 	d.Stamp, d.IsOfferInDoubt = e.To.Stamp(), e.InDoubt
 	d.Job = e.Job
+}
+
+// entryList is a fifo of entries that also knows their size. Change it only through the methods of this type, because those of the
+// embedded queue would not update the sums.
+type entryList struct {
+	fifo.Queue[*entry]
+	bytes   int
+	withQoS tally // of the entries with a QoS above 0
+}
+
+func (l *entryList) Push(e *entry) {
+	l.bytes += int(e.size)
+	if e.qos > 0 {
+		l.withQoS.add(e)
+	}
+	l.Queue.Push(e)
+}
+
+func (l *entryList) PopFront() *entry { return l.subtractSize(l.Queue.PopFront()) }
+
+func (l *entryList) PopBack() *entry { return l.subtractSize(l.Queue.PopBack()) }
+
+func (l *entryList) subtractSize(e *entry) *entry {
+	l.bytes -= int(e.size)
+	if e.qos > 0 {
+		l.withQoS.subtract(e)
+	}
+	return e
+}
+
+func (l *entryList) Clear() { *l = entryList{} }
+
+func (l *entryList) Filter(ok func(*entry) bool) {
+	l.Queue.Filter(func(e *entry) bool {
+		if ok(e) {
+			return true
+		}
+		l.subtractSize(e)
+		return false
+	})
+}
+
+// entryPool has the entries of clean sessions. Most are used for an instant only, and would be the only garbage of
+// their messages. Each value is a list, linked by entry.next, so a burst of messages needs the pool only once.
+var entryPool = sync.Pool{New: func() any { return new(entry) }}
+
+// originPool has the origins of the jobs that clean sessions have finished. A job never shares its origin.
+var originPool = sync.Pool{New: func() any { return new(entryOrigin) }}
+
+// spareEntries are the unused entries that a queue keeps until its next Pull, so that a burst of messages needs entryPool only once. The
+// two lists are never joined, so no list grows beyond the number of messages that one queue completes between two Pulls. Guarded by
+// Queue.mu.
+type spareEntries struct {
+	taken *entry // the rest of a list from the pool
+	// freed has the entries that the queue has finished since its last Pull.
+	freed *entry
+}
+
+// release returns the entries to the pool.
+func (s *spareEntries) release() {
+	if s.taken != nil {
+		entryPool.Put(s.taken)
+	}
+	if s.freed != nil {
+		entryPool.Put(s.freed)
+	}
+	*s = spareEntries{}
+}
+
+// newEntry returns an empty entry. The caller has locked q.mu.
+func (q *Queue) newEntry() *entry {
+	if q.stored {
+		return new(entry)
+	}
+	e := q.spare.taken
+	if e == nil {
+		e = entryPool.Get().(*entry)
+	}
+	q.spare.taken, e.next = e.next, nil
+	return e
+}
+
+// freeEntry makes e available for another message, after the client has received its present one. An entry is left to the garbage
+// collector if a callback of the store or inflight.toSend may still refer to it. The caller has locked q.mu.
+func (q *Queue) freeEntry(e *entry) {
+	if !q.stored && e.queued == 0 {
+		if e.isJob() {
+			originPool.Put(e.entryOrigin)
+		}
+		*e = entry{}
+		e.next, q.spare.freed = q.spare.freed, e
+	}
+}
+
+// idTable finds messages by packet identifier. It is a hash table with linear probing. The identifiers
+// of a client follow each other, so nearly every search ends at its first slot, and takes a fifth of
+// the time that a map needs. The zero value is ready to use.
+type idTable[T any] struct {
+	slots     []idSlot[T] // their number is a power of two; at most half of them are used
+	count     int32
+	displaced int32 // number of messages that are not in their first slot
+}
+
+// idSlot is empty without a message.
+type idSlot[T any] struct {
+	message *T
+	pid     uint16
+}
+
+// minSlots is the initial number of slots.
+const minSlots = 4
+
+// burstSlots is the number of slots that a table keeps when it becomes empty.
+const burstSlots = 256
+
+func (t *idTable[T]) len() int { return int(t.count) }
+
+// find returns the message with a packet identifier, or nil.
+func (t *idTable[T]) find(pid uint16) *T {
+	if t.count == 0 {
+		return nil
+	}
+	return t.slots[t.slotOf(pid)].message
+}
+
+// firstSlot returns the slot at which the search for a packet identifier begins.
+func (t *idTable[T]) firstSlot(pid uint16) int { return int(pid) & (len(t.slots) - 1) }
+
+// slotOf returns the slot of a packet identifier, which is empty if the table does not have it.
+func (t *idTable[T]) slotOf(pid uint16) int {
+	i := t.firstSlot(pid)
+	for t.slots[i].message != nil && t.slots[i].pid != pid {
+		i = (i + 1) & (len(t.slots) - 1)
+	}
+	return i
+}
+
+// set adds a message, and replaces one with the same packet identifier.
+func (t *idTable[T]) set(pid uint16, message *T) {
+	if 2*t.len() >= len(t.slots) {
+		old := t.slots
+		*t = idTable[T]{slots: make([]idSlot[T], max(minSlots, 2*len(old)))}
+		for _, s := range old {
+			if s.message != nil {
+				t.put(s)
+			}
+		}
+	}
+	t.put(idSlot[T]{message, pid})
+}
+
+func (t *idTable[T]) put(s idSlot[T]) {
+	i := t.slotOf(s.pid)
+	if t.slots[i].message == nil {
+		t.count++
+		if i != t.firstSlot(s.pid) {
+			t.displaced++
+		}
+	}
+	t.slots[i] = s
+}
+
+// remove removes the message with a packet identifier. It has no effect if there is none.
+func (t *idTable[T]) remove(pid uint16) {
+	if t.count == 0 {
+		return
+	}
+	i := t.slotOf(pid)
+	if t.slots[i].message == nil {
+		return
+	}
+	t.slots[i] = idSlot[T]{}
+	if i != t.firstSlot(pid) {
+		t.displaced--
+	}
+	t.count--
+	if t.count == 0 && len(t.slots) > burstSlots {
+		t.slots = nil
+	}
+	if t.displaced > 0 {
+		t.closeGap(i)
+	}
+}
+
+// closeGap moves displaced messages towards their first slots, as a search ends at an empty one.
+func (t *idTable[T]) closeGap(empty int) {
+	mask := len(t.slots) - 1
+	for i := (empty + 1) & mask; t.slots[i].message != nil; i = (i + 1) & mask {
+		first := t.firstSlot(t.slots[i].pid)
+		if (i-first)&mask < (i-empty)&mask {
+			continue // its search does not pass the gap
+		}
+		if empty == first {
+			t.displaced--
+		}
+		t.slots[empty], t.slots[i] = t.slots[i], idSlot[T]{}
+		empty = i
+	}
+}
+
+// trim releases the memory of an empty table.
+func (t *idTable[T]) trim() {
+	if t.count == 0 && len(t.slots) > minSlots {
+		t.slots = nil
+	}
+}
+
+// all returns the messages in no particular order.
+func (t *idTable[T]) all() []*T {
+	list := make([]*T, 0, t.count)
+	for _, s := range t.slots {
+		if s.message != nil {
+			list = append(list, s.message)
+		}
+	}
+	return list
 }

@@ -4,7 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
+	"runtime"
+	"slices"
 
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -152,4 +155,141 @@ func (m *Manager) DeleteExported(id message.SessionID, token uint64, isTheirs fu
 func (m *Manager) DeleteMoved(id message.SessionID, isTheirs func() bool) bool {
 	q := m.Get(id)
 	return q != nil && q.endSessionIf(isTheirs, packet.SessionTakenOver, endReplaced)
+}
+
+// An exported Page omits its large messages. The owner of the session often has them already, for another session, or is
+// done with their entries.
+
+// ListNeeded returns the omitted messages without which a page cannot be merged into the queue of a session.
+func (m *Manager) ListNeeded(id message.SessionID, p *Page) (needed []message.Reference, err error) {
+	q := m.Get(id)
+	if q == nil || !q.stored {
+		return nil, ErrNoSession
+	}
+	q.lock()
+	defer q.mu.Unlock()
+	if err := q.prepareChange(); err != nil {
+		return nil, err
+	}
+	for i := range p.Entries {
+		if s := &p.Entries[i]; q.needsMessage(s) {
+			needed = append(needed, s.Omitted)
+		}
+	}
+	return needed, nil
+}
+
+// needsMessage reports whether an entry of another store lacks a message that its merge depends on. If the queue has seen the
+// ticket, it either has the message or is done with it. The caller has locked q.mu.
+func (q *Queue) needsMessage(s *Stored) bool {
+	mayNeedRelease := s.Entry.QoS == 2 && s.Entry.PacketID != 0
+	return s.Message == nil && (mayNeedRelease || !q.ledger.seen.Has(s.Entry.Ticket.ID))
+}
+
+// Fill gives the entries of a page those of the messages that they have omitted.
+func (p *Page) Fill(messages map[message.ID]*message.Message) {
+	for i := range p.Entries {
+		if s := &p.Entries[i]; s.Message == nil && messages[s.Omitted.ID] != nil {
+			s.Message, s.Omitted = messages[s.Omitted.ID], message.Reference{}
+		}
+	}
+}
+
+// FindLoaded returns a large stored message if it is in memory, and nil otherwise.
+func (m *Manager) FindLoaded(id message.ID) *message.Message { return m.cfg.Store.FindLoaded(id) }
+
+// ReadMessage returns a large message that is in any queue of this store, or nil.
+func (m *Manager) ReadMessage(id message.ID) (*message.Message, error) {
+	msg, err := m.cfg.Store.ReadMessage(id)
+	if err != nil {
+		return nil, fmt.Errorf("could not read message %s: %w", id, err)
+	}
+	return msg, nil
+}
+
+// preload reads a page without any lock. Until release is called, a transaction finds its large messages in memory. That
+// transaction also reports an error of the store.
+func (q *Queue) preload(from uint64, limit int) (release func()) {
+	page, _ := q.m.cfg.Store.ReadQueue(q.id, from, limit)
+	return func() {
+		runtime.KeepAlive(page)
+		page = nil
+	}
+}
+
+// If a session moves while an offer is being stored, the sender keeps the entry in its outbox, and offers it to the new owner too. The
+// entry is then in an outbox and in a queue. If the session ends now, both would count the loss, but only the sender should. The queues
+// therefore remember such entries until the second offer has arrived. They do so only in memory: a node that forgets one counts a loss
+// twice, but no loss is ever missed.
+
+// reoffered are the entries of a queue for which an outbox still accounts. Guarded by Queue.mu.
+type reoffered map[ticket.ID]struct{}
+
+// ExpectOfferAgain records that the sender of an entry is about to be told to keep it.
+func (m *Manager) ExpectOfferAgain(id message.SessionID, entry ticket.ID) {
+	q := m.Get(id)
+	if q == nil || !q.stored {
+		return
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if !q.closed {
+		q.addReoffered(entry)
+	}
+}
+
+// findReoffered returns the reoffered entries of the queue. Nearly all queues have none, so the Manager keeps them. The caller has
+// locked q.mu.
+func (q *Queue) findReoffered() reoffered {
+	found, _ := q.m.reoffered.Load(q)
+	entries, _ := found.(reoffered)
+	return entries
+}
+
+func (q *Queue) addReoffered(id ticket.ID) {
+	entries := q.findReoffered()
+	if entries == nil {
+		entries = reoffered{}
+		q.m.reoffered.Store(q, entries)
+	}
+	entries[id] = struct{}{}
+}
+
+// flagReoffered sets InDoubt for these entries of an exported page. It follows the flush of the first page, by which time
+// every offer has been answered.
+func (q *Queue) flagReoffered(p *Page) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	entries := q.findReoffered()
+	for i := range p.Entries {
+		e := &p.Entries[i].Entry
+		_, e.InDoubt = entries[e.Ticket.ID]
+	}
+}
+
+// mergeReoffered takes over the flag that flagReoffered has set. If any version of an entry lacks it, the second offer has arrived, and
+// no outbox accounts for the entry any more.
+func (g *merger) mergeReoffered(pair ticket.Pair, theirs *msgstore.Entry) {
+	switch {
+	case !theirs.InDoubt:
+		delete(g.reoffered, theirs.Ticket.ID)
+	case pair.Ours == ticket.Unseen:
+		g.q.addReoffered(theirs.Ticket.ID)
+	}
+}
+
+// dropReoffered removes these entries from a queue that has ended, before its losses are counted. The caller has locked q.mu.
+func (end ending) dropReoffered() {
+	q := end.q
+	var seqs []uint64
+	for id := range q.findReoffered() {
+		seqs = append(seqs, sequenceOf(id.Time, q.ledger.seen.Index(id.Run)))
+	}
+	if len(seqs) == 0 {
+		return
+	}
+	slices.Sort(seqs)
+	list, err := q.readMessages(seqs)
+	q.m.logCommit(err)
+	q.takeStored(list, func(*entry) bool { return true })
 }

@@ -4,6 +4,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/monotonic"
 	"github.com/mqadmin/mqadmin/internal/base/steady"
 	"github.com/mqadmin/mqadmin/internal/engine/group/fate"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
@@ -170,4 +171,116 @@ func CorrectDue(clock *steady.Clock, job *msgstore.Job, rules *groupinfo.Declara
 		pause = rules.PauseAfter(int(job.Failures))
 	}
 	return ticket.Time(clock.CorrectDue(time.UnixMicro(int64(job.Due)), pause).UnixMicro())
+}
+
+// When a connection fails, the broker can only guess which job was at fault. That job may become a suspect, whose next attempt is the
+// only job of its client.
+//
+// For example, a worker runs the QoS 2 jobs 1 to 5 in parallel, and job 3 crashes it. Job 1 is blamed, is sent alone, and succeeds. Once
+// job 3 has been blamed and is sent alone, each further crash is certainly its own. So a job is given up only for a failure of its own,
+// unless its group allows only one attempt.
+
+// isSuspect reports whether a job has to be sent alone. That is so after a failure, unless Job.WasRefused says that the failure has
+// harmed no other job. A member sets that flag by refusing the job, and chargeJob sets it for a harmless failure.
+func (e *entry) isSuspect() bool { return e.job.Failures > 0 && !e.job.WasRefused }
+
+// isolation says whether a suspect keeps the other jobs of a connection waiting.
+type isolation byte
+
+const (
+	isolationNone isolation = iota
+	// isolationAwaited: a suspect is parked until the client has finished the jobs before it.
+	isolationAwaited
+	// isolationActive: the client has a suspect.
+	isolationActive
+)
+
+// timeout says whether the ack timeout has closed a connection.
+type timeout byte
+
+const (
+	timeoutNone timeout = iota
+	// timeoutSilent: any of its jobs may have stopped the whole client.
+	timeoutSilent
+	// timeoutAlive: the client was completing other jobs, so the overdue one hangs by itself.
+	timeoutAlive
+)
+
+// chargeJob counts an attempt for the job that findCulprit has chosen. The caller has locked q.mu.
+func (a *Attachment) chargeJob(tx *txn.Tx, e *entry, rules *groupinfo.Declaration) {
+	q := a.q
+	wasAlone, wasFirst, wasLast := q.inflight.turns.begun == 1, e.job.Failures == 0, fate.IsLastAttempt(e.job.Failures, rules)
+	hasHung := a.timeout == timeoutAlive || a.timeout != timeoutNone && wasAlone
+	isCertain := wasAlone || hasHung
+	if wasLast && !wasFirst && !isCertain {
+		e.job.WasRefused = false // the last attempt is repeated alone
+		q.updateStored(e)
+		return
+	}
+	CountFailure(tx, &e.job, rules)
+	if wasLast {
+		q.endJob(tx, e, fate.Exhausted)
+		return
+	}
+	// One failure is usually a restart. If there is another, the other jobs of a QoS 1 member only return to their group.
+	isHarmless := hasHung || wasFirst && !fate.IsLastAttempt(e.job.Failures, rules)
+	e.job.WasRefused = isHarmless && e.qos < 2 && !a.takesBoundJobs
+	q.updateStored(e)
+}
+
+// Some failures do not make a job leave its member. They are reported separately, so that the groups can show them to operators.
+
+// FailedAttempt describes an attempt that has failed.
+type FailedAttempt struct {
+	Cause groupinfo.Cause
+	// Error may be empty.
+	Error string
+	// BegunAt is JobTiming.BegunAt.
+	BegunAt monotonic.Instant
+	// IsCharged: the attempt counts against the delivery limit.
+	IsCharged bool
+	// MayBeRestart: the connection that has ended had completed other jobs, as that of a healthy worker in a deployment has.
+	MayBeRestart bool
+}
+
+// reportInterruption reports one failed attempt for a connection that has failed. culprit is nil if no job is charged for it.
+// The caller has locked q.mu.
+func (a *Attachment) reportInterruption(tx *txn.Tx, culprit *entry, reason string) {
+	q, e := a.q, culprit
+	if e == nil {
+		e = q.findOldestBegun()
+	}
+	if e == nil {
+		return
+	}
+	failed := FailedAttempt{Cause: groupinfo.CauseTimeout, BegunAt: e.timing.BegunAt, IsCharged: culprit != nil}
+	if a.timeout == timeoutNone {
+		failed.Cause, failed.Error = groupinfo.CauseDisconnect, reason
+		failed.MayBeRestart = a.hasCompletedJob
+	}
+	q.m.groups.OnAttemptFailed(tx, q.sessionID(), new(e.asStored()), failed)
+}
+
+// findOldestBegun skips the jobs with a request, whose failure is reported when they leave. The caller has locked q.mu.
+func (q *Queue) findOldestBegun() *entry {
+	for _, e := range q.inflight.entries() {
+		if e.turn == turnBegun && e.request() == fate.NoRequest {
+			return e
+		}
+	}
+	return nil
+}
+
+// ReportFailure is for a built-in member whose attempt has failed, but which does not blame the job.
+func (a *Attachment) ReportFailure(pid uint16, errorText string, begunAt monotonic.Instant) {
+	q := a.q
+	q.commit(func(tx *txn.Tx) {
+		if q.att != a {
+			return
+		}
+		if e := q.inflight.byID.find(pid); e != nil && e.isJob() {
+			failed := FailedAttempt{Cause: groupinfo.CauseError, Error: errorText, BegunAt: begunAt}
+			q.m.groups.OnAttemptFailed(tx, q.sessionID(), new(e.asStored()), failed)
+		}
+	})
 }

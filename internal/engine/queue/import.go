@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
@@ -224,4 +225,26 @@ func (im *Import) appendEntry(tx *txn.Tx, s Stored) {
 	tx.Issuer().Observe(q.ledger.seen.Latest())
 	s.Entry.Ticket, s.Entry.To.Selector = tx.Issue(q.id), msgstore.SelectByStamp(q.move.stamp)
 	q.insertEntry(s)
+}
+
+// Restore appends unsent messages from a backup to the queue of a durable session, regardless of its limits. It calls done
+// once, when they are on disk or have failed.
+func (q *Queue) Restore(page []Stored, done func(error)) {
+	err := q.m.cfg.Txns.Admit()
+	q.m.cfg.Txns.AwaitRoom(wake.Waker{})
+	q.commit(func(tx *txn.Tx) {
+		if err = cmp.Or(err, q.prepareChange()); err != nil {
+			return
+		}
+		for _, s := range page {
+			s.Entry.Ticket = tx.Issue(q.id)
+			q.insertEntry(s)
+		}
+		tx.Sync()
+		tx.Answer(func(err error, _ wake.Waker) { done(err) })
+	})
+	if err != nil {
+		done(err)
+	}
+	q.wakeConsumer()
 }

@@ -5,10 +5,12 @@ import (
 	"context"
 	"slices"
 	"sort"
+	"sync/atomic"
 
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // Merge combines a page from another store with the queue of a session, and waits until the result is durable. Pages may be merged
@@ -198,4 +200,77 @@ func (q *Queue) reportMerge(m *message.Message, isWaiting bool) {
 	if q.m.cfg.Tracer != nil {
 		q.m.cfg.Tracer.OnMerged(q.id, m, isWaiting)
 	}
+}
+
+// Where a merge meets two versions of a QoS 2 entry, the winner has usually continued the exchange of the loser, and the client holds
+// nothing of the losing version. That is not certain once the stores of a session have diverged: after a split brain, or after one of
+// them has dropped a message, which then looks like a completed one. From then on, the client gets PUBREL for the identifier of each
+// version that loses.
+
+// divergence is History.HasDiverged. It is stored in the record of the session, and never ends.
+type divergence struct {
+	hasHappened atomic.Bool
+	isSaved     bool // guarded by Queue.mu
+}
+
+func (d *divergence) isUnsaved() bool { return d.hasHappened.Load() != d.isSaved }
+
+// recordDivergence has the fact saved with the next change of the queue. The connections of a shared session have one divergence.
+func (q *Queue) recordDivergence() { q.sessionQueue().divergence.hasHappened.Store(true) }
+
+// RecordSplitBrain records that the stores of a session have diverged. Later batches are durable only together with that fact.
+func (m *Manager) RecordSplitBrain(id message.SessionID) {
+	q := m.Get(id)
+	if q == nil {
+		return
+	}
+	q.mu.Lock()
+	q.recordDivergence()
+	isUnsaved := q.divergence.isUnsaved()
+	q.mu.Unlock()
+	if isUnsaved {
+		q.saveRecord()
+	}
+}
+
+// mayBeOpen reports whether the client may still wait for the PUBREL of a version that has lost. The other store may have dropped an
+// expired message without having saved that yet.
+func (g *merger) mayBeOpen(m *message.Message) bool {
+	return g.q.divergence.hasHappened.Load() || m.Expired(g.tx.Millis())
+}
+
+// A client keeps the packet identifier of a QoS 2 message until PUBREL, and drops every PUBLISH with that identifier as a repetition. If
+// it holds the identifier of a version that has lost a merge, a later message would be lost in that way. So the merge adds a release: an
+// entry without a payload, whose only packet is PUBREL. See mayBeOpen.
+
+// releaseExpiry marks the message of a release. It is in the past, so that a release is never sent as a PUBLISH.
+const releaseExpiry = 1
+
+// isRelease reports whether a message stands for a packet identifier only. That includes retired entries.
+func isRelease(m *message.Message) bool {
+	return m.Expires == releaseExpiry || m.Expires == retiredExpiry
+}
+
+// addRelease adds the release for a QoS 2 message whose identifier the client may hold.
+func (g *merger) addRelease(s Stored) {
+	if !isRelease(s.Message) {
+		release := newRelease(s.Message.Mountpoint, s.Message.Topic, s.Entry.PacketID)
+		release.Entry.Ticket = g.tx.Issue(g.q.id)
+		g.q.insertEntry(release)
+	}
+}
+
+// newRelease returns a release without a ticket.
+func newRelease(mountpoint, topic string, pid uint16) Stored {
+	return Stored{
+		Message: &message.Message{Mountpoint: mountpoint, Topic: topic, QoS: 2, Expires: releaseExpiry},
+		Entry:   msgstore.Entry{QoS: 2, State: msgstore.Released, PacketID: pid},
+	}
+}
+
+// dropRelease deletes a release that is not needed, because a message has its identifier or the client has discarded its
+// state.
+func (c *contents) dropRelease(s Stored) {
+	c.backlog.uncountStored()
+	c.deleteStored(s.Seq)
 }

@@ -2,7 +2,9 @@ package queue
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -10,7 +12,49 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
+
+// OpenRequest describes a registration of a session, for which Open returns the queue.
+type OpenRequest struct {
+	ID    message.SessionID
+	Epoch message.Epoch
+	// Durable: the session outlives its connection and is kept on disk.
+	Durable bool
+	// Clean deletes the existing session: a clean start.
+	Clean bool
+	// Expiry is the session expiry interval in seconds.
+	Expiry uint32
+	// UpperHalf draws packet identifiers from 32768…65535.
+	UpperHalf bool
+	// ResetPending continues a reset that has begun earlier; see Queue.BeginReset.
+	ResetPending bool
+	// Subscriptions lists the subscriptions of a durable session. It is called only if the message
+	// store may have others. nil keeps those.
+	Subscriptions func() []message.Subscription
+	// SourcesUntil is the stamp of the registration that has replaced the last source, or 0 if there is none. A source is a former owner
+	// that still has messages of the session. It may have delivered the entries whose Delivery.Stamp is lower, so these are in doubt until
+	// Manager.SetMissing. The type move has an example.
+	SourcesUntil uint64
+	// SilentUntil is like SourcesUntil, but applies only to QoS 2. It also covers a former owner whose replica has been merged, if that node
+	// may have continued to deliver after the last write to its replica. See Manager.SetSilent.
+	SilentUntil uint64
+	// WillFetch says that the sources are about to be asked for their queues. SetMissing follows.
+	WillFetch bool
+	// IsReturning says that this node is one of the sources: the session has been elsewhere, and its old queue is still here.
+	IsReturning bool
+	// MayHaveSources says that this node's metadata may be outdated. An owner that it does not show yet may have delivered the entries that
+	// the previous process has stored, so the jobs and QoS 2 messages among them wait until SetMissing.
+	MayHaveSources bool
+	// Done has tickets that a new queue treats as finished.
+	Done ticket.Set
+	// HasPredecessor: the session is new, and replaces another one. A client that misses this CONNACK is told next time that its session
+	// is present [MQTT-3.2.2-3], and keeps the packet identifiers of the old one. The new session therefore begins with others.
+	HasPredecessor bool
+	// Stamp orders the registrations of the session on all nodes.
+	Stamp   uint64
+	Options Options
+}
 
 func (m *Manager) newQueue(r OpenRequest) *Queue {
 	q := &Queue{
@@ -193,4 +237,74 @@ func (q *Queue) SetOfflineSince(since time.Time) {
 	if idle {
 		q.saveRecord()
 	}
+}
+
+// BeginReset is ResetInFlight for a client that does not know of the reset yet, and has to be told that its session is not present. The
+// session record keeps that duty until ConfirmReset, so that it survives a restart and a wipe of the metadata.
+func (q *Queue) BeginReset() error {
+	if !q.stored {
+		return nil
+	}
+	err := q.commitAndWait(context.Background(), func(tx *txn.Tx) error {
+		q.resetPending = true
+		if !q.closed {
+			q.putRecord(tx.Batch())
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return q.ResetInFlight()
+}
+
+// ConfirmReset records that the client of a registration has discarded its messages in flight.
+func (q *Queue) ConfirmReset(e message.Epoch) {
+	q.lock()
+	if q.epoch == e {
+		q.resetPending = false
+	}
+	q.mu.Unlock()
+	q.saveRecord()
+}
+
+// ResetInFlight prepares a queue, before a connection attaches, for a client that has lost its
+// session state. Messages that had a packet identifier wait as if they were never sent, and
+// inbound identifiers are deleted, so that each message of the client is a new one.
+func (q *Queue) ResetInFlight() error {
+	if !q.stored {
+		return nil
+	}
+	q.lock()
+	q.unloadWindow()
+	q.mu.Unlock()
+	_, err := q.deleteInbound()
+	return errors.Join(err, q.changePages(context.Background(), 0, math.MaxUint64, func(page []Stored) error {
+		for _, s := range page {
+			if s.Entry.PacketID != 0 {
+				s.Entry = ResetDelivery(s.Entry)
+				q.updateStored(entryOf(s))
+			}
+		}
+		return nil
+	}))
+}
+
+// SetUpperHalf selects the half of the packet identifiers for new messages, before a connection attaches.
+func (q *Queue) SetUpperHalf(upper bool) {
+	q.lock()
+	q.inflight.upperHalf = upper
+	q.mu.Unlock()
+	q.saveRecord()
+}
+
+// ResetDelivery returns e as if its message had never been sent to the client. A QoS 2 job still may not go to another member.
+func ResetDelivery(e msgstore.Entry) msgstore.Entry {
+	if e.Job.Since != 0 && e.QoS == 2 && e.PacketID != 0 {
+		e.Job.IsBound = true
+	}
+	e.State = msgstore.Queued
+	e.PacketID, e.Order = 0, 0
+	e.Job.Request = 0 // the application gets the job again
+	return e
 }

@@ -1,10 +1,14 @@
 package queue
 
 import (
+	"cmp"
 	"errors"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/monotonic"
+	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/group/fate"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
@@ -162,4 +166,147 @@ func (c *contents) setRequest(e *entry, r fate.Request) {
 	if isNew && e.qos == 2 && e.seq != 0 {
 		c.writes.add(write{Stored: e.asStored()}) // no packet waits for it
 	}
+}
+
+// JobTiming has the parts of a job's time in a queue that were not the client's work, and the times of its PUBLISH and PUBREC.
+type JobTiming struct {
+	// BegunAt is the time at which the present attempt began, or 0 if this process has not sent the job.
+	BegunAt monotonic.Instant
+	// DiskWait is the time for which the packets of the job have waited until their state was durable, on all copies.
+	DiskWait time.Duration
+	// TurnWait is the time for which they were parked; see turns.
+	TurnWait time.Duration
+	// RoundTrip is the shorter half of a QoS 2 exchange. Each half takes one round trip, and a client works during only one of them.
+	RoundTrip time.Duration
+	// ReceiptWait is the first half, and ReceivedAt its end.
+	ReceiptWait time.Duration
+	ReceivedAt  monotonic.Instant
+}
+
+// stopwatch measures the JobTiming of one job. Its waits do not overlap, because only a packet that is ready can be parked.
+type stopwatch struct {
+	timing       JobTiming
+	waitingSince monotonic.Instant
+}
+
+func (s *stopwatch) beginWait()   { s.waitingSince = monotonic.Now() }
+func (s *stopwatch) endDiskWait() { s.timing.DiskWait += monotonic.Now().Sub(s.waitingSince) }
+func (s *stopwatch) endTurnWait() { s.timing.TurnWait += monotonic.Now().Sub(s.waitingSince) }
+
+// MeasureUnanswered returns the age of the oldest packet that a client has been sent and has not answered, or 0.
+func (m *Manager) MeasureUnanswered(id message.SessionID) (age time.Duration) {
+	for _, q := range m.queuesOf(id) {
+		age = max(age, q.measureUnanswered())
+	}
+	return age
+}
+
+func (q *Queue) measureUnanswered() (age time.Duration) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.att == nil {
+		return 0
+	}
+	now := monotonic.Now()
+	for _, e := range q.inflight.byID.all() {
+		if e.sentAt != 0 && !e.isRetired() {
+			age = max(age, now.Sub(e.sentAt))
+		}
+	}
+	return age
+}
+
+// JobResult is the answer of a built-in member to a job.
+type JobResult struct {
+	Event   fate.Event
+	Request fate.Request
+	// Error is shown with the job while it is retrying, or a dead letter.
+	Error    string
+	Deferral Deferral
+	// BegunAt is the time at which the member began the attempt, which may be long after it got the job. It may be 0.
+	BegunAt monotonic.Instant
+}
+
+// EndJobs acknowledges jobs for a built-in member, which has them at QoS 1 and can say more than a PUBACK does. It ignores the
+// packet identifiers that the connection does not hold any more. Like Puback, it does not wait for the disk.
+func (a *Attachment) EndJobs(pids []uint16, result JobResult) {
+	q := a.q
+	q.lock()
+	for i := 0; i < len(pids) && q.att == a; i++ {
+		q.applyResult(pids[i], result)
+	}
+	q.mu.Unlock()
+	a.wake()
+}
+
+// applyResult requires that the caller has locked q.mu.
+func (q *Queue) applyResult(pid uint16, result JobResult) {
+	e := q.inflight.byID.find(pid)
+	if e == nil || e.state < entrySent {
+		return
+	}
+	if e.isJob() {
+		q.setRequest(e, result.Request)
+		q.finishJob(e, result.Event)
+		end := &q.jobs.finished[len(q.jobs.finished)-1].end
+		end.Error, end.Deferral = result.Error, result.Deferral
+		end.Timing.BegunAt = cmp.Or(result.BegunAt, end.Timing.BegunAt)
+	}
+	q.completeEntry(e)
+}
+
+// RecallTopic is EndJobs for a job that returns to its group, and that the later jobs of its topic must not overtake. Those return in
+// the same transaction, even if they have been sent. topic is from dispatch.HashTopic.
+//
+// The member may still be about to receive some of them. It recognizes these by an Out.Recalls below the result.
+func (a *Attachment) RecallTopic(pid uint16, result JobResult, topic uint64) (recalls uint32) {
+	q := a.q
+	defer a.wake()
+	q.commit(func(*txn.Tx) {
+		a.recalls++
+		recalls = a.recalls
+		if q.att != a {
+			return
+		}
+		q.applyResult(pid, result)
+		q.m.logCommit(q.takeJobs(func(groupKey) bool { return true }, func(e *entry) fate.Event {
+			if dispatch.HashTopic(e.msg.Topic) == topic {
+				return fate.Unavailable
+			}
+			return fate.None
+		}))
+	})
+	return recalls
+}
+
+// DisableAckTimeout is for a built-in member that applies the timeout itself, because only it knows which of its jobs are running.
+func (a *Attachment) DisableAckTimeout() {
+	a.q.mu.Lock()
+	defer a.q.mu.Unlock()
+	a.timesOwnJobs = true
+}
+
+// AllowPrefetch says that a built-in member works on only this many jobs at once. The rest of its window is for jobs in advance.
+func (a *Attachment) AllowPrefetch(parallel int) {
+	a.q.mu.Lock()
+	defer a.q.mu.Unlock()
+	a.parallel = parallel
+}
+
+// Drain returns the jobs that a built-in member has not been sent, and all that arrive later.
+func (a *Attachment) Drain() {
+	q := a.q
+	defer q.reportCapacity()
+	q.commit(func(*txn.Tx) {
+		if q.att != a {
+			return
+		}
+		a.isDrained = true
+		q.m.logCommit(q.takeJobs(func(groupKey) bool { return true }, func(e *entry) fate.Event {
+			if e.state < entrySent {
+				return fate.Unavailable
+			}
+			return fate.None
+		}))
+	})
 }

@@ -23,8 +23,6 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
-	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
 // Errors of this package.
@@ -119,133 +117,203 @@ type Queue struct {
 	retryTimer *time.Timer // sends unacknowledged packets again
 }
 
-// Consumer is the connection that a queue delivers to. Neither method may
-// block or call back into the queue.
-type Consumer interface {
-	// Wake reports that Pull may return something. It may be called more often than needed
-	// and from any goroutine.
-	Wake()
-	// Close reports that the connection has lost the queue, for the given reason.
-	Close(reason packet.Reason)
+// contents are the parts of a Queue that hold messages. Their methods move messages between these parts, and know neither the session
+// nor the store.
+//
+// The contents take two thirds of a queue's memory, and are nearly empty while the session is offline. The queue then frees them, and
+// keeps only a few numbers in packedContents. Guarded by Queue.mu.
+type contents struct {
+	backlog   backlog
+	inflight  inflight
+	inbound   inbound
+	writes    writeLog
+	jobs      jobs
+	positions map[unstoredID]uint64 // see listUnstored
+
+	// Memory that is used again.
+	spare       spareEntries
+	groupOrigin *entryOrigin // see originFor
 }
 
-// Options are the settings of one session's queue. Only the offline limits can change before it is opened again.
-type Options struct {
-	// Mode says whether the session may have several connections, and how they share its
-	// messages. Only durable sessions may.
-	Mode DeliverMode
-	// MaxInflight bounds the unacknowledged PUBLISHes of QoS 1 and 2 to the
-	// client: max_inflight_messages, or the receive maximum of an MQTT 5 client. 0
-	// means no limit but the packet identifiers.
-	MaxInflight int
-	// ReceiveMaximum is that of an MQTT 5 client, and otherwise 0.
-	ReceiveMaximum uint16
-	// LimitSource says who has chosen MaxInflight.
-	LimitSource LimitSource
-	// MaxInflightBytes bounds their size; 0 means no limit. Below it, one more message of any
-	// size is sent, so that each message can be.
-	MaxInflightBytes int64
-	// MaxOnline and MaxOffline bound the messages behind the window while the
-	// session is online or offline; -1 no limit, 0 keeps none.
-	MaxOnline, MaxOffline int
-	// HasAutoOnline and HasAutoOffline say that the user has not set these two limits, so they apply only to QoS 0.
-	HasAutoOnline, HasAutoOffline bool
-	// HasAutoOnlineBytes says the same of MaxOnlineBytes, which then slows publishers down instead of dropping their messages.
-	HasAutoOnlineBytes bool
-	// HasLiveOfflineCount and HasLiveOfflineBytes say that MaxOffline and MaxOfflineBytes change with LiveSettings.QueueOptions.
-	HasLiveOfflineCount, HasLiveOfflineBytes bool
-	// MaxOnlineBytes bounds the memory of the queue while the session is online: stored
-	// messages stay on disk, all others are dropped. MaxOfflineBytes bounds the bytes on
-	// disk while the session is offline. 0 means no limit. A queue below its limit accepts
-	// one more message of any size.
-	MaxOnlineBytes, MaxOfflineBytes int64
-	// LIFO delivers the newest first and drops the oldest (queue_type).
-	LIFO bool
-	// IsObserver says that the client only watches messages. Those that exceed a limit are counted in History.Dropped, but are not losses.
-	IsObserver bool
-	// UpgradeQoS delivers with the granted QoS even if the message has a lower
-	// one (upgrade_outgoing_qos).
-	UpgradeQoS bool
-	// ExemptID is the identifier of the subscriptions to which UpgradeQoS does not apply, or 0.
-	ExemptID uint32
-	// OverrideMaxOnline keeps all offline messages when the session comes
-	// online, whatever MaxOnline says (override_max_online_messages).
-	OverrideMaxOnline bool
-	// RetryInterval is the time after which an unacknowledged packet is sent again on the
-	// open connection; 0 never does (MQTT 5 forbids it [MQTT-4.4.0-1]).
-	RetryInterval time.Duration
+// countWaiting returns the number of messages that were not sent.
+func (c *contents) countWaiting() int { return c.inflight.preassigned.messages + c.backlog.len() }
+
+// countUnblocked returns the number of waiting messages that count against MaxOnline and MaxOffline.
+func (c *contents) countUnblocked() int { return c.countWaiting() - c.backlog.blocked.len() }
+
+// updateStored stores the packet identifier and the state of an entry, unless it is only in memory.
+func (c *contents) updateStored(e *entry) {
+	if e.seq != 0 {
+		c.writes.add(writeOf(e, false))
+	}
 }
 
-// OpenRequest describes a registration of a session, for which Open returns the queue.
-type OpenRequest struct {
-	ID    message.SessionID
-	Epoch message.Epoch
-	// Durable: the session outlives its connection and is kept on disk.
-	Durable bool
-	// Clean deletes the existing session: a clean start.
-	Clean bool
-	// Expiry is the session expiry interval in seconds.
-	Expiry uint32
-	// UpperHalf draws packet identifiers from 32768…65535.
-	UpperHalf bool
-	// ResetPending continues a reset that has begun earlier; see Queue.BeginReset.
-	ResetPending bool
-	// Subscriptions lists the subscriptions of a durable session. It is called only if the message
-	// store may have others. nil keeps those.
-	Subscriptions func() []message.Subscription
-	// SourcesUntil is the stamp of the registration that has replaced the last source, or 0 if there is none. A source is a former owner
-	// that still has messages of the session. It may have delivered the entries whose Delivery.Stamp is lower, so these are in doubt until
-	// Manager.SetMissing. The type move has an example.
-	SourcesUntil uint64
-	// SilentUntil is like SourcesUntil, but applies only to QoS 2. It also covers a former owner whose replica has been merged, if that node
-	// may have continued to deliver after the last write to its replica. See Manager.SetSilent.
-	SilentUntil uint64
-	// WillFetch says that the sources are about to be asked for their queues. SetMissing follows.
-	WillFetch bool
-	// IsReturning says that this node is one of the sources: the session has been elsewhere, and its old queue is still here.
-	IsReturning bool
-	// MayHaveSources says that this node's metadata may be outdated. An owner that it does not show yet may have delivered the entries that
-	// the previous process has stored, so the jobs and QoS 2 messages among them wait until SetMissing.
-	MayHaveSources bool
-	// Done has tickets that a new queue treats as finished.
-	Done ticket.Set
-	// HasPredecessor: the session is new, and replaces another one. A client that misses this CONNACK is told next time that its session
-	// is present [MQTT-3.2.2-3], and keeps the packet identifiers of the old one. The new session therefore begins with others.
-	HasPredecessor bool
-	// Stamp orders the registrations of the session on all nodes.
-	Stamp   uint64
-	Options Options
+// deleteStored deletes an entry from the disk, unless it is only in memory.
+func (c *contents) deleteStored(seq uint64) {
+	if seq != 0 {
+		c.writes.add(write{Stored: Stored{Seq: seq}})
+		c.backlog.blocked.remove(seq)
+		delete(c.jobs.stored, seq)
+	}
 }
 
-// State of a queue, as session show prints it.
-type State string
+// takeUnstored removes the messages that are only in memory and for which take returns true. take has to report each loss, and to finish
+// each job.
+func (c *contents) takeUnstored(take func(*entry) bool) {
+	for _, e := range c.inflight.entries() {
+		if e.seq == 0 && take(e) {
+			c.inflight.removeEntry(e)
+		}
+	}
+	keep := func(e *entry) bool { return e.seq != 0 || !take(e) }
+	if h := c.backlog.blocked; h != nil {
+		h.memory.Filter(keep)
+	}
+	c.backlog.memory.Filter(keep)
+}
 
-// The states.
-const (
-	Online  State = "online"
-	Offline State = "offline"
-	// Drain: the new owner of the session is fetching the queue.
-	Drain State = "drain"
-)
+// takeStored deletes the messages of a page for which take returns true. take gets the entry in the window if the message is in flight,
+// and otherwise a temporary one. It has the same duties as in takeUnstored.
+func (c *contents) takeStored(page []Stored, take func(*entry) bool) {
+	window := c.inflight.entriesBySeq()
+	for _, s := range page {
+		e := window[s.Seq]
+		if e == nil {
+			e = entryOf(s)
+		}
+		if take(e) {
+			c.removeStored(s.Seq, window)
+		}
+	}
+}
 
-// Info describes a queue.
-type Info struct {
-	ID      message.SessionID
-	Epoch   message.Epoch
-	State   State
-	Durable bool
-	// Expiry is the session expiry interval in seconds.
-	Expiry uint32
-	// Pending is the number of waiting messages, on disk and in memory.
-	Pending int
-	// SetAside is the part of Pending that the client has refused with the code SetAside.
-	SetAside int
-	// Inflight is the number of messages in the window: sent and not acknowledged, or about to be sent.
-	Inflight int
-	// InflightBytes is their size.
-	InflightBytes int
-	// Inbound is the number of QoS 2 messages for which the client has not sent PUBREL.
-	Inbound   int
-	StartedAt time.Time
-	History
+// removeStored deletes a stored message, wherever it is. window is a result of inflight.entriesBySeq.
+func (c *contents) removeStored(seq uint64, window map[uint64]*entry) {
+	if e := window[seq]; e != nil {
+		c.inflight.removeEntry(e)
+	} else {
+		c.backlog.removeStored(seq)
+	}
+	c.backlog.diskBytes = 0
+	c.deleteStored(seq)
+}
+
+// unloadWindow removes the messages in flight from memory, as the session may have had an
+// earlier connection on this node. They stay on disk.
+func (c *contents) unloadWindow() {
+	if c.inflight.len() == 0 {
+		return
+	}
+	for _, e := range c.inflight.byID.all() {
+		c.inflight.removeEntry(e)
+		if e.seq != 0 {
+			c.backlog.addStored(e.seq)
+		}
+	}
+	c.backlog.rewind()
+}
+
+// revokePreassigned removes the packet identifiers of messages that were never sent: they
+// wait on disk again.
+func (c *contents) revokePreassigned() {
+	for _, e := range c.inflight.removePreassigned() {
+		c.backlog.addStored(e.seq)
+		c.updateStored(e)
+	}
+}
+
+// trim implements Attachment.Trim.
+func (c *contents) trim() {
+	c.backlog.memory.Trim()
+	c.inbound.byID.trim()
+	c.inflight.byID.trim()
+	c.inflight.toSend.Trim()
+	if c.inflight.len()+c.backlog.len() == 0 {
+		c.positions = nil
+	}
+	c.writes.list.Trim()
+	c.spare.release()
+}
+
+// packedContents are the numbers from which unpack restores the contents of an offline queue whose messages are only on disk. Each field
+// is a copy of the field with that name in backlog or inflight, and mayHaveJobs is jobs.isUnread.
+type packedContents struct {
+	onDisk           int
+	position         uint64
+	diskBytes        int64
+	lastID, idOffset uint16
+	upperHalf        bool
+	mayHaveJobs      bool
+}
+
+// lock locks q.mu and unpacks the contents. Code that does not need them locks q.mu directly, and so does code that
+// visits all queues.
+func (q *Queue) lock() {
+	q.mu.Lock()
+	if q.contents == nil {
+		q.unpack()
+	}
+}
+
+// unpack restores the contents. The caller has locked q.mu.
+func (q *Queue) unpack() {
+	p := &q.packed
+	q.contents = &contents{
+		backlog:  backlog{order: orderOf(*q.opts), onDisk: p.onDisk, position: p.position, diskBytes: p.diskBytes},
+		inflight: inflight{lastID: p.lastID, idOffset: p.idOffset, upperHalf: p.upperHalf, pool: q.m.windows},
+		jobs:     jobs{isUnread: p.mayHaveJobs},
+	}
+	q.inflight.setLimits(*q.opts, q.stored)
+}
+
+// packIfIdle frees the contents of an offline queue, if unpack can restore them. The caller has locked q.mu.
+func (q *Queue) packIfIdle() {
+	if q.contents == nil || q.att != nil || !q.isOnDiskOnly() {
+		return
+	}
+	b, w := &q.backlog, &q.inflight
+	q.packed = packedContents{
+		onDisk: b.onDisk, position: b.position, diskBytes: b.diskBytes,
+
+		lastID: w.lastID, idOffset: w.idOffset, upperHalf: w.upperHalf,
+		mayHaveJobs: q.jobs.isUnread,
+	}
+	q.contents = nil
+}
+
+// isOnDiskOnly reports whether the contents have no messages, and no unfinished work.
+func (c *contents) isOnDiskOnly() bool {
+	return c.backlog.isOnDiskOnly() && c.inflight.isUnused() && c.inbound.len() == 0 && c.writes.list.Len() == 0 &&
+		len(c.jobs.stored)+len(c.jobs.finished) == 0
+}
+
+// lengths are the numbers and sizes of the messages in a queue.
+type lengths struct {
+	waiting, inflight, inflightBytes, inbound int
+	// backlogBytes and windowBytes are the sizes of the messages in memory. The window includes the preassigned ones.
+	backlogBytes, windowBytes int
+}
+
+// measure is readLengths for a caller that has not locked q.mu.
+func (q *Queue) measure() lengths {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.readLengths()
+}
+
+// readLengths counts the messages without unpacking the queue. The caller has locked q.mu.
+func (q *Queue) readLengths() lengths {
+	if q.contents == nil {
+		return lengths{waiting: q.packed.onDisk}
+	}
+	w := &q.inflight
+	n := lengths{
+		waiting: q.countWaiting(), inbound: q.inbound.len(),
+		inflight: w.len() - w.preassigned.messages - w.retired, inflightBytes: w.bytes - w.preassigned.bytes,
+		backlogBytes: q.backlog.memory.bytes, windowBytes: w.bytes,
+	}
+	if h := q.backlog.blocked; h != nil {
+		n.backlogBytes += h.memory.bytes
+	}
+	return n
 }

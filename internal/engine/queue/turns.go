@@ -10,6 +10,116 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
+// Capacity describes a session as a member of one group.
+type Capacity struct {
+	// Limit is the client's limit for messages in flight. It is 0 if the client cannot receive jobs at present.
+	Limit int
+	// LimitSource says who has chosen it. GroupWindow is the last size that ApplyGroupWindow has set for the group.
+	LimitSource LimitSource
+	GroupWindow int
+	// MaxBytes limits their size; 0 means no limit.
+	MaxBytes int64
+	// Waiting and InFlight count all messages of the session.
+	Waiting, InFlight int
+	// Hidden counts those that they leave out: blocked messages, and jobs whose end is not reported yet.
+	Hidden int
+	// IsPublishing: see Attachment.SetPublishing.
+	IsPublishing bool
+	// Parallel is 0 unless the member has called Attachment.AllowPrefetch.
+	Parallel int
+}
+
+// Capacity describes a member of a group.
+func (m *Manager) Capacity(at *Place, id message.SessionID, group, filter string) (c Capacity) {
+	if own := m.find(id, at); own != nil {
+		c.addQueue(own, group, filter)
+		for _, q := range own.shared.Load().connQueues() {
+			c.addQueue(q, group, filter)
+		}
+	}
+	return c
+}
+
+func (c *Capacity) addQueue(q *Queue, group, filter string) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	n := q.readLengths()
+	c.Waiting, c.InFlight = c.Waiting+n.waiting, c.InFlight+n.inflight
+	if q.contents != nil {
+		c.Hidden += q.backlog.blocked.len() + len(q.jobs.finished)
+	}
+	if q.isReceiving() && !q.att.defersJobs && !q.att.isDrained && !q.backlog.blocked.isGroupForbidden(group, filter) {
+		c.Limit, c.MaxBytes = c.Limit+cmp.Or(q.inflight.findLimit(), idsPerHalf)-q.inflight.retiredHere, q.inflight.maxBytes
+		c.Waiting += len(q.inflight.turns.parked) - q.backlog.blocked.len()
+		c.IsPublishing = c.IsPublishing || q.att.isPublishing
+		c.Parallel += q.att.parallel
+		c.LimitSource, c.GroupWindow = q.opts.LimitSource, q.att.groupWindows[groupKey{group, filter}]
+	}
+}
+
+// DeferJobs stops or resumes the dispatch of jobs to the connection. A new member must get its SUBACK before a backlog, because some
+// libraries acknowledge and discard messages for which they have no handler yet.
+func (a *Attachment) DeferJobs(on bool) {
+	a.q.mu.Lock()
+	a.defersJobs = on
+	a.q.mu.Unlock()
+	a.q.reportCapacity()
+}
+
+// SetPublishing says whether a PUBLISH of the connection waits for a full destination. Meanwhile it gets no further jobs, so the
+// back-pressure reaches its groups. Its jobs do not time out either, because it may acknowledge them only after that PUBLISH.
+func (a *Attachment) SetPublishing(on bool) {
+	a.q.mu.Lock()
+	hasChanged := a.isPublishing != on
+	a.isPublishing = on
+	a.q.mu.Unlock()
+	if hasChanged {
+		a.q.reportCapacity()
+	}
+}
+
+// HasUnfinishedJobs reports whether the connection has been sent a job that it has not finished.
+func (a *Attachment) HasUnfinishedJobs() bool {
+	a.q.mu.Lock()
+	defer a.q.mu.Unlock()
+	return a.q.att == a && a.q.inflight.turns.begun > 0
+}
+
+func (q *Queue) isReceiving() bool { return q.att != nil && q.att.isSending() }
+
+func (q *Queue) reportCapacity() {
+	if groups := q.m.groups; groups != nil {
+		groups.OnCapacityChanged(q.sessionID())
+	}
+}
+
+// ApplyGroupWindow raises a default limit to the sum of the fixed windows of a member's groups, until its connection ends. size is 0
+// for a group without one.
+func (m *Manager) ApplyGroupWindow(tx *txn.Tx, id message.SessionID, group, filter string, size int) {
+	for _, q := range m.queuesOf(id) {
+		q.applyGroupWindow(tx, groupKey{group, filter}, size)
+	}
+}
+
+func (q *Queue) applyGroupWindow(tx *txn.Tx, g groupKey, size int) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	a := q.att
+	if a == nil || q.opts.LimitSource != LimitDefault {
+		return
+	}
+	if a.groupWindows == nil {
+		a.groupWindows = map[groupKey]int{}
+	}
+	a.groupWindows[g] = size
+	sum := 0
+	for _, each := range a.groupWindows {
+		sum += each
+	}
+	q.inflight.maxMessages = min(max(q.opts.MaxInflight, sum), idsPerHalf)
+	tx.Wake(a.consumer)
+}
+
 // turns delays the packets of jobs that are in the window, without delaying other messages. Such a packet is parked for one of these
 // reasons:
 //
@@ -194,43 +304,5 @@ func (w *inflight) unpark() {
 	w.toSend.Clear()
 	for _, o := range all {
 		w.toSend.Push(o)
-	}
-}
-
-// listAsWorker includes the queue in CountJobs. The caller has locked q.mu.
-func (q *Queue) listAsWorker() {
-	if !q.jobs.isListed {
-		q.jobs.isListed = true
-		q.m.workers.Store(q, nil)
-	}
-}
-
-// CountJobs calls count for each job in a queue, under the lock of that queue.
-func (m *Manager) CountJobs(count func(member message.SessionID, group, filter string, isUncounted bool)) {
-	for key := range m.workers.Range {
-		key.(*Queue).countJobs(count)
-	}
-}
-
-func (q *Queue) countJobs(count func(member message.SessionID, group, filter string, isUncounted bool)) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if q.contents == nil || q.closed {
-		q.m.workers.Delete(q)
-		return
-	}
-	for _, g := range q.jobs.stored {
-		count(q.sessionID(), g.group, g.filter, g.isUncounted)
-	}
-	for i := range q.jobs.finished {
-		e := &q.jobs.finished[i].Entry
-		count(q.sessionID(), e.Group, e.Filter, e.Job.IsUncounted)
-	}
-	for _, list := range [...][]*entry{q.inflight.byID.all(), q.backlog.blocked.listUnstored(), q.backlog.memory.All()} {
-		for _, e := range list {
-			if e.seq == 0 && e.isJob() {
-				count(q.sessionID(), e.group, e.filter, e.job.IsUncounted)
-			}
-		}
 	}
 }

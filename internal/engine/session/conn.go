@@ -105,28 +105,6 @@ type sessionData struct {
 	restriction        atomic.Pointer[restriction] // usually nil
 }
 
-// closeReason describes why and how a connection is closed.
-type closeReason struct {
-	code            packet.Reason
-	notify          bool // before closing, send CONNACK if it is due, else DISCONNECT (MQTT 5)
-	isRevoked       bool // the client was banned, or its user or certificate revoked, so its will is not published
-	text            string
-	cause           string // for the log only, never for the client
-	serverReference string
-}
-
-// isTakeover reports whether another connection or node has the session, or its registration is gone.
-func (e *closeReason) isTakeover() bool { return e.notify && e.code == packet.SessionTakenOver }
-
-// isFailure reports whether a job may have ended the connection. That includes a normal DISCONNECT, which the clean-up code of a failing
-// worker sends too.
-func (e *closeReason) isFailure() bool {
-	return !e.notify || e.code == packet.KeepAliveTimeout || e.text == ackTimeoutText
-}
-
-// isNormal reports whether the client has disconnected without requesting its will.
-func (e *closeReason) isNormal() bool { return !e.notify && e.code == packet.NormalDisconnection }
-
 func newConn(m *Manager, nc net.Conn, l *ListenerInfo, onClosed func()) *conn {
 	c := &conn{m: m, listener: l, onClosed: onClosed}
 	c.problemInfo = true
@@ -323,4 +301,72 @@ func (c *conn) yieldBeforeHook(p hook.Point) {
 	if c.listener.Chain.MayWait(p) {
 		c.round.Yield()
 	}
+}
+
+// OnData implements netio.Handler. A panic ends the connection.
+func (c *conn) OnData(b []byte, n int) (size int, open bool) {
+	c.m.count.bytesReceived.Add(n)
+	c.bytesReceived.Add(uint64(n))
+	c.busy.Store(true)
+	c.m.runGuarded(c, func() { size, open = c.handlePackets(b) })
+	if size > 0 {
+		c.releasePartial()
+	} else if open {
+		open = c.chargePartial(b)
+	}
+	c.busy.Store(false)
+	return size, open
+}
+
+// OnIdle implements netio.Handler.
+func (c *conn) OnIdle() {
+	if c.attachment != nil {
+		c.attachment.Trim()
+	}
+}
+
+// OnEnd implements netio.Handler.
+func (c *conn) OnEnd(err error) {
+	c.m.runGuarded(c, func() {
+		if err != nil {
+			c.awaitDeferred(readerEnded)                              // packets received before the error still take effect
+			if c.will != nil && !c.closed.Load() && !c.renewTrust() { // the end of a connection can arrive late too
+				c.verifyOwner()
+			}
+			c.onReadError(err)
+		}
+	})
+	c.releasePartial()
+	c.m.runGuarded(c, c.finish)
+	c.m.removeConn(c)
+}
+
+// connectTimeout returns the time that the client has for CONNECT. From that of a silent connection it
+// subtracts the time for which the operating system has withheld it. At least half of the timeout
+// remains, because the connection may not have been withheld.
+func (c *conn) connectTimeout() time.Duration {
+	d := c.settings.ConnectTimeout
+	if c.in.IsSilent() && c.listener.Peer.IsValid() {
+		return max(d-c.m.cfg.AcceptDelay, d/2)
+	}
+	return d
+}
+
+// connTask is a function that runs beside the reader of c. finish waits for it.
+type connTask struct {
+	c  *conn
+	fn func()
+}
+
+// Run implements netio.Task.
+func (e *connTask) Run() {
+	defer e.c.wg.Done()
+	e.c.m.runGuarded(e.c, e.fn)
+}
+
+// spawn runs fn in another goroutine. finish waits for fn, and a panic in fn closes only this
+// connection.
+func (c *conn) spawn(fn func()) {
+	c.wg.Add(1)
+	c.m.group.Go(&connTask{c, fn})
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/rand"
 	"log/slog"
+	"net"
 	"slices"
 	"strings"
 	"time"
@@ -12,7 +13,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
-	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 	"github.com/mqadmin/mqadmin/internal/netio"
 )
 
@@ -161,37 +161,6 @@ func (c *conn) newRegisterHook(p *packet.Connect) *hook.Register {
 	return r
 }
 
-// setIfPresent copies *v to *dst unless v is nil.
-func setIfPresent[T any](dst, v *T) {
-	if v != nil {
-		*dst = *v
-	}
-}
-
-// withModifiers returns the settings with the changes that plugins have made for one client. m may be nil.
-func (s *Settings) withModifiers(m *hook.RegisterModifiers) *Settings {
-	if m == nil {
-		return s
-	}
-	own := *s
-	own.AllowRegister = s.allowsAlone(m.AllowRegister, s.AllowRegister)
-	own.ownRights = netsplitRights{publish: m.AllowPublish, subscribe: m.AllowSubscribe, unsubscribe: m.AllowUnsubscribe}
-	setIfPresent(&own.MaxMessageSize, m.MaxMessageSize)
-	setIfPresent(&own.MaxMessageRate, m.MaxMessageRate)
-	if m.MaxInflightMessages != nil {
-		own.MaxInflight, own.LimitSource = *m.MaxInflightMessages, queue.LimitPlugin
-	}
-	setIfPresent(&own.RetryInterval, m.RetryInterval)
-	setIfPresent(&own.UpgradeQoS, m.UpgradeQoS)
-	own.FixLimits(m.MaxOnlineMessages, m.MaxOfflineMessages)
-	setIfPresent(&own.SharePolicy, m.SharedSubscriptionPolicy)
-	if m.QueueType != nil {
-		own.LIFO = *m.QueueType == "lifo"
-	}
-	own.DeliverMode = modifyDeliverMode(own.DeliverMode, m)
-	return &own
-}
-
 // applyModifiers applies the limits that plugins have set for this client.
 func (c *conn) applyModifiers(m *hook.RegisterModifiers) {
 	if m != nil {
@@ -211,43 +180,6 @@ func (c *conn) limitLifetime(k timerKind, d time.Duration, cause string) {
 		c.m.count.lifetimeExpired[c.versionIndex()].Inc()
 		c.terminate(closeReason{code: packet.AdministrativeAction, notify: true, cause: cmp.Or(cause, "the connection has reached max_connection_lifetime")})
 	})
-}
-
-// authorizeWill authorizes the will and sets c.will.
-func (c *conn) authorizeWill(w *packet.Will) hook.Result {
-	if w == nil {
-		return hook.Allow()
-	}
-	name, _, err := c.m.readDelay(w.Topic)
-	if err != nil {
-		return hook.Deny(packet.TopicNameInvalid, err.Error()).Because("will: " + err.Error())
-	}
-	delayPrefix := strings.TrimSuffix(w.Topic, name)
-	p := &hook.Publish{
-		Client: c.client, Mountpoint: c.client.ID.Mountpoint, Topic: name, Payload: w.Payload, QoS: w.QoS, Retain: w.Retain,
-		Will: true, Expiry: w.Expiry, HasExpiry: w.HasExpiry, WillDelay: w.Delay, Properties: w.Properties,
-	}
-	if res := c.listener.Chain.AuthOnPublish(c.ctx, p); !res.Allowed() {
-		c.m.count.publishAuthError[c.versionIndex()].Inc()
-		return res
-	}
-	if topic.IsReserved(name) { // as with PUBLISH, the topic is not routed and the client stays connected
-		c.reportDeniedPublish(w.Topic, "will: "+explainReserved(name))
-		return hook.Allow()
-	}
-	delay := time.Duration(p.WillDelay) * time.Second
-	if c.settings.MaxLastWillDelay >= 0 {
-		delay = min(delay, c.settings.MaxLastWillDelay)
-	}
-	c.will = &queue.Will{
-		Message: &message.Message{
-			Mountpoint: p.Mountpoint, Topic: delayPrefix + p.Topic, Payload: slices.Clone(p.Payload), QoS: p.QoS, Retain: p.Retain,
-			Publisher: c.client.ID.ClientID, Properties: p.Properties,
-		},
-		Delay: delay, Expiry: p.Expiry, HasExpiry: p.HasExpiry, AllowNetsplit: c.mayPublishAlone(), SharePolicy: c.settings.SharePolicy,
-		Author: c.newWillAuthor(p.Topic),
-	}
-	return hook.Allow()
 }
 
 // chooseSessionExpiry returns the session expiry interval in seconds. It clears CleanStart if
@@ -330,3 +262,138 @@ func (c *conn) finishConnect(p *packet.Connect, r *hook.Register, assigned strin
 	c.listener.Chain.OnRegister(r)
 	c.listener.Chain.OnClientWakeup(c.client.ID)
 }
+
+// authExchange is the state of enhanced authentication (MQTT 5.0 §4.12), for a CONNECT with an
+// authentication method. Only the reader uses it.
+type authExchange struct {
+	method string
+	// connect is the CONNECT until the first exchange succeeds, nil afterwards. assignedID is for
+	// its CONNACK.
+	connect    *packet.Connect
+	assignedID string
+	// step has the last AUTH of the current exchange; nil between exchanges.
+	step       *hook.Auth
+	rounds     int
+	provedUser string // user name that the method has proved
+}
+
+// authenticate begins the exchange for CONNECT. mqtt_connect_timeout limits the whole exchange.
+func (c *conn) authenticate(p *packet.Connect, assigned string) (staysOpen bool) {
+	c.client = c.newRegisterHook(p).Client
+	c.auth = &authExchange{method: p.AuthMethod, connect: p, assignedID: assigned}
+	return c.beginAuth(p.AuthData, p.User, false)
+}
+
+func (c *conn) beginAuth(data []byte, user []message.UserProperty, again bool) (staysOpen bool) {
+	x := c.auth
+	x.rounds = 0
+	x.step = &hook.Auth{Client: c.client, Method: x.method, Reauthenticate: again, Connect: x.connect}
+	return c.runAuthStep(data, user)
+}
+
+// onAuth handles AUTH.
+func (c *conn) onAuth(p *packet.Auth) (staysOpen bool) {
+	c.m.count.received[packet.TypeAuth].inc(c.version, p.Reason)
+	x := c.auth
+	switch {
+	case x == nil: // [MQTT-4.12.0-7]
+		return c.fail(packet.ProtocolError, "AUTH is not allowed because CONNECT named no authentication method")
+	case p.Method != x.method: // [MQTT-4.12.0-5] [MQTT-4.12.1-1]
+		return c.fail(packet.BadAuthenticationMethod, "the authentication method differs from the one in CONNECT")
+	case (p.Reason == packet.ReAuthenticate) == (x.step != nil): // [MQTT-4.12.0-3]
+		return c.fail(packet.ProtocolError, "the reason code in the AUTH packet is not valid at this step of the authentication")
+	case x.step == nil:
+		// The client may send other packets meanwhile, so the limit is a timer.
+		c.setTimer(reauthTimer, c.settings.ConnectTimeout, func() { c.fail(packet.NotAuthorized, "re-authentication took too long") })
+		return c.beginAuth(p.Data, p.User, true)
+	}
+	return c.runAuthStep(p.Data, p.User)
+}
+
+// runAuthStep passes data from the client to the plugins and sends their answer.
+func (c *conn) runAuthStep(data []byte, user []message.UserProperty) (staysOpen bool) {
+	x := c.auth
+	x.rounds++
+	if x.rounds > c.settings.AuthMaxRounds {
+		c.m.count.authRounds.Inc()
+		return c.fail(packet.NotAuthorized, "authentication needs more steps than authentication_max_rounds allows")
+	}
+	x.step.Data, x.step.User = data, user
+	res := c.listener.Chain.OnAuth(c.ctx, x.step)
+	x.step.Connect = nil
+	if !res.Allowed() {
+		return c.refuse(res) // [MQTT-4.12.0-4] [MQTT-4.12.1-2]
+	}
+	if x.step.Answer.Continue { // [MQTT-4.12.0-2]
+		return c.sendAuth(packet.ContinueAuthentication)
+	}
+	return c.finishAuth()
+}
+
+// finishAuth ends a successful exchange: the first with CONNACK, a re-authentication with AUTH.
+func (c *conn) finishAuth() (staysOpen bool) {
+	x := c.auth
+	name := x.step.Answer.Username
+	if p := x.connect; p != nil {
+		if c.listener.Identity != "" && name != "" && name != c.listener.Identity {
+			return c.fail(packet.NotAuthorized, "the user name differs from the one in the client certificate")
+		}
+		x.connect, x.provedUser = nil, name
+		staysOpen = c.acceptClient(p, x.assignedID)
+		x.step = nil // after CONNACK, which contains data of the step
+		return staysOpen
+	}
+	if name != x.provedUser {
+		return c.fail(packet.NotAuthorized, "re-authentication cannot change the user of a connection")
+	}
+	if x.step.Answer.CheckSubscriptions {
+		if res := c.authorizeAfterAuth(); !res.Allowed() {
+			return c.refuse(res)
+		}
+	}
+	c.setTimer(reauthTimer, 0, nil)
+	if a := &x.step.Answer; a.MaxConnectionLifetime != nil {
+		c.limitLifetime(lifetimeTimer, *a.MaxConnectionLifetime, a.LifetimeCause)
+	}
+	staysOpen = c.sendAuth(packet.Success)
+	x.step = nil
+	return staysOpen
+}
+
+// sendAuth sends AUTH with the method of CONNECT [MQTT-4.12.0-5].
+func (c *conn) sendAuth(r packet.Reason) (staysOpen bool) {
+	a := &c.auth.step.Answer
+	c.m.count.sent[packet.TypeAuth].inc(c.version, r)
+	return c.send(c.round.Waker(), &packet.Auth{Reason: r, Method: c.auth.method, Data: a.Data, User: a.User})
+}
+
+// maxRefusedConnect limits the size of a CONNECT that is refused because of max_connections, in
+// bytes.
+const maxRefusedConnect = 16 << 10
+
+// RefuseConnect refuses a client because its listener has reached max_connections: CONNECT is answered with
+// code 3, server unavailable (MQTT 5: 0x9F, connection rate exceeded). If the first packet
+// is not a valid CONNECT, RefuseConnect returns false; another packet gets no answer [MQTT-3.1.0-1]. The
+// caller sets a deadline and closes nc.
+func (m *Manager) RefuseConnect(nc net.Conn, l *ListenerInfo) bool {
+	l.isFull = true
+	c := newConn(m, borrowedConn{nc}, l, nil)
+	c.dec.MaxSize = maxRefusedConnect
+	c.in.Init(refusedConn{c}, &c.Writer, &m.group)
+	c.in.Run()
+	<-c.Finished()
+	return c.out.closeReason.cause == noRoom
+}
+
+// refusedConn is a connection that the Manager does not know.
+type refusedConn struct{ *conn }
+
+// OnEnd implements netio.Handler.
+func (c refusedConn) OnEnd(err error) { c.onReadError(err) }
+
+// borrowedConn is a connection that another package closes, after a deadline of its own.
+type borrowedConn struct{ net.Conn }
+
+func (borrowedConn) Close() error                     { return nil }
+func (borrowedConn) SetReadDeadline(time.Time) error  { return nil }
+func (borrowedConn) SetWriteDeadline(time.Time) error { return nil }

@@ -1,7 +1,6 @@
 package session
 
 import (
-	"context"
 	"sync/atomic"
 	"time"
 
@@ -283,55 +282,4 @@ func (c *conn) handleReady(d *deferredPackets, dec *packet.Decoder) (changes []p
 		}
 	}
 	return changes, (len(changes) == 0 || c.closed.Load()) && d.delayed.Load() == nil
-}
-
-// publishPause stops the PUBLISHes of clients; they wait as deferredPackets.
-type publishPause struct {
-	ended chan struct{}
-	all   bool // includes clients that may publish without quorum
-}
-
-// PausePublishes pauses the PUBLISHes of clients, or ends the pause. The cluster calls it while this node may
-// lack subscriptions that other nodes have acknowledged. Without all, clients that may publish
-// without quorum are exempt.
-func (m *Manager) PausePublishes(on, all bool) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	old := m.publishPause.Load()
-	isInEffect := old != nil && (old.all || !all)
-	if on && isInEffect {
-		return
-	}
-	var pause *publishPause
-	if on {
-		pause = &publishPause{make(chan struct{}), all}
-	}
-	m.publishPause.Store(pause)
-	if old != nil {
-		close(old.ended)
-	}
-}
-
-func (c *conn) isPaused() bool { return c.m.isPausedBy(c.m.publishPause.Load(), c.settings) }
-
-// isPausedBy reports whether the PUBLISHes of a client with these settings are paused. pause may be nil.
-func (m *Manager) isPausedBy(pause *publishPause, s *Settings) bool {
-	return pause != nil && (pause.all || !m.mayPublishAlone(s))
-}
-
-// HandlesPublishes reports whether the PUBLISH of a client would be handled now, and whether that is allowed without quorum.
-func (m *Manager) HandlesPublishes() (isHandled, allowNetsplit bool) {
-	s := m.cfg.Settings()
-	return !m.shuttingDown.Load() && !m.isPausedBy(m.publishPause.Load(), s), m.mayPublishAlone(s)
-}
-
-// awaitPublishPause returns when a client with these settings may publish, or ctx has ended.
-func (m *Manager) awaitPublishPause(ctx context.Context, s *Settings) {
-	for pause := m.publishPause.Load(); m.isPausedBy(pause, s); pause = m.publishPause.Load() {
-		select {
-		case <-pause.ended:
-		case <-ctx.Done():
-			return
-		}
-	}
 }

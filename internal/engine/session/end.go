@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"net"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
@@ -12,6 +13,28 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/netio"
 )
+
+// closeReason describes why and how a connection is closed.
+type closeReason struct {
+	code            packet.Reason
+	notify          bool // before closing, send CONNACK if it is due, else DISCONNECT (MQTT 5)
+	isRevoked       bool // the client was banned, or its user or certificate revoked, so its will is not published
+	text            string
+	cause           string // for the log only, never for the client
+	serverReference string
+}
+
+// isTakeover reports whether another connection or node has the session, or its registration is gone.
+func (e *closeReason) isTakeover() bool { return e.notify && e.code == packet.SessionTakenOver }
+
+// isFailure reports whether a job may have ended the connection. That includes a normal DISCONNECT, which the clean-up code of a failing
+// worker sends too.
+func (e *closeReason) isFailure() bool {
+	return !e.notify || e.code == packet.KeepAliveTimeout || e.text == ackTimeoutText
+}
+
+// isNormal reports whether the client has disconnected without requesting its will.
+func (e *closeReason) isNormal() bool { return !e.notify && e.code == packet.NormalDisconnection }
 
 // closeTimeout limits the time for writing the last packet.
 const closeTimeout = time.Second
@@ -94,12 +117,6 @@ func (c *conn) finish() {
 	}
 }
 
-// isWillCancelledBy reports whether a connection that ends for a reason publishes no will.
-func (c *conn) isWillCancelledBy(e *closeReason) bool {
-	isSuppressed := e.isTakeover() && c.settings.SuppressWillOnTakeover
-	return e.isRevoked || e.isNormal() || isSuppressed
-}
-
 // detachSession detaches from the queue, which publishes the will. For the last connection of the
 // session it also reports the end to the Registrar and to plugins.
 func (c *conn) detachSession(e *closeReason) {
@@ -137,17 +154,6 @@ func (c *conn) detachSession(e *closeReason) {
 	default:
 		c.listener.Chain.OnClientGone(c.client.ID)
 	}
-}
-
-// discardWill deletes the will of the connection wherever it is stored.
-func (c *conn) discardWill() {
-	if c.attachment != nil {
-		c.attachment.ClearWill(c.will)
-	}
-	if c.will.Token != 0 {
-		c.m.cfg.DiscardWill(c.client.ID, c.will)
-	}
-	c.will = nil
 }
 
 // timerKind is the index of a timer in conn.timers.
@@ -211,4 +217,68 @@ func (c *conn) extendForUpload() (left time.Duration, cause string) {
 		return 0, fmt.Sprintf("keep-alive timeout: only %d bytes arrived, too few for min_upload_rate", bytes)
 	}
 	return c.silenceLimit() - time.Since(last.Time()), ""
+}
+
+// Announcer publishes the connects and disconnects of clients. presence.Announcer implements it.
+type Announcer interface {
+	IsEnabled() bool
+	AnnounceConnect(p Presence, cleanStart bool)
+	// AnnounceDisconnect returns a channel that is closed when the message has been routed.
+	AnnounceDisconnect(p Presence, reason string) <-chan struct{}
+}
+
+// Presence describes a connection to an Announcer.
+type Presence struct {
+	Client      hook.Client
+	Local       net.Addr
+	Stamp       uint64 // see Registration.Stamp
+	ConnectedAt time.Time
+	KeepAlive   time.Duration
+	Expiry      uint32 // session expiry interval in seconds
+}
+
+func (c *conn) isAnnounced() bool {
+	return c.m.cfg.Announcer != nil && !c.listener.IsTrusted && c.m.cfg.Announcer.IsEnabled()
+}
+
+func (c *conn) describePresence() Presence {
+	return Presence{
+		Client: c.client, Local: c.NetConn().LocalAddr(), Stamp: c.stamp, ConnectedAt: time.Unix(0, c.startedAt), KeepAlive: c.keepAlive, Expiry: c.expiry,
+	}
+}
+
+func (c *conn) announceConnect(cleanStart bool) {
+	if c.isAnnounced() {
+		c.m.cfg.Announcer.AnnounceConnect(c.describePresence(), cleanStart)
+	}
+}
+
+// announceDisconnect is called for the last connection of a session, and returns ConnectionEnd.Announced. A refused
+// connection was never announced, but those with which it shared the session were.
+func (c *conn) announceDisconnect(e *closeReason, isRefused bool) <-chan struct{} {
+	if !c.isAnnounced() || isRefused && c.mode == queue.Exclusive {
+		return nil
+	}
+	return c.m.cfg.Announcer.AnnounceDisconnect(c.describePresence(), e.classify())
+}
+
+// classify returns the reason as one word for programs, in the spelling of EMQX where that has one.
+func (e *closeReason) classify() string {
+	switch {
+	case !e.notify && e.cause == "":
+		return "normal"
+	case !e.notify:
+		return "tcp_closed"
+	case e.isTakeover():
+		return "takenover"
+	case e.isRevoked, e.code == packet.NotAuthorized:
+		return "not_authorized"
+	case e.code == packet.KeepAliveTimeout:
+		return "keepalive_timeout"
+	case e.code == packet.AdministrativeAction:
+		return "kicked"
+	case e.code == packet.ServerShuttingDown, e.code == packet.UseAnotherServer, e.code == packet.ServerMoved:
+		return "shutdown"
+	}
+	return "error"
 }

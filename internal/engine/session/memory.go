@@ -173,20 +173,6 @@ func (c *conn) releasePartial() {
 	}
 }
 
-// appendPublish encodes p. If it is the last packet of a write, a large payload is left in s.payload.
-func (c *conn) appendPublish(s *scratch, p *packet.Publish, isLast bool) {
-	s.payload = nil
-	if len(p.Payload) < largePayload || !isLast || c.m.tracer.Load() != nil { // a trace needs whole packets
-		s.buf = packet.AppendPublish(s.buf, c.version, p)
-		return
-	}
-	var ok bool
-	s.buf, ok = packet.AppendPublishHead(s.buf, c.version, p)
-	if ok {
-		s.payload = p.Payload
-	}
-}
-
 // appendPayloadPart appends the next part of the payload that is being written.
 func (o *output) appendPayloadPart(b []byte) []byte {
 	rest := *o.payload

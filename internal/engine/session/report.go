@@ -14,8 +14,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 )
 
-// This file creates the client log's incidents for connections.
-
 // Reasons that several functions use.
 const (
 	connectionLost = "connection closed without DISCONNECT"

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
+	"strings"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
@@ -13,6 +15,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
 	"github.com/mqadmin/mqadmin/internal/observe/tap"
 )
 
@@ -153,5 +156,74 @@ func (m *Manager) routeRequest(ctx context.Context, h *hook.Publish, due ticket.
 		return *o.Receipt, err
 	case <-ctx.Done():
 		return Receipt{}, ctx.Err()
+	}
+}
+
+// PublishAs publishes a message for an administrator, without a login and without authorization. It returns
+// when every destination has the message. With dryRun it only checks the limits of the message.
+func (m *Manager) PublishAs(ctx context.Context, id message.SessionID, p *packet.Publish, dryRun bool) (Receipt, error) {
+	settings := m.cfg.Settings()
+	name, due, err := m.readDelay(p.Topic)
+	switch {
+	case err != nil:
+		return Receipt{}, err
+	case strings.HasPrefix(name, DelayPrefix):
+		return Receipt{}, ErrDelayOff
+	case due != 0 && topic.IsReserved(name):
+		return Receipt{}, fmt.Errorf("%w: %s", ErrDelayInvalid, topic.ReservedText)
+	}
+	if err := checkRequestMessage(p, settings); err != nil || dryRun {
+		return Receipt{}, err
+	}
+	if err := m.requireAvailable(); err != nil {
+		return Receipt{}, err
+	}
+	m.awaitPublishPause(ctx, settings)
+	if ctx.Err() != nil {
+		return Receipt{}, ctx.Err()
+	}
+	return m.routeRequest(ctx, &hook.Publish{
+		Client:     hook.Client{ID: id, Version: packet.V311, Connection: &hook.Connection{}},
+		Mountpoint: id.Mountpoint, Topic: name, Payload: p.Payload, QoS: p.QoS, Retain: p.Retain,
+		Properties: p.Properties, Expiry: p.Expiry, HasExpiry: p.HasExpiry,
+	}, due, settings)
+}
+
+// Publish routes a message of a plugin or of the broker without authorization. done is called once, when every
+// destination has stored the message. With always, a node without quorum routes it regardless of
+// allow_publish_during_netsplit.
+func (m *Manager) Publish(msg *message.Message, always bool, done func(error)) {
+	own := *msg
+	o := PublishOptions{AllowNetsplit: always || m.cfg.Settings().AllowPublish}
+	m.publishFor(message.SessionID{Mountpoint: msg.Mountpoint, ClientID: msg.Publisher}, &own, o, done)
+}
+
+// publishFor gives a message an id and routes it. No client repeats the message, so the loss is
+// counted if it cannot be routed; the router counts those of QoS 0. id is the session that the loss
+// belongs to.
+func (m *Manager) publishFor(id message.SessionID, msg *message.Message, o PublishOptions, done func(error)) {
+	msg.ID = m.nextID()
+	m.cfg.Router.Publish(msg, o, func(r PublishResult) {
+		if r.Err != nil && msg.QoS > 0 && !IsLackOfRoom(r.Err) {
+			m.cfg.Losses.Add(loss.Loss{Reason: loss.PublishFailed, Client: id, Topic: msg.Topic})
+		}
+		done(r.Err)
+	})
+}
+
+// routeAtReadersPace is Router.Publish for a publisher without a connection. It waits only for clean sessions that are behind.
+func (m *Manager) routeAtReadersPace(ctx context.Context, id message.SessionID, msg *message.Message, o PublishOptions, done func(error)) {
+	var full *FullError
+	o.Full = &full
+	for pause := firstRoomPoll; ; pause = min(2*pause, maxRoomPoll) {
+		full = nil
+		m.publishFor(id, msg, o, done)
+		if full == nil {
+			return
+		}
+		if !full.IsBehind || !cadence.Pause(ctx, pause) {
+			m.clientLog.troubles.addFull(full)
+			o.Full = nil
+		}
 	}
 }

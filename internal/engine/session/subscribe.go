@@ -3,8 +3,12 @@ package session
 import (
 	"cmp"
 	"errors"
+	"fmt"
+	"log/slog"
 	"slices"
+	"strings"
 
+	"github.com/mqadmin/mqadmin/internal/base/budget"
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -195,4 +199,119 @@ func (c *conn) processUnsubscribe(p *packet.Unsubscribe) {
 		c.m.storeSubscriptions(c.client.ID, h.Filters...)
 		c.listener.Chain.OnTopicUnsubscribed(c.client.ID, slices.Clone(h.Filters))
 	}
+}
+
+const (
+	// A session can have basicSubscriptions filters of up to basicFilter bytes whatever the memory, because a node
+	// that is short of memory needs its consumers.
+	basicSubscriptions = 100
+	basicFilter        = 1 << 10
+	// filterShare is the part of the memory budget, in bytes, for each filter that one packet may have.
+	filterShare = 2 << 10
+
+	noMemoryForFilters = "further subscriptions do not fit into the memory_budget of the node"
+)
+
+// estimateSubscription returns the bytes that a new subscription takes in the router, the metadata and their logs.
+func estimateSubscription(filter string) int64 {
+	const perSubscription, perLevel, copies = 512, 256, 4
+	return int64(perSubscription + perLevel*(1+strings.Count(filter, "/")) + copies*len(filter))
+}
+
+func isLongFilter(f requestedFilter) bool { return len(f.Filter) > basicFilter }
+
+// limitSubscriptions refuses filters beyond max_subscriptions_per_client, and those for which it cannot reserve memory.
+// Replacing a subscription is always possible.
+func (c *conn) limitSubscriptions(filters []requestedFilter, memory *budget.Reservation) {
+	limit, count := c.settings.MaxSubscriptions, c.m.cfg.Router.CountSubscriptions(c.client.ID)
+	areAllBasic := count+len(filters) <= basicSubscriptions && !slices.ContainsFunc(filters, isLongFilter)
+	if c.listener.IsTrusted || (areAllBasic && limit <= 0) {
+		return
+	}
+	added := map[string]bool{}
+	for i := range filters {
+		f := &filters[i]
+		if f.reason.Failed() || added[f.Filter] {
+			continue
+		}
+		if _, existed := c.m.cfg.Router.Subscription(c.client.ID, f.Filter); existed {
+			continue
+		}
+		if cause := admitFilter(*f, count+len(added), limit, memory); cause != "" {
+			f.reason, f.cause = packet.QuotaExceeded, cause
+			c.m.count.subscriptionsRefused[c.versionIndex()].Inc()
+			continue
+		}
+		added[f.Filter] = true
+	}
+}
+
+// admitFilter reserves the memory for a new filter of a session that has count others. If it refuses the filter, it
+// returns the cause.
+func admitFilter(f requestedFilter, count, limit int, memory *budget.Reservation) (cause string) {
+	if limit > 0 && count >= limit {
+		return fmt.Sprintf("the client has reached max_subscriptions_per_client (%d)", limit)
+	}
+	if count < basicSubscriptions && !isLongFilter(f) {
+		return ""
+	}
+	if isReserved := memory.Grow(estimateSubscription(f.Filter)); !isReserved {
+		return noMemoryForFilters
+	}
+	return ""
+}
+
+// refuseSkippedFilters returns the reason codes for the n filters at the end of a SUBSCRIBE that the decoder has skipped.
+func (c *conn) refuseSkippedFilters(n int) []packet.Reason {
+	if n == 0 {
+		return nil
+	}
+	c.m.count.subscriptionsRefused[c.versionIndex()].Add(n)
+	i := c.newIncident(subscribeDenied, noMemoryForFilters)
+	i.detail = slog.Int("filters", n)
+	c.m.clientLog.write(i)
+	return slices.Repeat([]packet.Reason{packet.QuotaExceeded}, n)
+}
+
+// Older versions stored "$queue/FILTER" as an ordinary filter, which receives nothing.
+
+// expandStoredQueues turns them into shared subscriptions, because a client that resumes its session need not subscribe
+// again. They give access to other topics than before, so one that the plugins refuse stays as it is.
+func (c *conn) expandStoredQueues() {
+	for _, old := range c.m.cfg.Router.Subscriptions(c.client.ID) {
+		sub := hook.ExpandQueue(old)
+		if sub == old {
+			continue
+		}
+		d := authorizeSubscription(c.ctx, c.listener.Chain, c.client, sub)
+		if !d.isGranted || d.isWide() || d.err != nil {
+			c.m.log.Warn("a stored $queue subscription is not authorized as a shared subscription, and receives nothing",
+				"client", c.client.ID.String(), "filter", old.Filter)
+			continue
+		}
+		s := c.subject(c.maySubscribeAlone())
+		_, err := c.m.addSubscriptions(c.ctx, s, append([]message.Subscription{d.subscription}, d.further...))
+		if err == nil {
+			_, err = c.m.unsubscribe(c.ctx, s, old.Filter)
+		}
+		if err != nil && c.ctx.Err() == nil {
+			c.m.log.Warn("could not turn a stored $queue subscription into a shared subscription; the client's next connection tries again",
+				"client", c.client.ID.String(), "filter", old.Filter, "error", err)
+		}
+	}
+}
+
+// expandUnsubscribed expands the filters of an UNSUBSCRIBE, and appends those that the session has in the old form.
+func (c *conn) expandUnsubscribed(filters []string) []string {
+	expanded := slices.Clone(filters)
+	for i, filter := range filters {
+		expanded[i] = topic.ExpandQueue(filter)
+		if expanded[i] == filter {
+			continue
+		}
+		if _, isStored := c.m.cfg.Router.Subscription(c.client.ID, filter); isStored {
+			expanded = append(expanded, filter)
+		}
+	}
+	return expanded
 }

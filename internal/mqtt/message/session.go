@@ -215,3 +215,63 @@ func (r *reader) uint64() uint64 {
 	r.b = r.b[8:]
 	return v
 }
+
+// Proof says what the broker knew about a user name when it admitted the client. The numbers are stored.
+type Proof uint8
+
+// The values of Proof.
+const (
+	// ProofUnknown: an older version, an operator or an embedding program has accepted the name.
+	ProofUnknown Proof = iota
+	// Unchecked: the client could have sent any name.
+	Unchecked
+	// ByToken: the name itself is the credential, so the client's next one may be different.
+	ByToken
+	// Verified: the client has proved that the name is its own.
+	Verified
+)
+
+// Login is a user name with its proof.
+type Login struct {
+	User
+	Proof Proof
+}
+
+// ReservesAgainst reports whether a session whose last client had this login is closed to a client with another one.
+func (l Login) ReservesAgainst(other Login) bool {
+	isSameUser := l.User == other.User
+	switch {
+	case l.Name == "" || l.Proof == Unchecked:
+		return false
+	case l.Proof == ProofUnknown:
+		return !isSameUser
+	case l.Proof == ByToken && other.Proof == ByToken:
+		return false
+	}
+	return !isSameUser || other.Proof == Unchecked
+}
+
+// Import is the result of importing an object from another broker.
+type Import byte
+
+// The outcomes of an import.
+const (
+	ImportCreated   Import = iota + 1
+	ImportUpdated          // a former import had stored another state
+	ImportUnchanged        // it was here just so
+	ImportKept             // clients here have their own, which stays
+)
+
+// importer is the publisher of imported messages, and the user of sessions that were
+// imported and to which no client has connected.
+const importer = "$import"
+
+// ImportUser owns the subscriptions of an imported session. No client has a user without a name of
+// this kind, so the plugins decide about the subscriptions when a client connects.
+func ImportUser() *User { return &User{Name: importer} }
+
+// MarkImported notes in a retained message that an import has stored it.
+func (m *Message) MarkImported() { m.Publisher = importer }
+
+// IsImported reports whether an import has stored a retained message.
+func (m *Message) IsImported() bool { return m.Publisher == importer }
