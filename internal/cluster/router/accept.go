@@ -383,3 +383,53 @@ func (a *acceptance) forwardToNodes(isOwned bool) {
 		}
 	}
 }
+
+// This file chooses between the two outboxes of a receiver. The second one has the messages that may be repeats, and those behind them.
+// Only a subscription with QoS 2 needs it.
+
+func (a *acceptance) chooseOutbox(tx *txn.Tx, t outbox.Target, qos byte) outbox.Target {
+	t.IsResent = a.mayBeRepeat && qos == 2 || a.r.outboxes.FollowsResent(tx, t, a.m, qos)
+	return t
+}
+
+func (a *acceptance) chooseForSession(tx *txn.Tx, h *hit) outbox.Target {
+	return a.chooseOutbox(tx, outbox.Target{Kind: outbox.ToSession, Session: h.id}, min(h.sub.qos, a.m.QoS))
+}
+
+// chooseForClean is for another node, whose subscriptions this one does not know.
+func (a *acceptance) chooseForClean(tx *txn.Tx, node message.NodeID) outbox.Target {
+	return a.chooseOutbox(tx, outbox.Target{Kind: outbox.ToCleanSessions, Node: node}, a.m.QoS)
+}
+
+// chooseForOwnClean returns false if the clean sessions of this node get the message without an outbox.
+func (a *acceptance) chooseForOwnClean(tx *txn.Tx) (t outbox.Target, isHeld bool) {
+	if a.o.Inbound != nil && slices.ContainsFunc(a.hits, func(h hit) bool { return h.sub.qos == 2 }) {
+		t = a.chooseForClean(tx, a.r.cfg.Self)
+	}
+	return t, t.IsResent
+}
+
+// A history is not a subscriber. It has no limit that could refuse a message, and does not count as a match. It shares the batch of a
+// message that needs the disk anyway. Otherwise it has a batch of its own, whose failure the publisher does not see.
+
+// addToHistories has to follow all other destinations of the transaction.
+func (a *acceptance) addToHistories(tx *txn.Tx) {
+	for _, g := range a.histories {
+		a.r.groups.AddToHistory(tx, a.arrivalAt(g))
+	}
+	a.isInHistories = true
+}
+
+// commitHistories makes the publisher wait for the histories, so that they have each acknowledged message after the loss of this node.
+func (a *acceptance) commitHistories() {
+	txns, finish := a.r.cfg.Txns, a.p.finishFunc
+	txns.AwaitRoom(a.o.Waker)
+	tx := txns.Begin(a.o.Waker)
+	defer tx.Commit()
+	if a.receivedAt == 0 {
+		a.receivedAt = a.r.groups.IssueReceipt(tx)
+	}
+	a.addToHistories(tx)
+	a.p.addDestination()
+	tx.Answer(func(_ error, w wake.Waker) { finish(nil, w) })
+}

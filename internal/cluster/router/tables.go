@@ -2,12 +2,14 @@ package router
 
 import (
 	"cmp"
+	"runtime"
 	"sync"
 	"sync/atomic"
 
 	"github.com/mqadmin/mqadmin/internal/base/sorted"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
+	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
@@ -246,3 +248,135 @@ func (t *tables) replace(fresh *tables) {
 
 // Quorum implements meta.Observer: ok reports whether metadata can be written.
 func (r *Router) Quorum(ok bool) { r.quorum.Store(ok) }
+
+// version is the metadata index of the routing tables. readTables returns the exact index at which
+// a message was matched. Clean sessions that began later do not get a repetition of the message.
+type version struct {
+	mu       sync.Mutex    // serialises changes
+	sequence atomic.Uint64 // odd while the tables change
+	index    atomic.Uint64
+}
+
+// edition identifies one state of the tables. A goroutine that caches the result of a match has to
+// read the edition before the match.
+func (v *version) edition() uint64 { return v.sequence.Load() }
+
+// changeEdition follows the change of a clean session's subscription, which has no index.
+func (v *version) changeEdition() { v.sequence.Add(2) }
+
+// changeTables runs fn, which updates the tables to index.
+func (v *version) changeTables(index uint64, fn func()) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.sequence.Add(1)
+	defer v.sequence.Add(1) // fn may panic
+	fn()
+	v.index.Store(index)
+}
+
+// versionTries limits how often readTables repeats a read during which the tables changed. After
+// that it blocks changes.
+const versionTries = 8
+
+// readTables runs fn, which must only read the tables, until the tables did not change meanwhile.
+// It returns the index of the tables that fn has read.
+func (v *version) readTables(fn func()) uint64 {
+	for range versionTries {
+		n := v.sequence.Load()
+		if n&1 != 0 {
+			runtime.Gosched()
+			continue
+		}
+		fn()
+		if index := v.index.Load(); v.sequence.Load() == n {
+			return index
+		}
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	fn()
+	return v.index.Load()
+}
+
+// subOptions are the options of one subscription that matching needs.
+type subOptions struct {
+	qos                        byte
+	noLocal, retainAsPublished bool
+	identifier                 uint32
+	// registration is nil for a clean session: Subscribe added it, not the metadata.
+	registration *registration
+	// screen is nil for a filter without wildcards, which is never wide.
+	screen *atomic.Pointer[session.Screen]
+}
+
+// registration is the current registration of a durable session. All subscriptions of the session in
+// the index refer to it, so a move of the session changes nothing else.
+type registration struct{ atomic.Pointer[state.Session] }
+
+// session is only for the subscription of a durable session.
+func (o *subOptions) session() *state.Session { return o.registration.Load() }
+
+// addSubscriptions adds subscriptions of a durable session.
+func (t *tables) addSubscriptions(s *state.Session, subs []message.Subscription) {
+	if len(subs) == 0 {
+		return
+	}
+	t.sessionsMu.Lock()
+	reg := t.registrations[s.ID]
+	if reg == nil {
+		reg = &registration{}
+		reg.Store(s)
+		t.registrations[s.ID] = reg
+	}
+	t.sessionsMu.Unlock()
+	for _, sub := range subs {
+		t.setSubscription(s.ID, sub, reg)
+	}
+}
+
+// setSubscription adds a subscription, unless it belongs to a shared group. reg is nil for a clean session.
+func (t *tables) setSubscription(id message.SessionID, s message.Subscription, reg *registration) {
+	if topic.IsShared(s.Filter) {
+		return
+	}
+	tb := t.getOrCreate(id.Mountpoint)
+	index := tb.durable
+	if reg == nil {
+		index = tb.clean
+	}
+	options := subOptions{qos: s.QoS, noLocal: s.NoLocal, retainAsPublished: s.RetainAsPublished, identifier: s.Identifier, registration: reg}
+	if topic.HasWildcard(s.Filter) {
+		options.screen = new(atomic.Pointer[session.Screen])
+	}
+	index.Set(s.Filter, id, options)
+}
+
+// SetScreen implements session.Router.
+func (r *Router) SetScreen(id message.SessionID, filter string, s *session.Screen) {
+	t := r.tables.lookup(id.Mountpoint)
+	if t == nil {
+		return
+	}
+	sub, ok := t.clean.Get(filter, id)
+	if !ok {
+		sub, _ = t.durable.Get(filter, id)
+	}
+	if sub.screen != nil && sub.screen.Swap(s) != s {
+		r.version.changeEdition() // the cached matches would bypass the screen
+	}
+}
+
+// updateRegistration replaces the registration of a session with subscriptions in the tables.
+func (t *tables) updateRegistration(s *state.Session) {
+	t.sessionsMu.Lock()
+	defer t.sessionsMu.Unlock()
+	if reg := t.registrations[s.ID]; reg != nil {
+		reg.Store(s)
+	}
+}
+
+func (t *tables) deleteRegistration(id message.SessionID) {
+	t.sessionsMu.Lock()
+	defer t.sessionsMu.Unlock()
+	delete(t.registrations, id)
+}

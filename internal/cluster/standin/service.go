@@ -16,6 +16,7 @@ package standin
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"slices"
 	"sync"
@@ -186,4 +187,84 @@ func (s *Service) ListResent() (list []queue.Attempt) {
 // SettleResent implements queue.ResentKeeper.
 func (s *Service) SettleResent(repeats queue.Repeats) {
 	s.eachOpen(func(in *standIn) { in.outboxes.SettleResent(repeats) })
+}
+
+// FlushReplica implements gaps.StandIns. It offers an owner the entries that a node which is down has left for it in its outboxes. The
+// newer messages of that owner's sessions wait for these entries.
+func (s *Service) FlushReplica(ctx context.Context, node, owner message.NodeID, mayTakeOver bool) (isComplete bool, err error) {
+	if s.needsNewTakeover(node) {
+		if !mayTakeOver {
+			return false, errNoReplica
+		}
+		if s.isReachable(ctx, node) {
+			return false, errStillReachable
+		}
+	}
+	in, _, err := s.find(ctx, replica.TakeoverRequest{Node: node})
+	if err != nil {
+		return false, err
+	}
+	defer in.release()
+	return in.flushTo(ctx, owner)
+}
+
+// FlushRemoved implements gaps.StandIns. It is FlushReplica for the open stand-ins of all removed nodes.
+func (s *Service) FlushRemoved(ctx context.Context, owner message.NodeID) (err error) {
+	s.eachOpen(func(in *standIn) {
+		if !s.cfg.Meta.IsMember(in.node) {
+			_, failure := in.flushTo(ctx, owner)
+			err = errors.Join(err, failure)
+		}
+	})
+	return err
+}
+
+func (in *standIn) flushTo(ctx context.Context, owner message.NodeID) (isComplete bool, err error) {
+	ctx, cancel := in.whileOpen(ctx)
+	defer cancel()
+	return in.outboxes.FlushTo(ctx, owner, handover.MaxStall)
+}
+
+// CountCopy counts the messages in the replica of a node that no other node has taken over yet.
+func (s *Service) CountCopy(node message.NodeID) (*clusterpb.CountCopyResponse, error) {
+	record, _ := s.cfg.Meta.Replica(node)
+	counts := &clusterpb.CountCopyResponse{}
+	err := s.readCopy(node, func(store *msgstore.Store) error {
+		jobs, deadLetters, err := s.cfg.Groups.CountInReplica(store)
+		for _, n := range jobs {
+			counts.Jobs += uint64(n)
+		}
+		counts.DeadLetters = uint64(deadLetters)
+		return errors.Join(err, store.Queues(func(id message.SessionID, on msgstore.QueueInfo) bool {
+			if session, ok := s.cfg.Meta.Session(id); ok && session.NeedsReplica(record) {
+				counts.Messages += uint64(on.Messages)
+			}
+			return true
+		}))
+	})
+	return counts, err
+}
+
+// CountJobs implements failover.StandIns.
+func (s *Service) CountJobs(node message.NodeID) (jobs map[group.Key]int64, err error) {
+	err = s.readCopy(node, func(store *msgstore.Store) (err error) {
+		jobs, _, err = s.cfg.Groups.CountInReplica(store)
+		return err
+	})
+	return jobs, err
+}
+
+// readCopy calls read with a temporary checkpoint of the replica of a node. Unlike find, it begins no takeover, so the node can keep
+// writing to its replica.
+func (s *Service) readCopy(node message.NodeID, read func(*msgstore.Store) error) error {
+	record, _ := s.cfg.Meta.Replica(node)
+	dir, err := s.cfg.Holder.Checkpoint(node, record.Store)
+	if err != nil {
+		return err
+	}
+	store, err := s.openCheckpoint(dir, nil, s.cfg.Logger)
+	if err == nil {
+		err = errors.Join(read(store), store.Close())
+	}
+	return errors.Join(err, s.cfg.FS.RemoveAll(dir))
 }

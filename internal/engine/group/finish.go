@@ -3,7 +3,9 @@ package group
 import (
 	"fmt"
 	"slices"
+	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/monotonic"
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
 	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/group/fate"
@@ -194,4 +196,172 @@ func (m *Manager) recoverJob(tx *txn.Tx, job *msgstore.Stored, mayHaveArrived bo
 		end.Job.Stage = fate.Bound
 	}
 	m.findPartition(k).applyFate(tx, fate.Decide(end.Event, end.Job, m.findDeclaration(k)), member, job, end)
+}
+
+// keepLastFailure keeps a member's answer with a job that will be tried again.
+func (p *partition) keepLastFailure(j *msgstore.Job, member string, end *queue.JobEnd) {
+	if p.m.isFinalized() {
+		j.LastFailure = &msgstore.Failure{Member: member, Error: end.Error, Code: end.Code}
+	}
+}
+
+// This file counts and logs the jobs that may not have been done.
+
+// describeUnconfirmed returns the error for the dead letter of an unconfirmed job.
+func describeUnconfirmed(e fate.Event) string {
+	switch e {
+	case fate.Downgraded:
+		return groupinfo.DowngradedText
+	case fate.Acknowledged:
+		return groupinfo.CompletedText
+	case fate.Interrupted:
+		return groupinfo.InterruptedText
+	default:
+		return ""
+	}
+}
+
+// isExpendable reports whether a job is a dead letter that may use only the room that others leave.
+func (p *partition) isExpendable(j *msgstore.Job) bool {
+	isInterrupted := j.Death != nil && j.Death.Reason == groupinfo.ReasonUnconfirmed && j.Death.Error != groupinfo.DowngradedText
+	if !isInterrupted {
+		return false
+	}
+	d := p.m.findDeclaration(p.key)
+	return d != nil && d.DropsOldUnconfirmed
+}
+
+func (p *partition) countUnconfirmed(tx *txn.Tx, e fate.Event, member string) {
+	p.count(tx).Unconfirmed++
+	if e != fate.Downgraded {
+		p.m.unconfirmed.Inc()
+		p.unlogged.interrupted++
+		return
+	}
+	p.m.downgraded.Inc()
+	p.downgraded++
+	p.unlogged.downgraded.jobs++
+	p.unlogged.downgradedFor = member
+}
+
+// unlogged has the unconfirmed jobs that the log has not mentioned yet.
+type unlogged struct {
+	interrupted          int
+	downgraded, expended reminder
+	// downgradedFor is the client id of the member that got the last downgraded job.
+	downgradedFor string
+}
+
+// reminder limits the warnings about a condition that can apply to every job for months.
+type reminder struct {
+	jobs      int
+	notBefore time.Time
+}
+
+const reminderInterval = 10 * time.Minute
+
+// takeDue returns the number of jobs for a warning, or 0 if none is due.
+func (r *reminder) takeDue(now time.Time) int {
+	jobs := r.jobs
+	if jobs == 0 || now.Before(r.notBefore) {
+		return 0
+	}
+	*r = reminder{notBefore: now.Add(reminderInterval)}
+	return jobs
+}
+
+func (p *partition) logUnconfirmed(now time.Time) {
+	log, u := p.m.cfg.Logger, &p.unlogged
+	if u.interrupted > 0 {
+		log.Warn("the exchange of some QoS 2 jobs was interrupted, so their work may not have been done",
+			"group", p.key.String(), "jobs", u.interrupted)
+		u.interrupted = 0
+	}
+	if jobs := u.downgraded.takeDue(now); jobs > 0 {
+		log.Warn("jobs were sent at QoS 0, so their work may not have been done; make the worker subscribe with QoS 1 or 2",
+			"group", p.key.String(), "client", u.downgradedFor, "jobs", jobs)
+	}
+	if jobs := u.expended.takeDue(now); jobs > 0 {
+		log.Warn("the oldest unconfirmed jobs were deleted, because of max_dead_letters, max_dead_letter_bytes or a lack of disk space",
+			"group", p.key.String(), "jobs", jobs)
+	}
+}
+
+// This file measures the attempts of the members on this node. Nothing here is stored, or affects the fate of a job.
+
+// recordAttempt measures the attempt with which a job has left its member. It must precede applyFate, which counts the job's failure.
+func (p *partition) recordAttempt(tx *txn.Tx, f fate.Fate, member message.SessionID, job *msgstore.Stored, end *queue.JobEnd) {
+	isInterrupted := f.IsUnconfirmed && end.Event != fate.Downgraded
+	if f.Action == fate.Complete && !isInterrupted {
+		a := p.openAttempts()
+		a.LastSuccess = tx.Now()
+		j := &job.Entry.Job
+		observeTimes(tx, a, j, end.Timing.BegunAt, j.Failures == 0, job.Entry.QoS > 0)
+		return
+	}
+	// The timeout of an MQTT client has been reported with the end of its connection.
+	if f.IsFailure || end.Event == fate.TimedOut && member.Has(message.ReportsResults) {
+		p.recordFailure(tx, member, job, describeFailure(end))
+	}
+}
+
+func describeFailure(end *queue.JobEnd) queue.FailedAttempt {
+	failed := queue.FailedAttempt{Cause: groupinfo.CauseRejected, Error: end.Error, BegunAt: end.Timing.BegunAt, IsCharged: true}
+	switch {
+	case end.Job.Request == fate.WantsRetry:
+		failed.Cause = groupinfo.CauseError
+	case end.Event == fate.TimedOut:
+		failed.Cause = groupinfo.CauseTimeout
+	}
+	if failed.Error == "" && end.Code != 0 {
+		failed.Error = fmt.Sprintf("reason code 0x%02X", end.Code)
+	}
+	return failed
+}
+
+// OnAttemptFailed implements queue.Groups.
+func (m *Manager) OnAttemptFailed(tx *txn.Tx, member message.SessionID, job *msgstore.Stored, failed queue.FailedAttempt) {
+	m.findPartition(keyOf(job)).recordFailure(tx, member, job, failed)
+}
+
+func (p *partition) recordFailure(tx *txn.Tx, member message.SessionID, job *msgstore.Stored, failed queue.FailedAttempt) {
+	a, j := p.openAttempts(), &job.Entry.Job
+	observeTimes(tx, a, j, failed.BegunAt, j.Failures == 0 && failed.IsCharged, true)
+	a.CountFailure(groupinfo.Failure{At: tx.Now(), Cause: failed.Cause, ClientID: member.ClientID, Error: failed.Error})
+	switch {
+	case j.Failures > 0: // the time of its first failure is not stored
+		a.AddEvidence(j.FindID(job.Message), p.m.toWall(j.Since))
+	case !failed.MayBeRestart:
+		a.AddEvidence(j.FindID(job.Message), tx.Now())
+	}
+}
+
+// observeTimes adds an attempt that ends now to the histograms. The broker does not see the end of the work on a job of QoS 0.
+func observeTimes(tx *txn.Tx, a *groupinfo.Attempts, j *msgstore.Job, begunAt monotonic.Instant, isFirst, isAnswered bool) {
+	if begunAt == 0 { // another process has sent the job
+		return
+	}
+	run := monotonic.Of(tx.Now()).Sub(begunAt).Microseconds()
+	if isAnswered {
+		a.Run.Observe(run)
+	}
+	if isFirst {
+		a.Wait.Observe(int64(tx.Time()-j.Since) - run)
+	}
+}
+
+// openAttempts allocates the figures at their first use, because many partitions have no member on this node.
+func (p *partition) openAttempts() *groupinfo.Attempts {
+	if p.attempts == nil {
+		p.attempts = new(groupinfo.Attempts)
+	}
+	return p.attempts
+}
+
+// copyAttempts returns the figures for a reader outside of the transaction, or nil.
+func (p *partition) copyAttempts() *groupinfo.Attempts {
+	if p.attempts == nil {
+		return nil
+	}
+	return new(*p.attempts)
 }

@@ -238,113 +238,73 @@ func (m *Manager) OnCapacityChanged(member message.SessionID) {
 	})
 }
 
-// aliveShare decides whether a member that has exceeded the ack timeout is still working. It is if it has completed some job during the
-// last third of that time.
-const aliveShare = 3
-
-// reviewAccounts runs once a second. It applies the ack timeout, takes the unsent jobs from members that do not keep up, and deletes
-// unused accounts. It calls the queues for these steps after its transaction.
-func (m *Manager) reviewAccounts() {
-	var stalled []message.SessionID
-	overdue := map[queue.CurrentJob]bool{} // whether the member is alive
-	var absent []*account
-	m.cfg.Txns.Do(func(tx *txn.Tx) {
-		allowsBatches := m.cfg.Settings.GroupSettings().AllowsBatches
-		for id, accounts := range m.accounts {
-			for k, a := range accounts {
-				a.declared, a.allowsBatches = m.findDeclaration(k), allowsBatches
-				if m.reviewOldest(tx, a) {
-					overdue[a.oldest] = tx.Now().Sub(a.lastAck) < a.declared.AckTimeout/aliveShare
-				}
-				if a.reviewTimeout(tx) {
-					absent = append(absent, a)
-				}
-				if m.reviewAccount(tx, a) {
-					a.isDeleted = true
-					delete(accounts, k)
-				} else if a.isStalled {
-					stalled = append(stalled, id)
-				}
-			}
-			if len(accounts) == 0 {
-				delete(m.accounts, id)
-			}
-		}
-		m.hasMail = len(m.mail) > 0 // notes that could not be sent
-		m.deferWork(tx)
-	})
-	for job, isAlive := range overdue {
-		m.timeouts.Inc()
-		job.TimeOut(isAlive)
-	}
-	for _, a := range absent {
-		m.cfg.Queues.TimeOutJobs(a.id, a.key.Name, a.key.Filter)
-	}
-	for _, id := range stalled {
-		m.cfg.Queues.ReturnUnsentJobs(id)
-	}
+// builtIn has the limits of a built-in member, which chooses its own window. It is zero for an MQTT client.
+type builtIn struct {
+	window int
+	// parallel is the part of the window that the member works on at once, or 0 if it takes no jobs in advance.
+	parallel int
+	// maxBytes is 0 for no limit.
+	maxBytes int64
+	// jobSize follows the size of the arriving jobs. It rises at once and falls slowly, and is 0 before the first job.
+	jobSize int64
 }
 
-// reviewOldest reports whether a member has exceeded the ack timeout. The time of a job begins when the jobs before it are finished,
-// so it depends neither on the window nor on other groups.
-func (m *Manager) reviewOldest(tx *txn.Tx, a *account) (isOverdue bool) {
-	if oldest := m.cfg.Queues.FindCurrentJob(a.id, a.key.Name, a.key.Filter); oldest != a.oldest || oldest == (queue.CurrentJob{}) {
-		a.oldest, a.oldestSince = oldest, tx.Now()
-		return false
+func (b *builtIn) recordSize(bytes int) { b.jobSize = max(int64(bytes), b.jobSize-b.jobSize/16) }
+
+// findWindow returns the number of jobs that the member may hold, or 0 for an MQTT client. Credit counts jobs and not bytes, so
+// the window has to shrink for large jobs.
+func (b *builtIn) findWindow() int {
+	switch {
+	case b.window == 0 || b.maxBytes == 0:
+		return b.window
+	case b.jobSize == 0:
+		return 1
 	}
-	if !a.hasExceededTimeout(tx, a.oldestSince) {
-		return false
-	}
-	a.timedOutAt = tx.Now()
-	return true
+	return int(min(int64(b.window), b.maxBytes/b.jobSize+1))
 }
 
-func (a *account) hasExceededTimeout(tx *txn.Tx, since time.Time) bool {
-	return a.declared != nil && a.declared.AckTimeout > 0 && tx.Now().Sub(since) >= a.declared.AckTimeout
+// findBuiltInWindow returns 0 for an MQTT client. A member that takes jobs in advance gets as many as an MQTT client would, but only
+// while it is fast. The trials of a slow client are not needed, because the member has said how many jobs it works on.
+func (a *account) findBuiltInWindow() int {
+	window := a.builtIn.findWindow()
+	switch {
+	case a.builtIn.parallel == 0:
+		return window
+	case a.IsSlow():
+		return min(window, a.builtIn.parallel)
+	}
+	adapted := a.Window(dispatch.Limits{Jobs: window})
+	return min(window, max(a.builtIn.parallel, adapted))
 }
 
-// reviewTimeout reports once that a member has had another ack timeout in which to return and finish its QoS 2 jobs.
-func (a *account) reviewTimeout(tx *txn.Tx) (hasPassed bool) {
-	if a.timedOutAt.IsZero() || !a.hasExceededTimeout(tx, a.timedOutAt) {
-		return false
-	}
-	a.timedOutAt = time.Time{}
-	return true
+// isOverloaded reports whether a further job has to return to its partition. That happens when credit was issued while the jobs were
+// small, and has been used for large ones.
+func (b *builtIn) isOverloaded(unfinishedBytes int64) bool {
+	return b.maxBytes > 0 && unfinishedBytes >= 2*b.maxBytes
 }
 
-func (m *Manager) reviewAccount(tx *txn.Tx, a *account) (isUnused bool) {
-	a.isRefusing = false
-	m.scheduleAccount(tx, a)
-	c := m.cfg.Queues.Capacity(&a.place, a.id, a.key.Name, a.key.Filter)
-	isOverdue, patience := false, stallTime
-	if p := m.partitions[a.key]; p != nil && !p.pool.HasRoom() { // returning the job would only move it to this node
-		patience += 2 * a.JobTime()
+// topicDeferral is the time for which other topics may pass a job that has to stay the first of its own topic.
+const topicDeferral = time.Second
+
+// addReturned stores a job that has returned from its member. Without a deferral, it precedes the waiting jobs.
+func (p *partition) addReturned(tx *txn.Tx, job *msgstore.Stored, d queue.Deferral) {
+	j, c := &job.Entry.Job, classReturned
+	if d.IsChosen {
+		j.Due = 0
 	}
-	for id, dispatched := range a.Jobs() {
-		mayBeHidden := dispatched.Topic != 0 && c.Hidden > 0 && len(m.peers.givenUp) == 0
-		if c.Waiting+c.InFlight == 0 && !mayBeHidden { // the job has moved with its session, or was finished on another node
-			m.closeJob(tx, a, id)
-			m.settle(tx, id, true)
-		}
-		isOverdue = isOverdue || dispatched.Since+patience <= tx.Time()
+	switch {
+	case !d.GoesLast || j.Due > tx.Time():
+	case p.isByTopic(j):
+		d.Pause = max(d.Pause, topicDeferral)
+	default:
+		c = classNew
 	}
-	isBehind := a.isStalled || isOverdue && c.Waiting > 0
-	a.isStalled = isBehind && c.Limit > 0 && m.hasOtherOnline(tx, a.id, a.key)
-	isAbsent := c.Limit == 0 && !m.mayBeRestarting(tx, a)
-	return a.Len() == 0 && (isAbsent || m.cfg.Cluster.FindRoster(a.key) == nil)
+	if d.Pause > 0 {
+		j.Due = max(j.Due, tx.Time()+toTicketTime(d.Pause))
+	}
+	p.m.cfg.Queues.CountJobIn()
+	p.addStored(tx, c, job)
 }
 
-// restartTime is how long the window of a slow durable member outlasts its last job. One that flushes every ten seconds would need
-// minutes to earn it again.
-const restartTime = 5 * time.Minute
-
-func (m *Manager) mayBeRestarting(tx *txn.Tx, a *account) bool {
-	hasEarnedWindow := a.IsSlow() && a.Window(dispatch.Limits{Jobs: math.MaxUint16}) > 2
-	p := m.partitions[a.key]
-	if !hasEarnedWindow || p == nil || tx.Now().Sub(a.lastAck) >= restartTime {
-		return false
-	}
-	p.updateMembers(tx, m.cfg.Cluster.FindRoster(a.key))
-	w := p.pool.Find(a.id.ClientID)
-	return w != nil && w.IsDurable && w.Node == m.cfg.Self
-}
+// CountTimeout counts a job of a built-in member that has exceeded the ack timeout.
+func (m *Manager) CountTimeout() { m.timeouts.Inc() }

@@ -5,10 +5,12 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
+	"github.com/mqadmin/mqadmin/internal/engine/outbox"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
@@ -242,150 +244,114 @@ func (m *Manager) ReadTaken(replica disklist.Store) (Segments, error) {
 	return taken, err
 }
 
-// hold is the state of Hold.
-type hold struct {
-	// edition counts the calls of Hold. A report covers only the hold during which it was requested, so Release has to name the edition.
-	edition uint64
-	// isLong says that the report is not expected soon, so new jobs no longer wait behind the held ones; see BypassHeld.
-	isLong bool
+// The holder also takes the jobs in the outboxes of a replica, if their members have ended. It records them in a takenJobs, as it does
+// for a segment. Unlike a segment, an outbox uses its sequence numbers again, so the record identifies the jobs by their tickets. There
+// is one record for each run, and it has the times of that run's tickets.
+
+func nameOutboxRun(t outbox.Target, run ticket.Run) message.SessionID {
+	name := t.Name()
+	name.ClientID += "\x00" + strconv.FormatUint(uint64(run), 16)
+	return name
 }
 
-// Hold stops dispatching the jobs that are stored now, because another node may have dispatched them from the replica.
-func (m *Manager) Hold() {
-	m.cfg.Txns.Do(func(tx *txn.Tx) {
-		m.hold = hold{edition: m.hold.edition + 1}
-		m.peers.beginEpoch(tx)
-		for s := range m.ownSegments {
-			if s.CountStored() > 0 {
-				s.isHeld, s.isOpen = true, false
-				s.p.resetIndex()
-			}
-		}
-	})
+// parseOutboxRun reverses nameOutboxRun. It returns false for a segment.
+func parseOutboxRun(name message.SessionID) (_ outbox.Target, _ ticket.Run, ok bool) {
+	end := max(strings.LastIndexByte(name.ClientID, 0), 0)
+	run, err := strconv.ParseUint(strings.TrimPrefix(name.ClientID[end:], "\x00"), 16, 64)
+	name.ClientID = name.ClientID[:end]
+	t, ok := outbox.ParseName(name)
+	return t, ticket.Run(run), ok && err == nil
 }
 
-func (m *Manager) ownSegments(yield func(*segment) bool) {
-	for _, p := range m.partitions {
-		for _, s := range p.segments {
-			if s.isOwn() && !yield(s) {
-				return
-			}
+// includes reports whether a node has asked for a record. It names its outboxes without their runs.
+func (s Segments) includes(record message.SessionID) bool {
+	_, ok := s[record]
+	if t, _, isOutbox := parseOutboxRun(record); isOutbox && !ok {
+		_, ok = s[t.Name()]
+	}
+	return ok
+}
+
+// DeleteFrom deletes the recorded jobs from the outboxes of a store or of its replica.
+func (s Segments) DeleteFrom(tx *txn.Tx, outboxes *outbox.Manager) {
+	for name, times := range s {
+		if t, run, ok := parseOutboxRun(name); ok {
+			outboxes.DeleteTaken(tx, t, ticket.Set{{Run: run, Spans: times}})
 		}
 	}
 }
 
-// ListSegments returns the names of this node's segments and of its outboxes with jobs, which are the argument for ReportTaken on other
-// nodes. edition is the argument for Release. isHeld reports whether any of these lists is held.
-func (m *Manager) ListSegments() (segments Segments, edition uint64, isHeld bool) {
-	segments = Segments{}
-	m.cfg.Txns.Do(func(tx *txn.Tx) {
-		outboxes, isOutboxHeld := m.cfg.Outboxes.ListWithJobs(tx)
-		for _, t := range outboxes {
-			segments[t.Name()] = nil
-		}
-		edition, isHeld = m.hold.edition, isOutboxHeld
-		for s := range m.ownSegments {
-			segments[s.Name], isHeld = nil, isHeld || s.isHeld
-		}
-	})
-	return segments, edition, isHeld
+// TakeUndelivered is OnUndelivered for a job in an outbox of another node's replica.
+func (m *Manager) TakeUndelivered(tx *txn.Tx, node message.NodeID, from outbox.Target, job *msgstore.Stored) {
+	t := job.Entry.Ticket
+	m.recordTaken(tx, node, nameOutboxRun(from, t.Run), ticket.Span{After: t.Previous, Until: t.Time})
+	m.OnUndelivered(tx, from, job, true)
 }
 
-// DeleteTaken deletes the jobs that another node has reported as taken. A long segment needs several transactions for that, and
-// dispatches nothing until they are done; see IsDeletingTaken.
-func (m *Manager) DeleteTaken(taken Segments) {
-	m.cfg.Txns.Do(func(tx *txn.Tx) {
-		taken.DeleteFrom(tx, m.cfg.Outboxes)
-		for s := range m.ownSegments {
-			for _, span := range taken[s.Name] {
-				s.gone.Add(span)
-			}
-			s.swept = 0
-			s.p.schedule(tx)
-		}
-	})
+// ReadSettled returns the tickets of the jobs that a node has settled, according to its replica.
+func ReadSettled(replica disklist.Store) (settled ticket.Set, err error) {
+	err = replica.Notes(message.SessionID{ClientID: nameIntake}, func(_ uint64, r *fields.Reader) { settled = ticket.ReadSet(r) })
+	return settled, err
 }
 
-// IsDeletingTaken reports whether a segment may still have a job of DeleteTaken.
-func (m *Manager) IsDeletingTaken() (isDeleting bool) {
-	m.cfg.Txns.Do(func(tx *txn.Tx) {
-		for s := range m.ownSegments {
-			isDeleting = isDeleting || !s.sweepGone(tx)
+// countPage is the number of entries that a scan of a list reads at once.
+const countPage = 256
+
+// CountInReplica returns the jobs of each group, and all dead letters, that this node has not taken from the replica of another node.
+func (m *Manager) CountInReplica(store *msgstore.Store) (jobs map[Key]int64, deadLetters int, err error) {
+	segments, err := readStore(store, func(message.SessionID, *fields.Reader) {})
+	if err != nil {
+		return nil, 0, err
+	}
+	jobs = map[Key]int64{}
+	for name, on := range segments {
+		taken, err := m.countTaken(store, name)
+		if err != nil {
+			return nil, 0, err
 		}
-	})
-	return isDeleting
+		switch k, _ := ParseSegment(name); classOf(name) {
+		case classDead:
+			deadLetters += on.Messages - taken
+		case classHistory: // no member ever gets them
+		default:
+			jobs[k] += int64(on.Messages - taken)
+		}
+	}
+	return jobs, deadLetters, nil
 }
 
-// ReleaseNewer ends a Hold for the segments whose jobs were all stored after a position. The caller knows that the holder has never had
-// those jobs.
-func (m *Manager) ReleaseNewer(after msgstore.Position) {
-	m.cfg.Txns.Do(func(tx *txn.Tx) {
-		for s := range m.ownSegments {
-			if !s.isHeld {
-				continue
-			}
-			if head := s.findHead(); head != nil && head.Position > after {
-				s.endHold(tx)
-			}
-		}
-	})
-}
-
-// ReleaseRepeatable ends a Hold for the segments whose jobs may all repeat.
-func (m *Manager) ReleaseRepeatable(ctx context.Context) error {
-	var held []cursor
-	var edition uint64
+// countTaken reads the segment, because the spans of taken jobs also cover jobs that its node had deleted itself.
+func (m *Manager) countTaken(store *msgstore.Store, segment message.SessionID) (count int, err error) {
+	var seqs ticket.Spans
 	m.cfg.Txns.Do(func(*txn.Tx) {
-		edition = m.hold.edition
-		for s := range m.ownSegments {
-			if s.isHeld && !s.isHistory() {
-				held = append(held, cursor{segment: s, last: s.Last()})
-			}
+		if t := m.taken[segment]; t != nil {
+			seqs = slices.Clone(t.seqs)
 		}
 	})
-	for _, c := range held {
-		reading, stop := context.WithCancel(ctx)
-		mayRepeat := true
-		err := c.visitRest(reading, func(it *disklist.Item) {
-			mayRepeat = mayRepeat && MayRepeat(it.Message)
-			if !mayRepeat {
-				stop()
+	if len(seqs) == 0 {
+		return 0, nil
+	}
+	err = visitEntries(store, segment, uint64(seqs.Latest()), func(job *msgstore.Stored) bool {
+		if seqs.Has(ticket.Time(job.Seq)) {
+			count++
+		}
+		return true
+	})
+	return count, err
+}
+
+// visitEntries calls visit for the stored entries of a list up to a sequence number, until it returns false. Large messages are omitted.
+func visitEntries(store disklist.Store, name message.SessionID, last uint64, visit func(*msgstore.Stored) bool) error {
+	for from := uint64(1); ; {
+		page, err := store.ListQueue(name, from, countPage)
+		for i := range page {
+			if page[i].Seq > last || !visit(&page[i]) {
+				return nil
 			}
-		})
-		stop()
-		if err != nil && mayRepeat {
+			from = page[i].Seq + 1
+		}
+		if len(page) == 0 {
 			return err
 		}
-		m.cfg.Txns.Do(func(tx *txn.Tx) {
-			if mayRepeat && edition == m.hold.edition {
-				c.segment.endHold(tx)
-			}
-		})
 	}
-	return nil
-}
-
-func (s *segment) endHold(tx *txn.Tx) {
-	s.isHeld = false
-	s.p.resetIndex()
-	s.p.schedule(tx)
-}
-
-// Release ends a Hold, unless another has begun since ListSegments.
-func (m *Manager) Release(edition uint64) {
-	m.cfg.Txns.Do(func(tx *txn.Tx) {
-		for s := range m.ownSegments {
-			if s.isHeld && edition == m.hold.edition {
-				s.endHold(tx)
-			}
-			s.p.schedule(tx)
-		}
-	})
-}
-
-// BypassHeld lets new jobs overtake the held ones, because the holder of the replica does not answer. Jobs with the policy by_topic
-// keep waiting.
-func (m *Manager) BypassHeld() {
-	m.cfg.Txns.Do(func(*txn.Tx) { m.hold.isLong = true })
-	m.Wake()
 }

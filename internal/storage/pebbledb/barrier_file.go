@@ -1,8 +1,10 @@
 package pebbledb
 
 import (
+	"errors"
 	"sync/atomic"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
@@ -169,3 +171,94 @@ func (droppedLog) Preallocate(int64, int64) error { return nil }
 func (droppedLog) Sync() error                    { return nil }
 func (droppedLog) SyncData() error                { return nil }
 func (droppedLog) SyncTo(int64) (bool, error)     { return false, nil }
+
+// tableWriteBytes is the size from which the collected writes to a table are passed on.
+const tableWriteBytes = 128 << 10
+
+// tableFile saves system calls by collecting Pebble's writes to a table, which are as small as 4 KiB. Pebble only appends to a table,
+// and gives it up after an error.
+type tableFile struct {
+	vfs.File
+	unwritten []byte
+}
+
+func (t *tableFile) Write(p []byte) (int, error) {
+	if len(t.unwritten)+len(p) > tableWriteBytes {
+		if err := t.flush(); err != nil {
+			return 0, err
+		}
+	}
+	if len(p) > tableWriteBytes {
+		return t.File.Write(p)
+	}
+	if t.unwritten == nil {
+		t.unwritten = make([]byte, 0, tableWriteBytes)
+	}
+	t.unwritten = append(t.unwritten, p...)
+	return len(p), nil
+}
+
+func (t *tableFile) flush() error {
+	if len(t.unwritten) == 0 {
+		return nil
+	}
+	_, err := t.File.Write(t.unwritten)
+	t.unwritten = t.unwritten[:0]
+	return err
+}
+
+func (t *tableFile) Sync() error     { return errors.Join(t.flush(), t.File.Sync()) }
+func (t *tableFile) SyncData() error { return errors.Join(t.flush(), t.File.SyncData()) }
+func (t *tableFile) Close() error    { return errors.Join(t.flush(), t.File.Close()) }
+
+func (t *tableFile) SyncTo(length int64) (isFull bool, err error) {
+	if err := t.flush(); err != nil {
+		return false, err
+	}
+	return t.File.SyncTo(length)
+}
+
+// SlowFS is a simulated file system on which a sync of a write-ahead log takes virtual time. It cannot wait inside its own Sync, because
+// Pebble may hold a mutex there, and virtual time stands still while another goroutine waits for that mutex.
+type SlowFS interface {
+	vfs.FS
+	// Delay is called before and after each synced write to the database in dir. The caller must not hold a mutex.
+	Delay(dir string)
+}
+
+// findSlowFS returns the SlowFS below the wrappers of a file system, or nil.
+func findSlowFS(fs vfs.FS) SlowFS {
+	for ; fs != nil; fs = fs.Unwrap() {
+		if slow, ok := fs.(SlowFS); ok {
+			return slow
+		}
+	}
+	return nil
+}
+
+func (db *DB) delaySync(o *pebble.WriteOptions) {
+	if db.slowFS != nil && o.GetSync() {
+		db.slowFS.Delay(db.dir)
+	}
+}
+
+// SyncWrites waits until all earlier writes are on the disk. The error is as for Write.
+func (db *DB) SyncWrites() error {
+	db.delaySync(pebble.Sync)
+	if err := db.syncWrites(); err != nil {
+		db.Fail(err)
+	}
+	db.delaySync(pebble.Sync)
+	return db.Err()
+}
+
+func (db *DB) syncWrites() error {
+	switch j := db.barrier.journal.Load(); {
+	case j == nil:
+		return db.LogData(nil, pebble.Sync)
+	case db.barrier.defers:
+		return j.Write()
+	default:
+		return j.Sync()
+	}
+}

@@ -9,6 +9,7 @@ import (
 	"iter"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/base/fifo"
@@ -294,4 +295,111 @@ func (p *Pool) FindByTopic(topic uint64, refusers []uint64) (chosen *Worker) {
 		p.byTopic[topic] = chosen
 	}
 	return chosen
+}
+
+// rank says how soon a member would begin its next job. Members of a lower rank get jobs first.
+type rank int
+
+const (
+	// rankPrompt: the member is idle or fast.
+	rankPrompt rank = iota
+	// rankSlow and rankTrial are described in Credit.
+	rankSlow
+	rankTrial
+	ranks
+)
+
+func (w *Worker) findRank() rank {
+	switch left := w.Room - w.underway.Len(); {
+	case left > w.Slow:
+		return rankPrompt
+	case left > w.Trial:
+		return rankSlow
+	}
+	return rankTrial
+}
+
+// line has members in the order of their turns. It links the members themselves, so that a turn needs no allocation.
+type line struct{ first, last *Worker }
+
+// place is the position of a member in a line. It is zero if the member is in none.
+type place struct {
+	line           *line
+	previous, next *Worker
+	turn           uint64
+}
+
+func (l *line) push(w *Worker, turn uint64) {
+	w.place = place{line: l, previous: l.last, turn: turn}
+	if l.last == nil {
+		l.first = w
+	} else {
+		l.last.next = w
+	}
+	l.last = w
+}
+
+func (w *Worker) leaveLine() {
+	if w.line == nil {
+		return
+	}
+	if w.previous == nil {
+		w.line.first = w.next
+	} else {
+		w.previous.next = w.next
+	}
+	if w.next == nil {
+		w.line.last = w.previous
+	} else {
+		w.next.previous = w.previous
+	}
+	w.place = place{}
+}
+
+// findFirst returns the first member that has not refused a job, or nil.
+func (l *line) findFirst(refusers []uint64) *Worker {
+	w := l.first
+	for w != nil && slices.Contains(refusers, w.hash) {
+		w = w.next
+	}
+	return w
+}
+
+// ByTopic chooses by rendezvous hashing: each member has a weight for each topic, and the heaviest
+// gets its messages. So a member that comes or goes moves no topics but its own, and nodes agree
+// without asking each other. A node with other weights would break the order of a topic's messages:
+// TestWeightsStay.
+
+// Hash is FNV-1a; that of hash/fnv allocates.
+func Hash(s string) uint64 {
+	h := uint64(0xcbf29ce484222325)
+	for i := range len(s) {
+		h = (h ^ uint64(s[i])) * 0x100000001b3
+	}
+	return h
+}
+
+// HashTopic returns the hash by which ByTopic assigns and orders a message. The presence events of one client count as
+// one topic, although they differ in the node and in the last level.
+func HashTopic(name string) uint64 {
+	rest, isAboutNode := strings.CutPrefix(name, "$SYS/brokers/")
+	if !isAboutNode {
+		return Hash(name)
+	}
+	_, rest, _ = strings.Cut(rest, "/")
+	rest, isAboutClient := strings.CutPrefix(rest, "clients/")
+	client, event, _ := strings.Cut(rest, "/")
+	if isAboutClient && (event == "connected" || event == "disconnected") {
+		return Hash(client)
+	}
+	return Hash(name)
+}
+
+// Weight returns the weight of a member for a topic, both given as hashes. It is the finalizer of
+// MurmurHash3, since FNV-1a alone leaves similar names with similar weights.
+func Weight(member, topic uint64) uint64 {
+	h := member ^ topic
+	h = (h ^ h>>33) * 0xff51afd7ed558ccd
+	h = (h ^ h>>33) * 0xc4ceb9fe1a85ec53
+	return h ^ h>>33
 }

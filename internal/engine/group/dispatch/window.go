@@ -189,3 +189,95 @@ func (w *window) resize() {
 
 // extendRest returns the number of rounds after a failed trial.
 func extendRest(last int) int { return min(max(4*last, firstRest), maxRest) }
+
+// If jobs differ in length, the times of a few of them do not show whether a member works in parallel. Their order does. A member
+// begins its jobs in the order of their arrival, so it was working on all older ones when it finished a job before them.
+
+const (
+	// maxShown limits the jobs at once that the order can show. The order cannot tell whether a member that begins every job
+	// only becomes slower.
+	maxShown = 64
+	// forgetAfter is the number of completions after which one of these jobs no longer counts.
+	forgetAfter = 8
+	// runTime is the time within which the acknowledgements arrive that a client has held back for an older job.
+	runTime ticket.Time = 10_000
+)
+
+// overtaking finds how many jobs a QoS 1 member works on at once.
+type overtaking struct {
+	// shown is the largest such number lately, or 0. age counts the completions since it has changed.
+	shown, age int
+	// run is the number of jobs that were acknowledged together at runAt. formerRunAt is the time of the run before.
+	run                int
+	runAt, formerRunAt ticket.Time
+}
+
+// countPlaces leaves room to find further threads.
+func (o *overtaking) countPlaces() int { return 2 * o.shown }
+
+func (o *overtaking) recordCompletion(job Job, at ticket.Time) {
+	atOnce := max(int(job.overtaken)+1, o.endRun(job, at))
+	o.age++
+	switch {
+	case atOnce > 1 && atOnce >= o.shown:
+		o.shown, o.age = min(atOnce, maxShown), 0
+	case o.age >= forgetAfter:
+		o.shown, o.age = max(o.shown-1, 0), 0
+	}
+}
+
+// endRun is for clients that acknowledge in order, and thus together with the job that was overtaken. It returns the length of the
+// run that a job follows, or 0. A member that does all its jobs in turn and then acknowledges them has runs too, but none of
+// its jobs outlasts two of them.
+func (o *overtaking) endRun(job Job, at ticket.Time) (atOnce int) {
+	if elapsed(o.runAt, at) < runTime {
+		o.run++
+		return 0
+	}
+	wasHeldBack := o.run > 1 && elapsed(o.formerRunAt, o.runAt) > reserve
+	if wasHeldBack && job.Since < o.formerRunAt {
+		atOnce = o.run + 1
+	}
+	o.run = 1
+	o.runAt, o.formerRunAt = at, o.runAt
+	return atOnce
+}
+
+// supply measures the time from a credit to the arrival of the job that uses it. That includes the link in both directions, and the
+// disks of the partition. It times one place at once, and needs only the clock of the member's node.
+type supply struct {
+	// delay is the result. It is 0 until two samples exist.
+	delay      ticket.Time
+	lastSample ticket.Time
+	// remaining is the number of arrivals until the timed place is used, or 0 if no place is being timed.
+	remaining int
+	issuedAt  ticket.Time
+}
+
+// recordCredit is called when the unused room of the partition changes for another reason than an arrival.
+func (s *supply) recordCredit(oldRoom, room int, now ticket.Time) {
+	switch {
+	case room < s.remaining: // the timed place is revoked
+		s.remaining = 0
+	case s.remaining == 0 && room > oldRoom:
+		s.remaining, s.issuedAt = room, now
+	}
+}
+
+// recordArrival takes a sample if the job uses the timed place. A sample is never too short, but it is too long if the partition had
+// no job for the place, or was paused. Any sample can therefore lower the delay, while it takes two from a backlog to raise it.
+func (s *supply) recordArrival(job Job) {
+	if s.remaining == 0 {
+		return
+	}
+	s.remaining--
+	if s.remaining > 0 {
+		return
+	}
+	sample := elapsed(s.issuedAt, job.Since)
+	if job.LeavesRoom || job.IsFresh {
+		s.delay = min(s.delay, sample)
+		return
+	}
+	s.delay, s.lastSample = min(sample, s.lastSample), sample
+}

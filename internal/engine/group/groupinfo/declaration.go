@@ -11,6 +11,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/base/jsonfield"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
@@ -201,4 +202,84 @@ func (d Declaration) Validate() error {
 		}
 	}
 	return nil
+}
+
+// ValidateNew returns a *FieldError if no worker could subscribe to a valid key. It applies only to new declarations, so that
+// stored ones can still be loaded, changed and deleted. maxDepth is the value of topic_max_depth.
+func (k Key) ValidateNew(maxDepth int) error {
+	if topic.HasQueuePrefix(k.Filter) {
+		name, filter, _ := strings.Cut(k.Filter, "/")
+		return &FieldError{Field: "topic", Rule: fmt.Sprintf("must be the filter without $queue/; for workers that subscribe to %.200q, use name=%s topic=%.200s",
+			k.Filter, human.ShellQuote(name), human.ShellQuote(filter))}
+	}
+	if topic.ValidateFilter(k.Filter, maxDepth) != nil {
+		return &FieldError{Field: "topic", Rule: fmt.Sprintf("has more than %d levels, so no worker could subscribe; shorten it, or raise topic_max_depth", maxDepth)}
+	}
+	return nil
+}
+
+// HasFilters reports whether s has a condition other than the ID.
+func (s Selection) HasFilters() bool {
+	return s.Reason != "" || s.Outcome != "" || s.Topic != "" || !s.Since.IsZero() || !s.Until.IsZero() || s.Job != JobSelection{}
+}
+
+// Validate returns a *FieldError if a condition is invalid.
+func (s Selection) Validate() error {
+	switch filterErr := topic.ValidateFilter(s.Topic, 0); {
+	case s.Reason != "" && !slices.Contains(Reasons(), s.Reason):
+		return &FieldError{Field: "reason", Rule: "must be one of " + strings.Join(Reasons(), ", ")}
+	case s.Outcome != "" && !slices.Contains(Outcomes(), s.Outcome):
+		return &FieldError{Field: "outcome", Rule: "must be one of " + strings.Join(Outcomes(), ", ")}
+	case s.Topic != "" && filterErr != nil:
+		return &FieldError{Field: "message_topic", Rule: fmt.Sprintf("is not a valid filter: %v", filterErr)}
+	case topic.IsShared(s.Topic) || topic.HasQueuePrefix(s.Topic):
+		return &FieldError{Field: "message_topic", Rule: "must be the filter without $share/NAME/ or $queue/"}
+	case !s.Until.IsZero() && !s.Since.Before(s.Until):
+		return &FieldError{Field: "until", Rule: "must be later than since"}
+	}
+	return nil
+}
+
+// Retirement describes a declaration that an operator no longer wants. The declaration stays until its group has no jobs, dead
+// letters or members, because a group without a declaration would drop its jobs.
+type Retirement struct {
+	IsRetired bool
+	// NewFilter is the filter of the group of the same name that succeeds this one. It is empty if the group was pruned.
+	NewFilter string
+}
+
+// IsRetired reports whether the group only keeps the jobs that it has.
+func (d *Declaration) IsRetired() bool { return d != nil && d.Retirement.IsRetired }
+
+// IsActive reports whether the group is declared and collects jobs.
+func (d *Declaration) IsActive() bool { return d != nil && !d.Retirement.IsRetired }
+
+// Successor returns the key that the group has had since its topic was changed.
+func (d *Declaration) Successor() (k Key, ok bool) {
+	if !d.IsRetired() || d.Retirement.NewFilter == "" {
+		return Key{}, false
+	}
+	return Key{Mountpoint: d.Mountpoint, Name: d.Name, Filter: d.Retirement.NewFilter}, true
+}
+
+// Retire returns the retired form of d, which has no sink and therefore no secrets. newFilter may be empty.
+func (d Declaration) Retire(newFilter string) *Declaration {
+	d.Sink, d.Retirement = Sink{}, Retirement{IsRetired: true, NewFilter: newFilter}
+	return &d
+}
+
+// RetireForTopic returns the declarations to store, besides the new one, when the group k gets another filter. They include those
+// of its earlier topics, so that a successor is never retired in favor of a third group.
+func RetireForTopic(all []*Declaration, k Key, newFilter string) (retired []*Declaration) {
+	for _, d := range all {
+		if successor, _ := d.Successor(); d.Key == k || successor == k && d.Filter != newFilter {
+			retired = append(retired, d.Retire(newFilter))
+		}
+	}
+	return retired
+}
+
+// KeepActive removes the retired declarations from a list.
+func KeepActive(all []*Declaration) []*Declaration {
+	return slices.DeleteFunc(all, (*Declaration).IsRetired)
 }
