@@ -384,7 +384,7 @@ func (a *acceptance) forwardToNodes(isOwned bool) {
 	}
 }
 
-// This file chooses between the two outboxes of a receiver. The second one has the messages that may be repeats, and those behind them.
+// A receiver has two outboxes. The second one has the messages that may be repeats, and those behind them.
 // Only a subscription with QoS 2 needs it.
 
 func (a *acceptance) chooseOutbox(tx *txn.Tx, t outbox.Target, qos byte) outbox.Target {

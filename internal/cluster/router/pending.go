@@ -130,7 +130,7 @@ func (p *pending) Answer(code peer.Code, err error, by wake.Waker) {
 	p.finishDestinationIn(err, by)
 }
 
-// This file fills in session.PublishOptions.Receipt. MQTT clients get no receipt, and pay nothing for it.
+// The remaining functions fill in session.PublishOptions.Receipt. MQTT clients get no receipt, and pay nothing for it.
 
 // needsReceiptTime reports whether the ID of the job has to be known, and depends on the time at which the groups receive it.
 func (a *acceptance) needsReceiptTime() bool {

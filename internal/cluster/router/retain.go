@@ -281,9 +281,9 @@ func (r *Router) MeasureRetained() (bytes, memory int64) {
 	return r.tables.retainedBytes.Load(), r.tables.retainedMemory.Load()
 }
 
-// This file keeps large retained messages from leaving a slow voter behind. No commit waits for that voter until another one fails, and
-// then all clients wait until it has caught up. So the publishers of such messages go at its pace. Small messages never wait, because
-// one client could otherwise stop the others.
+// The remaining functions keep large retained messages from leaving a slow voter behind. Raft does not wait for that voter until another
+// one fails, and then all clients wait until it has caught up. So the publishers of such messages go at its pace. Small messages never
+// wait, because one client could otherwise stop the others.
 
 const (
 	// largeRetained is the size of the payload from which a retained message is paced.

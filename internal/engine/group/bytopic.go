@@ -12,8 +12,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// This file dispatches the jobs that the topic index selects. topicindex.go and dispatched.go fill the index, grants.go carries its
-// notes, and peers.go says which nodes it has to ask.
+// This file keeps the waiting jobs in the topic index, and dispatches those that the index selects. dispatched.go adds the jobs in outboxes
+// and queues, grants.go carries the notes of the index, and peers.go says which nodes it has to ask.
 
 func (p *partition) isByTopic(j *msgstore.Job) bool { return p.policyOf(j) == dispatch.ByTopic }
 
@@ -160,8 +160,9 @@ func (p *partition) addInherited(tx *txn.Tx, from *segment, job *msgstore.Stored
 	p.addStored(tx, c, job)
 }
 
-// This file keeps the topic index of a partition in step with its segments, and within its limits. The index has all attempted jobs. Fresh
-// ones are sorted by age in each segment, so it needs only the first of them.
+// The following functions keep the topic index in step with the segments, and within its share of the memory. The index has every job
+// that has had an attempt, because those are in no particular order. Fresh jobs are sorted by age in each segment, so the index needs
+// only the first ones.
 
 // Kind implements order.Segment.
 func (s *segment) Kind() order.Kind {

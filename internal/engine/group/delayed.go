@@ -42,7 +42,7 @@ type Wheel struct {
 	// retryAt has the lines whose first message was refused last time.
 	retryAt map[bucket]time.Time
 
-	// For listings; see delayed_index.go. Guarded by the transaction lock.
+	// For listings; see dueIndex. Guarded by the transaction lock.
 	indexes listings[groupinfo.DelayedSelection, dueIndex]
 }
 

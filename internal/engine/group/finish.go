@@ -205,7 +205,7 @@ func (p *partition) keepLastFailure(j *msgstore.Job, member string, end *queue.J
 	}
 }
 
-// This file counts and logs the jobs that may not have been done.
+// The following functions count and log the jobs that may not have been done.
 
 // describeUnconfirmed returns the error for the dead letter of an unconfirmed job.
 func describeUnconfirmed(e fate.Event) string {
@@ -287,7 +287,7 @@ func (p *partition) logUnconfirmed(now time.Time) {
 	}
 }
 
-// This file measures the attempts of the members on this node. Nothing here is stored, or affects the fate of a job.
+// The following functions measure the attempts of the members on this node. Nothing here is stored, or affects the fate of a job.
 
 // recordAttempt measures the attempt with which a job has left its member. It must precede applyFate, which counts the job's failure.
 func (p *partition) recordAttempt(tx *txn.Tx, f fate.Fate, member message.SessionID, job *msgstore.Stored, end *queue.JobEnd) {

@@ -184,7 +184,7 @@ func (m *Manager) listStored(ctx context.Context, f jobFilter, from groupinfo.Jo
 	return cmp.Or(err, ctx.Err())
 }
 
-// This file finds a job by its ID. No index exists for that, because every job would pay for it.
+// FindJob reads all jobs to find one by its ID. No index exists for that, because every job would pay for it.
 
 // A message enters a history at about the time in its ID, or later if its producer had to wait for the cluster.
 const searchBefore, searchAfter = time.Minute, 24 * time.Hour

@@ -227,7 +227,7 @@ func (m *Manager) GiveUp(ctx context.Context, session message.SessionID, positio
 	return m.cfg.Queues.GiveUp(ctx, session, position)
 }
 
-// This file cancels and retries selected jobs. A cancellation visits the states in the order in which a job passes through them, so that
+// Operators can cancel and retry single jobs. A cancellation visits the states in the order in which a job passes through them, so that
 // it finds a job that moves on within this node meanwhile.
 
 // jobCommand is one call of CancelJobs or RetryJobs.

@@ -230,7 +230,7 @@ func (m *Manager) EachJob(k Key, visit func(groupinfo.Job) bool) error {
 	return visitSegments(cursors, (*segment).describe, visit)
 }
 
-// This file finds the groups that a report is about. It looks one group up, and takes a page from lists that are in order.
+// A report is about one group or about a page of groups. The following functions find those groups without visiting all others.
 
 // reportScope is a scope whose groups may already be known.
 type reportScope struct {

@@ -14,6 +14,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 )
 
+// This file frees room beyond what the limits of a group do: it drops expired jobs, and applies the limits that the free disk space sets.
+
 // DropExpired drops the expired jobs that wait behind others. Those at the front of a partition are dropped without it.
 func (m *Manager) DropExpired(ctx context.Context) (failure error) {
 	for more := true; more && ctx.Err() == nil; {

@@ -297,8 +297,8 @@ func (s *segment) dropIfUnused(tx *txn.Tx) (isDropped bool) {
 	return true
 }
 
-// This file decides when the jobs of a segment are in memory. All segments of a node share one limit; see disklist.Memory. A segment is
-// read only when its first job is about to leave it, which findHead shows without the payload.
+// The remaining functions decide when the jobs of a segment are in memory. All segments of a node share one limit; see disklist.Memory. A
+// segment is read only when its first job is about to leave it. findHead can tell that without reading the payload.
 
 // maxReadBytes limits what all segments together read before they wait for a batch. A job that is dispatched, moved or buried is written
 // again, and stays in memory until then.

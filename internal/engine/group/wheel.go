@@ -12,7 +12,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// The due times of delayed messages are arbitrary, so sorted segments as in retry.go could need one segment for each message. The
+// The due times of delayed messages are arbitrary, so sorted segments like those for retries could need one segment for each message. The
 // segments of classDelayed form a hierarchical timing wheel instead. Each has the messages of one span of time, in the order of their
 // arrival. Later spans are longer, and a span is split into shorter ones before it begins. A process thus needs at
 // most about 70 segments on each level, and moves a message once for each level.

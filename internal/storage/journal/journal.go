@@ -279,8 +279,6 @@ func (j *Journal) Close() {
 	j.synced.close()
 }
 
-// This file gives the space of old records back.
-
 // spareSegments is the size of the files that are kept for reuse, as a multiple of Options.SegmentBytes.
 const spareSegments = 6
 

@@ -14,7 +14,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
 )
 
-// This file finds the segments of a journal that is not open, and its end.
+// This file finds the segments and the end of a journal that is not open, and reads the records of any journal.
 
 // surveyed describes the files of a journal.
 type surveyed struct {

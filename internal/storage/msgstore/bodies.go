@@ -248,7 +248,7 @@ func (in *instance) findFloor(id message.ID) (floor uint64, err error) {
 	return floor, err
 }
 
-// This file stores a large payload in several records, its parts. Pebble handles each value as a whole: a flush has several
+// A large payload is stored in several records, its parts. Pebble handles each value as a whole: a flush has several
 // copies of one, and a compaction also has one from each of its input tables. None of that memory can be limited in another way.
 
 // partBytes is the size of each part but the last. A payload that fits into one part stays in its body.

@@ -116,7 +116,7 @@ func (in *instance) updateFormat() {
 	in.path.flush()
 }
 
-// This file has the access that package upgrade needs to convert a store of an older format.
+// The remaining methods give the access that package upgrade needs to convert a store of an older format.
 
 // NeedsUpgrade reports whether the store may have entries of an older format.
 func (s *Store) NeedsUpgrade() (isNeeded bool, err error) {

@@ -12,8 +12,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/writebuf"
 )
 
-// The files whose names begin with "former" have the write path of release 0.9, on package writebuf. A store uses it until its cluster is
-// finalized, so that the node can go back, and so that a holder of that release can follow it.
+// This file has the write path of release 0.9, which builds on package writebuf. A store uses it until its cluster is finalized, so that
+// the node can go back to that release, and so that a holder of that release can follow it.
 
 // formerPath is a writePath that keeps all records in a write buffer, and uses Pebble's own log.
 type formerPath struct {
@@ -161,8 +161,8 @@ func (r *Replica) markFormerComplete() error {
 	return firstError(err, setCommitEnd(pb, storeChanged, commitEnd{}), r.db.Write(pb, pebble.Sync))
 }
 
-// This file changes between the two write paths. That changes no record, so each copy does it by itself: the store between two commits,
-// and the replica before the first Changes of a journal.
+// Changing between the two write paths changes no record, so each copy does it by itself: the store between two commits, and the replica
+// before the first Changes of a journal.
 
 // pathRequest is the last argument of UseJournal.
 type pathRequest int32
@@ -266,8 +266,8 @@ func (in *instance) endJournal() error {
 	return err
 }
 
-// This file is tail.go for the former write path. Such a Tail fits if the store and its replica have the same writebuf.Base. It has
-// that base, and a Pebble batch with the redo records and the lineage.
+// The remaining functions are the counterpart of tail.go. A Tail of the former write path fits if the store and its replica have the same
+// writebuf.Base. It consists of that base, and of a Pebble batch with the redo records and the lineage.
 
 const (
 	// storeChanged is written with the first write after a commit, and has the position of that commit. While this is the last

@@ -18,7 +18,7 @@ import (
 //	j number                  redo record of the former write path, see package writebuf
 //	k key                     caller's metadata
 //	m message-id              message shared by queues
-//	m message-id number       part of its payload, see parts.go
+//	m message-id number       part of its payload, see bodies.go
 //	q queue seq               entry of a queue, see record
 //	r message-id queue seq    reference to a shared message
 //	s mountpoint NUL client   session record
