@@ -11,17 +11,21 @@ package gaps
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/cluster/failover"
+	"github.com/mqadmin/mqadmin/internal/cluster/handover"
 	"github.com/mqadmin/mqadmin/internal/cluster/local"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/outbox"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/engine/waits"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
@@ -167,4 +171,49 @@ func (t *Tracker) findConnection(m *message.Message) uint64 {
 		return ticket.UnknownConnection
 	}
 	return s.Epoch.Index
+}
+
+const (
+	flushPoll  = 5 * time.Millisecond
+	returnPoll = time.Second
+)
+
+// FlushSession has all nodes offer their entries for a session of this node. It returns false if a node may still have some.
+func (t *Tracker) FlushSession(ctx context.Context, id message.SessionID) (isWhole bool) {
+	now := t.advanceClock()
+	t.flushAll()
+	next := queue.Candidate{Session: id, Message: &message.Message{}, Issued: now, Arrived: now}
+	if !cadence.Await(ctx, flushPoll, func() bool { return t.FindAwaited(next) == 0 }) {
+		return false
+	}
+	members := t.cfg.Meta.DataNodes()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, m := range members {
+		if u := t.nodes[m.ID]; u == nil || !u.isWhole {
+			return false
+		}
+	}
+	return true
+}
+
+// AwaitAllNodes pauses until another FlushSession can succeed. It returns false if ctx ends first.
+func (t *Tracker) AwaitAllNodes(ctx context.Context) (areRunning bool) {
+	isDown := func(m *state.Member) bool { return !t.cfg.IsRunning(m.ID) }
+	return cadence.Pause(ctx, returnPoll) && cadence.Await(ctx, returnPoll, func() bool { return !slices.ContainsFunc(t.cfg.Meta.DataNodes(), isDown) })
+}
+
+// maxWait is the longest wait for a node that makes no progress. A flush may have begun just before the first message waited, and only the
+// next one counts against handover.MaxStall.
+const maxWait = 2 * handover.MaxStall
+
+// AddWaits adds the sessions whose early messages have waited for longer than waits.Brief.
+func (t *Tracker) AddWaits(list *waits.List) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for node, u := range t.nodes {
+		if time.Since(u.waitingSince) >= waits.Brief {
+			list.Add(waits.Wait{Kind: waits.MessageOrder, For: node, Count: int64(len(u.waiting)), Until: u.waitingSince.Add(maxWait)})
+		}
+	}
 }

@@ -1,12 +1,16 @@
 package handover
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/engine/waits"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
@@ -118,4 +122,101 @@ func (r *Receiver) EndDoubts() {
 			r.Restart(s)
 		}
 	}
+}
+
+// Wait is the time for which a client that was connecting has waited for the sources of its session.
+type Wait struct {
+	Duration time.Duration
+	Node     string // name of the source that took longest
+}
+
+// recordAnswer sets answeredAt.
+func (t *transfer) recordAnswer(node message.NodeID, at time.Time) {
+	defer t.progress.Wake()
+	t.r.mu.Lock()
+	defer t.r.mu.Unlock()
+	t.answeredAt[node] = at
+}
+
+// countWait returns how long a client has waited for the sources until now, and counts the time for each.
+func (t *transfer) countWait(since time.Time) *Wait {
+	t.r.mu.Lock()
+	w, answers := &Wait{}, maps.Clone(t.answeredAt)
+	t.r.mu.Unlock()
+	for node, at := range answers {
+		took, name := cmp.Or(at, time.Now()).Sub(since), t.r.cfg.Metadata.NameOf(node)
+		if t.r.cfg.Metadata.IsMember(node) { // a removed one has no metrics any more
+			t.r.waitTimes(name).Observe(took.Microseconds())
+		}
+		if took >= w.Duration {
+			w.Duration, w.Node = took, name
+		}
+	}
+	return w
+}
+
+// waitTime is the name of the histogram of waits for each member.
+const waitTime = "cluster_handover_wait_microseconds"
+
+func peerLabel(member string) metrics.Label { return metrics.Label{Name: "peer", Value: member} }
+
+func (r *Receiver) waitTimes(member string) *metrics.Histogram {
+	return r.cfg.Metrics.Histogram(waitTime, "Time that a connecting client waited for its queued messages to arrive from the "+
+		"node that previously held the session. The measured wait ends when the messages arrive, or when the broker stops waiting for them.",
+		metrics.Latencies(), peerLabel(member))
+}
+
+// AddMember adds the metrics of a member.
+func (r *Receiver) AddMember(name string) { r.waitTimes(name) }
+
+// RemoveMember removes the metrics of a member, and has the transfers complete that have waited for it.
+func (r *Receiver) RemoveMember(name string) {
+	r.cfg.Metrics.Remove(waitTime, peerLabel(name))
+	r.Retry()
+}
+
+// The remaining functions report the sessions that have waited for a source for longer than waits.Brief.
+
+// AddOrderWaits adds the sessions that hold a message for a source that makes no progress.
+func (r *Receiver) AddOrderWaits(list *waits.List) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, t := range r.transfers {
+		for node, at := range t.readings {
+			idle := time.Since(at.idleSince)
+			isHolding := at.patience == sourceAwaited && !slices.Contains(t.drained, node)
+			if isHolding && idle >= waits.Brief && idle < MaxStall {
+				list.Add(waits.Wait{Kind: waits.MessageOrder, For: node, Count: 1, Until: at.idleSince.Add(MaxStall)})
+			}
+		}
+	}
+}
+
+// ListMissingQueues returns the sessions whose messages are in doubt, because neither a source nor its replica has handed over its queue.
+func (r *Receiver) ListMissingQueues() (list waits.List) {
+	r.mu.Lock()
+	transfers := slices.DeleteFunc(slices.Collect(maps.Values(r.transfers)), func(t *transfer) bool {
+		return t.state != incomplete || time.Since(t.incompleteSince) < waits.Brief
+	})
+	r.mu.Unlock()
+	for _, t := range transfers {
+		for _, node := range t.listAwaitedNodes() {
+			list.Add(waits.Wait{Kind: waits.MovedQueue, For: node, Count: 1})
+		}
+	}
+	return list
+}
+
+// listAwaitedNodes is listAwaited with one entry for each node.
+func (t *transfer) listAwaitedNodes() (nodes []message.NodeID) {
+	s, ok := t.r.cfg.Metadata.Session(t.id)
+	if !ok {
+		return nil
+	}
+	for _, src := range t.listAwaited(s) {
+		if !slices.Contains(nodes, src.Node) {
+			nodes = append(nodes, src.Node)
+		}
+	}
+	return nodes
 }

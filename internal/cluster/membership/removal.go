@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/local"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
@@ -150,4 +151,103 @@ func (r *Remover) ReassignUnowned() {
 	if err := r.cfg.Mover.Reassign(ctx, r.cfg.Mover.ListUnowned(), time.Minute, func(*pb.LeaveProgress) {}); err != nil && ctx.Err() == nil {
 		r.node.Log.Warn("some sessions of a removed node have not been assigned to another node yet; retrying in a minute", "error", err)
 	}
+}
+
+// This file has the one check that precedes every removal of a member, and its dry run.
+
+// deliveryWait is how long the check waits for a member to deliver the copy of a removed node before it refuses. A script
+// can thus remove one node after another.
+const deliveryWait = 5 * time.Second
+
+// CheckRemoval fails if the removal of a member would cost the majority, or the last copy of another node's messages.
+// acceptsLoss permits the latter.
+func (l *Leaver) CheckRemoval(ctx context.Context, node string, acceptsLoss bool) error {
+	target, err := findMember(l.node.Meta.Members(), node)
+	if err != nil {
+		return err
+	}
+	return checkRemoval(ctx, l.node, target.ID, acceptsLoss)
+}
+
+func checkRemoval(ctx context.Context, n *local.Node, node message.NodeID, acceptsLoss bool) error {
+	if err := checkRemainingDataNodes(n, node); err != nil {
+		return err
+	}
+	if err := checkRemainingVoters(n, node); err != nil || acceptsLoss {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, deliveryWait)
+	defer cancel()
+	for {
+		err := checkStoredCopies(n, node)
+		if apierror.ReasonOf(err) != pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING || !cadence.Sleep(ctx, electionPoll) {
+			return err
+		}
+	}
+}
+
+// checkRemainingVoters fails unless a majority of the other voters is running.
+func checkRemainingVoters(n *local.Node, node message.NodeID) error {
+	voters, running := 0, 0
+	for _, id := range n.Meta.Status().Voters {
+		if id == node {
+			continue
+		}
+		voters++
+		if n.IsRunning(id) {
+			running++
+		}
+	}
+	if running > voters/2 {
+		return nil
+	}
+	return apierror.New(pb.ErrorReason_ERROR_REASON_NO_QUORUM, fmt.Sprintf("if %s were removed, only %d of %d voters would be running, "+
+		"which is not a majority; first start or remove the nodes that are down", n.NameOf(node), running, voters))
+}
+
+// checkStoredCopies fails if a member stores the replica of a node that is not running, and so cannot make another one.
+func checkStoredCopies(n *local.Node, holder message.NodeID) error {
+	replicas := n.Meta.Replicas()
+	i := slices.IndexFunc(replicas, func(r state.Replica) bool {
+		return (r.Holder == holder || r.FormerHolder == holder) && !n.IsRunning(r.Node)
+	})
+	if i < 0 {
+		return nil
+	}
+	name := n.NameOf(holder)
+	owner, isMember := n.Meta.Member(replicas[i].Node)
+	switch {
+	case !n.IsRunning(holder):
+		return apierror.New(pb.ErrorReason_ERROR_REASON_RISK_NOT_ACCEPTED, fmt.Sprintf("%s holds the second copy of the queues of %s, and both are down; "+
+			"start one of them, or accept the loss: mqadmin cluster remove node=%s", name, n.NameOf(replicas[i].Node), name))
+	case isMember:
+		return apierror.New(pb.ErrorReason_ERROR_REASON_RISK_NOT_ACCEPTED, fmt.Sprintf("%s has the only available copy of the queues of %s, which is down; "+
+			"first start that node, or remove it: mqadmin cluster remove node=%s", name, owner.Name, owner.Name))
+	}
+	return apierror.New(pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING,
+		name+" is still delivering the only copy of the queues of a removed node; repeat the command later")
+}
+
+// checkRemainingDataNodes fails if only witnesses would be left, which can take neither sessions nor jobs.
+func checkRemainingDataNodes(n *local.Node, node message.NodeID) error {
+	if all := n.Meta.DataNodes(); !n.Meta.HasWitness() || len(all) != 1 || all[0].ID != node {
+		return nil
+	}
+	return apierror.New(pb.ErrorReason_ERROR_REASON_LAST_NODE,
+		n.NameOf(node)+" is the only data node, and a witness cannot take its sessions; join another data node first, or remove the witness instead")
+}
+
+// loneWitnessAdvice tells the operator of a witness what to do when it reaches no data node.
+const loneWitnessAdvice = "If a data node still has its disk, start it or repair its network. If all their disks are lost, " +
+	`save the witness's metadata with "mqadmin backup witness.backup --partial". Then start all nodes, including the witness, with empty ` +
+	`data directories, form the cluster, and run "mqadmin restore" with your latest full backup. If you have none, restore witness.backup.`
+
+// checkDataNodeSurvives refuses to recover a cluster from witnesses alone. It would open with empty queues, and its sessions
+// would prevent the restore of a backup.
+func checkDataNodeSurvives(members []*state.Member, isUp func(message.NodeID) bool) error {
+	dataNodes := slices.DeleteFunc(slices.Clone(members), func(m *state.Member) bool { return m.Witness })
+	if len(dataNodes) == 0 || slices.ContainsFunc(dataNodes, func(m *state.Member) bool { return isUp(m.ID) }) {
+		return nil
+	}
+	return apierror.New(pb.ErrorReason_ERROR_REASON_NO_QUORUM, "a witness has no queued messages, so it cannot recover the cluster alone. "+loneWitnessAdvice)
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -235,4 +236,104 @@ func (l *leadership) dropMember(ctx context.Context, id message.NodeID) error {
 		return err
 	}
 	return nil
+}
+
+// controlDomain is the domain of the google.rpc.ErrorInfo that carries the code of an error.
+const controlDomain = "meta.mqadmin"
+
+// controlErrors are the errors of Control that the calling member recognizes. A code must not change after a release.
+var controlErrors = []struct {
+	err  error
+	code string
+}{
+	{ErrNoQuorum, "NO_QUORUM"},
+	{state.ErrNoMember, "NO_MEMBER"},
+	{ErrNameTaken, "NAME_TAKEN"},
+	{ErrAddressTaken, "ADDRESS_TAKEN"},
+	{ErrLastMember, "LAST_MEMBER"},
+	{ErrClosed, "CLOSED"},
+	{state.ErrOldMember, "OLD_MEMBER"},
+}
+
+func encodeError(err error) error {
+	for _, e := range controlErrors {
+		if errors.Is(err, e.err) {
+			st, _ := status.New(codes.Aborted, e.err.Error()).WithDetails(&errdetails.ErrorInfo{Domain: controlDomain, Reason: e.code}) // fails only for OK
+			return st.Err()
+		}
+	}
+	return status.Error(codes.Unavailable, err.Error())
+}
+
+func decodeError(err error) error {
+	st, code := status.Convert(err), ""
+	for _, detail := range st.Details() {
+		if info, ok := detail.(*errdetails.ErrorInfo); ok && info.GetDomain() == controlDomain {
+			code = info.GetReason()
+		}
+	}
+	for _, e := range controlErrors {
+		if code == e.code {
+			return e.err
+		}
+	}
+	return err
+}
+
+// probeLimit is how long one member may take to answer.
+const probeLimit = 800 * time.Millisecond
+
+// probeMembers asks the other members whether they have a leader and whether this node is still a
+// member. Raft does not inform a removed node, and a leader cannot reach a node whose address has
+// changed.
+func (s *Store) probeMembers() {
+	if !s.loop.probing.CompareAndSwap(false, true) {
+		return
+	}
+	members, hello := s.Members(), s.newHello()
+	s.wg.Go(func() {
+		defer s.loop.probing.Store(false)
+		for _, m := range members {
+			if m.ID != s.self() && s.ctx.Err() == nil {
+				s.probeMember(m.ID, hello)
+			}
+		}
+	})
+}
+
+// probeMember asks one member.
+func (s *Store) probeMember(id message.NodeID, hello *metapb.Hello) {
+	ctx, cancel := context.WithTimeout(s.ctx, probeLimit)
+	defer cancel()
+	conn, err := s.cfg.Dial(ctx, id)
+	if err != nil {
+		return
+	}
+	r, err := metapb.NewMetaClient(conn).Control(ctx, &metapb.ControlRequest{Action: &metapb.ControlRequest_Probe{Probe: hello}})
+	_, own := s.View().Cluster()
+	theirs := message.Generation{Number: r.GetGeneration(), Random: r.GetGenerationId()}
+	if err != nil || r.GetCluster() != hello.GetCluster() || theirs != own {
+		return
+	}
+	if message.NodeID(r.GetLeader()) == id { // a restart would not help if only the way to the leader is cut
+		s.stall.otherLeaderAt.Store(s.monotonic())
+	}
+	// An answer that is older than this node's own state proves nothing: the node may have joined
+	// since, or a deposed leader may have missed the join.
+	if !r.GetMember() && r.GetCommit() >= s.committed().Index() {
+		s.reportRemoved()
+	}
+}
+
+// answerProbe reports to a node without a leader whether it is a member, and corrects its address.
+func (l *leadership) answerProbe(ctx context.Context, h *metapb.Hello) (*metapb.ControlResponse, error) {
+	id := message.NodeID(h.GetNode())
+	st := l.store.committed() // first, so that the answer never appears newer than it is
+	_, server := l.raftNode.server(id)
+	if m, ok := st.Member(id); ok && server && h.GetAddress() != "" && m.Address != h.GetAddress() {
+		n := *m
+		n.Address = h.GetAddress()
+		return l.addMember(ctx, &n)
+	}
+	return l.controlResponse(st, server), nil
 }

@@ -190,74 +190,6 @@ func (l *leadership) updateMembers() {
 	l.mu.Unlock()
 }
 
-// changeVoters promotes or demotes one member if planChange asks for that.
-func (l *leadership) changeVoters(members *state.View) (hasChanged bool) {
-	change := l.describeConfiguration(members).planChange()
-	if change.reason == noChange {
-		return false
-	}
-	sv, ok := l.raftNode.server(change.id)
-	if !ok {
-		return false
-	}
-	var err error
-	if change.isPromotion() {
-		err = l.raftNode.setServer(sv.ID, sv.Address, true)
-	} else {
-		err = l.raftNode.awaitFuture(l.raftNode.raft.DemoteVoter(sv.ID, 0, barrierLimit))
-	}
-	log := l.store.log.With("member", change.id)
-	if err != nil {
-		log.Warn("could not change a member's voting status in the Raft configuration", "voter", change.isPromotion(), "error", err)
-		return false
-	}
-	l.raftNode.raft.Barrier(0) // see updateServer
-	switch change.reason {
-	case replaceSilent:
-		log.Warn("a voting member does not respond, so a non-voting member replaces it as a voter")
-	case balanceZones:
-		log.Info("member promoted to voter, because another zone has a majority of the votes")
-	case endSurplus:
-		log.Info("member no longer votes, because a member in another zone has taken its place")
-	default:
-		log.Info("member promoted to voter")
-	}
-	return true
-}
-
-func (l *leadership) describeConfiguration(members *state.View) (c configuration) {
-	servers, now := l.raftNode.servers(), time.Now()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, sv := range servers {
-		s := configMember{id: sv.node, contact: lagging, isVoter: sv.Suffrage == raft.Voter, isLeader: sv.node == l.store.self()}
-		if m, ok := members.Member(sv.node); ok {
-			s.zone = m.Zone
-		}
-		if pr := l.progress[sv.node]; pr != nil {
-			s.contact = l.judgeContact(pr, now)
-		} else if s.isLeader {
-			s.contact = caughtUp
-		}
-		c = append(c, s)
-	}
-	return c
-}
-
-// judgeContact classifies how well another member follows this leader. The caller holds mu.
-func (l *leadership) judgeContact(pr *memberProgress, now time.Time) contact {
-	switch {
-	case now.Sub(pr.reportedAt) > replaceVoterAfter:
-		return silent
-	case !pr.requested || now.Sub(pr.followedAt) >= memberLease:
-		return lagging
-	case pr.applied < l.caughtUpIndex && !pr.isWitness:
-		return inContact
-	}
-	// In a busy cluster a distant witness is always some entries behind. Its request shows that it has caught up with this leader once.
-	return caughtUp
-}
-
 // updateServer corrects the address of one member. It removes a
 // node whose join was not completed: the node has proposed no command, and has been silent for
 // Config.JoinTimeout. After a restart such a node is in its former cluster.
@@ -297,101 +229,85 @@ func (l *leadership) updateServer(sv server, members *state.View) {
 	l.raftNode.raft.Barrier(0) // Raft takes no snapshot while the last applied entry is a configuration
 }
 
-// onReport records the report of a member, and decides whether to grant or extend its lease. A member that has lost its lease gets it
-// back only when it has applied the visible index, because it would otherwise serve clients without changes that were already
-// acknowledged.
-func (l *leadership) onReport(id message.NodeID, r *metapb.FromMember) (isLeaseGranted bool) {
-	visible, applied := l.store.indexes.visible.load(), l.store.indexes.applied.load()
-	now := time.Now()
-	granting := now.Sub(l.raftNode.lastMajorityContact(now)) < grantWithin
-	l.mu.Lock()
-	pr := l.progress[id]
-	if pr == nil {
-		l.mu.Unlock()
-		return false
-	}
-	if !pr.reported || r.GetApplied() != pr.applied || r.GetApplied() >= applied {
-		pr.advancedAt = now
-	}
-	pr.applied = r.GetApplied()
-	pr.lateCommands = r.GetOverlay()
-	pr.requested = r.GetSent() != 0
-	pr.reportedAt = now
-	pr.retainedStored = r.GetSettled()
-	pr.released = r.GetReleased()
-	hasValidLease := pr.reported && pr.validUntil.After(now)
-	mayHold := pr.applied >= visible || hasValidLease || pr.isWitness
-	holds := pr.requested && mayHold
-	pr.reported = true
-	isFollowing := holds && now.Sub(pr.advancedAt) < stuckAfter
-	if isFollowing {
-		pr.followedAt = now
-	}
-	switch {
-	case !holds:
-		pr.validUntil = now
-	case granting && isFollowing:
-		pr.validUntil = now.Add(memberLease)
-	default: // the present lease is not extended
-		holds = false
-	}
-	l.mu.Unlock()
-	l.raiseVisible()
-	return holds
+// A tombstone has two uses. It keeps a late command from undoing a deletion. And it tells the next session of a client that the entries
+// in the outboxes are for its predecessor, which may have finished them. So a tombstone stays until each member has reported that it
+// has no late command, and has released the tombstone.
+
+// Outboxes have entries for sessions. Implemented by outbox.Manager.
+type Outboxes interface {
+	// AwaitOrphansDeleted returns when the entries for the sessions that have ended in a cluster cannot be offered any more.
+	AwaitOrphansDeleted(ctx context.Context, cluster message.ClusterID) error
 }
 
-// raiseVisible raises the visible index to the lowest index that a data node with a lease has applied.
-func (l *leadership) raiseVisible() {
-	lowest := l.store.indexes.applied.load()
-	if lowest <= l.store.indexes.visible.load() {
+// ReleaseTombstones tells the leader, until ctx ends, which tombstones the outboxes of this node no longer need.
+func (s *Store) ReleaseTombstones(ctx context.Context, o Outboxes) {
+	for cadence.Sleep(ctx, trimEvery) {
+		applied := s.indexes.applied.load()
+		if s.proposer.status().late > 0 { // a registration that is not committed may hide the end of a session
+			continue
+		}
+		if s.committed().CountTombstones() == 0 || o.AwaitOrphansDeleted(ctx, s.Cluster()) == nil {
+			s.released.Store(applied)
+		}
+	}
+}
+
+// planTrims plans the deletion of the tombstones that no member needs. While a member releases none, it plans only the deletion of
+// the oldest above Config.MaxTombstones.
+func (l *leadership) planTrims() {
+	s := l.store
+	last := l.findReleased()
+	st := s.committed()
+	count := st.CountTombstones()
+	surplus := count - s.cfg.MaxTombstones
+	switch {
+	case count == 0:
+		return
+	case last > l.lastReleased:
+		l.lastReleased = last
+	case surplus > 0:
+		surplus += s.cfg.MaxTombstones / 10 // more than needed, so that it does not happen at each call
+		last = st.IndexOfOldestTombstones(surplus)
+		s.counters.tombstonesForgotten.Add(surplus)
+		s.log.Warn("a node has been unreachable, or unable to write, for so long that the cluster discarded its records of deleted entries; "+
+			"a deleted entry may reappear if that node had changed it while cut off from the cluster", "forgotten", surplus)
+	default:
 		return
 	}
-	retainedStored := l.store.isRetainedStored() // must be read after applied
-	now := time.Now()
+	l.trimQueue = st.TrimSteps(last)
+	l.proposeNextTrim()
+}
+
+// findReleased returns the index up to which no node needs a tombstone, or 0 if one of them cannot tell.
+func (l *leadership) findReleased() uint64 {
+	s := l.store
+	last := min(s.released.Load(), s.indexes.applied.load())
+	if s.proposer.status().late > 0 {
+		return 0
+	}
+	st := s.committed()
+	for _, r := range st.Replicas() { // the stand-in of a removed node offers the outboxes in its replica
+		if _, isMember := st.Member(r.Node); !isMember {
+			return 0
+		}
+	}
 	l.mu.Lock()
+	defer l.mu.Unlock()
 	for _, pr := range l.progress {
-		if pr.validUntil.After(now) && !pr.isWitness {
-			lowest, retainedStored = min(lowest, pr.applied), retainedStored && pr.retainedStored
+		hasLease := pr.reported && pr.requested && pr.validUntil.After(time.Now())
+		if !hasLease || pr.lateCommands > 0 {
+			return 0
 		}
+		last = min(last, pr.applied, pr.released)
 	}
-	l.mu.Unlock()
-	if retainedStored {
-		l.store.indexes.retained.raise(lowest)
-	}
-	l.store.indexes.visible.raise(lowest)
+	return last
 }
 
-// WaitVisible returns when every data node with a lease has applied index and this node has a lease
-// itself; an isolated node must not answer with old data. A dead member delays it until its lease
-// ends, by one second at most. Without a quorum it returns at once.
-func (s *Store) WaitVisible(ctx context.Context, index uint64) error {
-	for {
-		if l := s.leading.Load(); l != nil {
-			l.raiseVisible()
-		}
-		v, changed := s.indexes.visible.get()
-		isVisible := v >= index && (s.HasLease() || s.lease.resigned.Load())
-		if isVisible || s.IsIsolated() {
-			return nil
-		}
-		select {
-		case <-changed:
-		case <-time.After(reportEvery): // quorum may be lost meanwhile
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-s.ctx.Done():
-			return ErrClosed
-		}
+// proposeNextTrim proposes the next planned deletion of tombstones.
+func (l *leadership) proposeNextTrim() {
+	if len(l.trimQueue) == 0 {
+		return
 	}
-}
-
-// HasCommittedRetainedAt reports whether all retained messages are in the metadata that any member with a lease
-// had matched before it applied index. A client that subscribed with the command at index then
-// misses none of them. False means that this is not known.
-func (s *Store) HasCommittedRetainedAt(index uint64) bool { return s.indexes.retained.load() >= index }
-
-// isRetainedStored reports whether all retained messages that this node has routed are in the
-// metadata.
-func (s *Store) isRetainedStored() bool {
-	return s.cfg.HasCommittedRetained != nil && s.cfg.HasCommittedRetained()
+	l.store.enqueue(&metapb.TrimTombstones{Index: l.trimQueue[0]}, Options{})
+	l.trimQueue = l.trimQueue[1:]
 }

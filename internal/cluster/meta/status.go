@@ -2,12 +2,15 @@ package meta
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/cluster/membership/stage"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
 )
 
 // activeState returns the state that is read: the provisional view if there is one, otherwise the committed
@@ -263,3 +266,102 @@ func (st Status) IsConfirmed() bool { return st.Quorum && !st.Provisional }
 
 // IsCurrent reports whether the state is confirmed and complete: no join is still carrying sessions over into it.
 func (st Status) IsCurrent() bool { return st.IsConfirmed() && !st.Merging }
+
+// mode is the contact of this node with a leader that has a quorum. Only the run loop changes it.
+//
+//	                  a leader answers
+//	Open ──▶ searching ──────────────▶ following        any ── PrepareJoin ──▶ joining
+//	          │     ▲                   │    ▲                                  │   ▲
+//	          │     └─ the leader is lost    │          the new leader answers  │   │  it is lost
+//	          │                              │                                  ▼   │
+//	          └─ NetsplitGrace ─▶ isolated ──┘                                 admitted
+//
+// CommitJoin and AbortJoin lead back to searching.
+type mode byte
+
+const (
+	// searching: no leader is known. Changes wait for one.
+	searching mode = iota
+	// following: the leader, which may be this node, has confirmed its quorum.
+	following
+	// isolated: there is a netsplit. Permitted changes are journalled and applied to the provisional view.
+	isolated
+	// joining: this node is an empty replica of another cluster, whose leader it has not found yet.
+	joining
+	// admitted: the leader of the other cluster has confirmed its quorum.
+	admitted
+)
+
+// hasLeader reports whether a leader has confirmed its quorum.
+func (m mode) hasLeader() bool { return m == following || m == admitted }
+
+// setMode changes the mode, and counts netsplits.
+func (s *Store) setMode(m mode) {
+	defer s.changes.Wake()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if m == isolated {
+		s.counters.netsplitsDetected.Inc()
+	} else if s.mode == isolated {
+		s.counters.netsplitsResolved.Inc()
+	}
+	s.mode, s.modeSince = m, time.Now()
+}
+
+// givenUpFile exists on a node whose cluster was recovered without it. The node must serve no
+// client, even if it restarts and reaches no member that could report the recovery.
+const givenUpFile = "given.up"
+
+// Stage returns the membership state of this node.
+func (s *Store) Stage() stage.Stage { return stage.Stage(s.stage.Load()) }
+
+// advanceStage is the only function that changes the stage of an open store. It reports whether the event had an effect.
+func (s *Store) advanceStage(e stage.Event) (hasChanged bool) {
+	for {
+		from := s.Stage()
+		to := from.Next(e)
+		if to == from {
+			return false
+		}
+		if s.stage.CompareAndSwap(uint32(from), uint32(to)) {
+			s.changes.Wake()
+			return true
+		}
+	}
+}
+
+// BeginAdmission keeps this node in its cluster until end is called. It fails unless the node is stage.Settled.
+func (s *Store) BeginAdmission() (end func(), err error) {
+	if hasBegun := s.advanceStage(stage.BeginAdmission); !hasBegun {
+		return nil, ErrJoining
+	}
+	return func() { s.advanceStage(stage.EndAdmission) }, nil
+}
+
+// BeginJoin precedes PrepareJoin. From here on, this node admits no other. A node that was given up can join even if its
+// metadata still has other members.
+func (s *Store) BeginJoin() error {
+	if hasBegun := s.advanceStage(stage.BeginJoin); !hasBegun {
+		return ErrJoining
+	}
+	if !s.Stage().IsGivenUp() && len(s.Members()) > 1 { // only now can no admission change the answer
+		s.EndJoin()
+		return ErrOtherMembers
+	}
+	return nil
+}
+
+// EndJoin ends a join. It has no effect while the join still has to be undone or merged.
+func (s *Store) EndJoin() { s.advanceStage(stage.EndJoin) }
+
+// GiveUp records on disk that the cluster was recovered without this node, whose metadata stays in a former generation.
+func (s *Store) GiveUp() error {
+	if s.Stage().IsGivenUp() {
+		return nil
+	}
+	if err := atomicfile.Replace(s.cfg.Disk.FS(), s.path(givenUpFile), nil); err != nil {
+		return fmt.Errorf("could not record that a forced recovery removed this node from the cluster: %w", err)
+	}
+	s.advanceStage(stage.GiveUp)
+	return nil
+}

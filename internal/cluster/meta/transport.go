@@ -3,6 +3,7 @@ package meta
 import (
 	"errors"
 	"io"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -212,4 +213,182 @@ func (t *transport) elect(id raft.ServerID, giveUp <-chan time.Time) {
 
 func (t *transport) newHeader(id raft.ServerID) raft.RPCHeader {
 	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(id), Addr: []byte(t.LocalAddr())}
+}
+
+// Raft doubles the pause between two attempts to reach a member, up to ten seconds, and does not
+// shorten it when the member is back. The member could serve no client in that time, because it
+// lacks the latest entries. So transport delays requests to an unreachable member, and continues as
+// soon as a heartbeat succeeds.
+
+// lastMajorityContact returns the latest time at which a majority of the voters is known to have
+// received a request of this node. It is now if this node is the only voter.
+func (n *raftNode) lastMajorityContact(now time.Time) time.Time {
+	servers := n.servers()
+	n.trans.mu.Lock()
+	defer n.trans.mu.Unlock()
+	var times []time.Time
+	for _, sv := range servers {
+		switch {
+		case sv.Suffrage != raft.Voter:
+		case sv.ID == n.id:
+			times = append(times, now)
+		default:
+			times = append(times, n.trans.follower(sv.ID).answeredAt)
+		}
+	}
+	if len(times) == 0 {
+		return time.Time{}
+	}
+	slices.SortFunc(times, func(a, b time.Time) int { return b.Compare(a) })
+	return times[len(times)/2]
+}
+
+// findLastAnswer returns when this node sent the latest request that the member has answered.
+func (t *transport) findLastAnswer(id raft.ServerID) time.Time {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.follower(id).answeredAt
+}
+
+// isHeartbeat reports whether a request is a heartbeat, which Raft sends apart from the log.
+func isHeartbeat(req *raft.AppendEntriesRequest) bool {
+	return req.PrevLogEntry == 0 && req.LeaderCommitIndex == 0 && len(req.Entries) == 0
+}
+
+// logError returns why the log cannot be written at the moment, or nil. It may be called without a node. The
+// leader must then send no heartbeats, so that the other members elect another one: a change of members may
+// wait for the disk on the goroutine that would step down.
+func (n *raftNode) logError() error {
+	if n == nil {
+		return nil
+	}
+	return n.log.Err()
+}
+
+// contactCheck is how often awaitContact checks its conditions.
+const contactCheck = 50 * time.Millisecond
+
+// awaitContact returns when the member answers heartbeats, or when this node no longer leads it.
+func (t *transport) awaitContact(id raft.ServerID) {
+	for t.isUnreachable(id) && t.isLeaderOf(id) {
+		select {
+		case <-time.After(contactCheck):
+		case <-t.stopping:
+			return
+		}
+	}
+}
+
+// isUnreachable reports whether the member did not answer the last heartbeat.
+func (t *transport) isUnreachable(id raft.ServerID) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.follower(id).unreachable
+}
+
+// isLeaderOf reports whether this node leads and has to send its log to the member.
+func (t *transport) isLeaderOf(id raft.ServerID) bool {
+	n := t.raftNode.Load()
+	return n != nil && n.raft.State() == raft.Leader && slices.ContainsFunc(n.servers(), func(s server) bool { return s.ID == id })
+}
+
+// Raft would inform the other members of the commit index with the next entry, or after up to two
+// commit timeouts. So transport sends it at once, with the same request as Raft would: an
+// AppendEntries without entries, which costs no write. It learns from the requests of Raft which
+// entries a member has, and mentions no entry that is still on its way.
+
+// onAccepted records that the member has accepted the entries of a request up to last.
+func (f *follower) onAccepted(req *raft.AppendEntriesRequest, last *raft.Log) {
+	f.lastAccepted = raft.AppendEntriesRequest{
+		RPCHeader: req.RPCHeader, Term: req.Term, PrevLogEntry: last.Index, PrevLogTerm: last.Term,
+	}
+	f.hasFailedTransfer = false
+	f.knownCommit = max(f.knownCommit, min(req.LeaderCommitIndex, last.Index))
+}
+
+// announceCommit records the commit index and sends it to the other members.
+func (t *transport) announceCommit(index uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.committed = max(t.committed, index)
+	for _, f := range t.followers {
+		t.notify(f)
+	}
+}
+
+// notify sends the commit index to a member that does not have it. The caller holds mu.
+func (t *transport) notify(f *follower) {
+	if f.notifying || min(t.committed, f.lastAccepted.PrevLogEntry) <= f.knownCommit {
+		return
+	}
+	f.notifying = true
+	t.wg.Go(func() {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		for min(t.committed, f.lastAccepted.PrevLogEntry) > f.knownCommit {
+			req, at := f.lastAccepted, f.address
+			req.LeaderCommitIndex = min(t.committed, req.PrevLogEntry)
+			f.knownCommit = req.LeaderCommitIndex
+			t.mu.Unlock()
+			// The answer does not matter: the next request of Raft gets the same one.
+			_ = t.preVoter.AppendEntries(f.id, at, &req, new(raft.AppendEntriesResponse))
+			t.mu.Lock()
+		}
+		f.notifying = false
+	})
+}
+
+// snapshotSilence is how long the sender of a snapshot may send nothing.
+const snapshotSilence = 5 * time.Second
+
+var errSilentSender = errors.New("the node that was sending a metadata snapshot stopped responding")
+
+// A snapshot that another member sends is read by Raft on the goroutine that votes, applies and stops,
+// and its transport has no deadline. So a sender that hangs would block this member too. wrapSnapshot
+// lets Raft read through a pipe, which fails after snapshotSilence, and when this node is stopped.
+
+// timedReader fires a timer during a read that takes too long.
+type timedReader struct {
+	io.Reader
+	silence *time.Timer
+}
+
+// Read implements io.Reader.
+func (t timedReader) Read(b []byte) (int, error) {
+	t.silence.Reset(snapshotSilence)
+	defer t.silence.Stop()
+	return t.Reader.Read(b)
+}
+
+// wrapSnapshot replaces the reader of a snapshot. After the answer the transport reads the next request
+// from the same connection. So the answer to an abandoned snapshot waits until its remaining bytes have
+// arrived, or the connection has ended.
+func (t *transport) wrapSnapshot(rpc raft.RPC) raft.RPC {
+	if _, ok := rpc.Command.(*raft.InstallSnapshotRequest); !ok {
+		return rpc
+	}
+	r, w := io.Pipe()
+	from := timedReader{rpc.Reader, time.AfterFunc(snapshotSilence, func() { _ = w.CloseWithError(errSilentSender) })}
+	read := make(chan struct{})
+	go func() {
+		defer close(read)
+		_, err := io.Copy(w, from)
+		_ = w.CloseWithError(err)
+		_, _ = io.Copy(io.Discard, from)
+	}()
+	answer, waits := make(chan raft.RPCResponse, 1), rpc.RespChan
+	rpc.Reader, rpc.RespChan = r, answer
+	go func() {
+		var a raft.RPCResponse
+		select {
+		case a = <-answer: // Raft does not read r any more
+		case <-t.stopping:
+			_ = w.CloseWithError(raft.ErrRaftShutdown)
+			a = <-answer
+		}
+		_ = r.Close()
+		<-read
+		waits <- a
+	}()
+	return rpc
 }

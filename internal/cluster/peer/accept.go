@@ -1,18 +1,26 @@
 package peer
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
+	"maps"
 	"net"
+	"os"
+	"slices"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/netio"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
 // Run accepts connections from the listeners until ctx ends or Close is called, and then returns
@@ -149,4 +157,216 @@ func (p *Port) refuseConn(raw net.Conn, reason string, err error, id Identity) *
 		p.handshakes.reportRefusal(reason, raw.RemoteAddr(), err, id)
 	}
 	return nil
+}
+
+// status is the answer of the acceptor to a dialer that has proven the cookie.
+type status byte
+
+// The statuses. Numbers are on the wire.
+const (
+	statusOK         status = 0
+	statusVersion    status = 1
+	statusCluster    status = 2
+	statusGeneration status = 3
+	statusMember     status = 4
+	statusNode       status = 5
+	statusSelf       status = 6
+	statusKind       status = 7
+	statusDuplicate  status = 8
+	statusWithdrawn  status = 9
+)
+
+// refusalLabels are the labels of the refusals in metrics.
+var refusalLabels = map[status]string{
+	statusVersion: "version", statusCluster: "cluster", statusGeneration: "generation", statusMember: "member",
+	statusNode: "node", statusSelf: "self", statusKind: "kind", statusDuplicate: "duplicate", statusWithdrawn: "withdrawn",
+}
+
+// checkDialer decides on a dialer that has proven the cookie. Raft and links require membership,
+// the same cluster and the same generation; calls are also open to a node in search of a cluster.
+func checkDialer(own Identity, versions versionRange, h hello, member bool) status {
+	kind := Kind(h.kind)
+	switch {
+	case kind < KindRaft || kind > KindWatch:
+		return statusKind
+	case h.id.Node == own.Node:
+		return statusSelf
+	case !h.versions.overlaps(versions):
+		return statusVersion
+	case h.target != 0 && h.target != own.Node:
+		return statusNode
+	case kind == KindGRPC && h.anyCluster:
+		return statusOK
+	case own.Cluster == 0 || h.id.Cluster != own.Cluster:
+		return statusCluster
+	case kind == KindGRPC:
+		return statusOK
+	case h.id.Generation != own.Generation:
+		return statusGeneration
+	case !member:
+		return statusMember
+	}
+	return statusOK
+}
+
+// describeRefusal turns a status into an error for operators, which names the cause, the nodes and
+// the remedy.
+func describeRefusal(s status, own, peer hello) error {
+	name := cmp.Or(peer.id.Name, peer.id.Node.String())
+	switch s {
+	case statusVersion:
+		if peer.isTooOld() {
+			return newTooOldError(peer)
+		}
+		return newRefusal(ErrVersion, "%s (%s) supports %s of the cluster protocol, but this node supports %s: upgrade the older node first",
+			name, peer.id.Version, peer.versions, own.versions)
+	case statusCluster:
+		return newRefusal(ErrCluster, "%s belongs to %s, but this node belongs to %s: use `cluster join` to merge the two clusters",
+			name, describeCluster(peer.id.Cluster), describeCluster(own.id.Cluster))
+	case statusGeneration:
+		return newRefusal(ErrGeneration, "a forced recovery separated node %s (cluster generation %d) from this node (cluster "+
+			"generation %d): use `cluster join` to bring the two nodes into one cluster again",
+			name, peer.id.Generation.Number, own.id.Generation.Number)
+	case statusMember:
+		return newRefusal(ErrNotMember, "node %s does not know this node as a member: this node was removed or has not joined yet; "+
+			"run `cluster show` on the other node", name)
+	case statusNode:
+		text := fmt.Sprintf("%s (id %s) answers at this address, but id %s was expected: the node at this address has a "+
+			"different data directory; see `cluster show`", name, peer.id.Node, own.target)
+		return &refusedError{reason: ErrWrongNode, text: text, other: peer.id}
+	case statusSelf:
+		if isOtherProcess(own, peer) {
+			return newRefusal(ErrDuplicate, "node %s at this address has the same id as this node (%s): %s", name, own.id.Node, duplicateAdvice)
+		}
+		return newRefusal(ErrSelf, "the address belongs to this node itself: specify another node")
+	case statusDuplicate:
+		return newRefusal(ErrDuplicate, "node %s is connected to another running node that has the same id as this node (%s): %s",
+			name, own.id.Node, duplicateAdvice)
+	case statusWithdrawn:
+		return newRefusal(ErrWithdrawn, "node %s is running, but refuses this link until it can connect to all members: "+
+			"check the network between all nodes, in both directions", name)
+	case statusOK: // is no refusal
+	case statusKind:
+		return newRefusal(ErrProtocol, "node %s does not support connections of type %d: upgrade that node first", name, own.kind)
+	}
+	return newRefusal(ErrProtocol, "%s refused the connection with a status that this version does not know (%d): upgrade this node", name, s)
+}
+
+func describeCluster(c message.ClusterID) string {
+	if c == 0 {
+		return "no cluster yet"
+	}
+	return "cluster " + c.String()
+}
+
+// refusalLogPause is the time between two log lines about refusals of one reason, so that a port
+// scanner cannot fill the disk through the log.
+const refusalLogPause = 10 * time.Second
+
+// handshakeLimiter limits the connections that have not yet proven the cookie, and counts and logs
+// refused connections.
+type handshakeLimiter struct {
+	log *slog.Logger
+
+	mu       sync.Mutex
+	refusals map[string]*reasonLog // by reason
+	running  int
+	byHost   map[string]int
+}
+
+// reasonLog counts and logs the refused connections of one reason.
+type reasonLog struct {
+	count      *metrics.Counter
+	nextLog    time.Time // before it refusals are only counted
+	suppressed int       // since the last log line
+}
+
+func newHandshakeLimiter(log *slog.Logger, m *metrics.Registry) *handshakeLimiter {
+	d := &handshakeLimiter{log: log, refusals: map[string]*reasonLog{}, byHost: map[string]int{}}
+	reasons := slices.Collect(maps.Values(refusalLabels))
+	for _, r := range append(reasons, "busy", "certificate", "cookie", "protocol", "timeout", "tls") {
+		d.refusals[r] = &reasonLog{count: m.Counter("cluster_peer_refused", "Connections refused by the cluster port.",
+			metrics.Label{Name: "reason", Value: r})}
+	}
+	return d
+}
+
+// acquire reserves a handshake for a connection from host and reports whether the limits allow it.
+// One host gets at most half of all handshakes, so that it cannot exclude other hosts.
+func (d *handshakeLimiter) acquire(host string) (isAllowed bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.running >= maxHandshakes || d.byHost[host] >= maxHandshakes/2 {
+		return false
+	}
+	d.running++
+	d.byHost[host]++
+	return true
+}
+
+// release ends the reservation of acquire.
+func (d *handshakeLimiter) release(host string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.running--
+	d.byHost[host]--
+	if d.byHost[host] == 0 {
+		delete(d.byHost, host)
+	}
+}
+
+// reportRefusal counts a refusal, and logs it unless its reason was logged within refusalLogPause.
+func (d *handshakeLimiter) reportRefusal(reason string, remote net.Addr, err error, id Identity) {
+	d.mu.Lock()
+	r, now := d.refusals[reason], time.Now()
+	r.count.Inc()
+	if now.Before(r.nextLog) {
+		r.suppressed++
+		d.mu.Unlock()
+		return
+	}
+	suppressed := r.suppressed
+	r.nextLog, r.suppressed = now.Add(refusalLogPause), 0
+	d.mu.Unlock()
+	args := []any{slog.String("reason", reason), slog.String("remote", remote.String())}
+	if id.Node != 0 {
+		args = append(args, slog.Any("node", id))
+	}
+	if err != nil {
+		args = append(args, slog.String("error", err.Error()))
+	}
+	if suppressed > 0 {
+		args = append(args, slog.Int("suppressed", suppressed))
+	}
+	level := slog.LevelWarn
+	// The first is normal during a join. Otherwise the refused node logs a warning itself.
+	if reason == refusalLabels[statusMember] || reason == refusalLabels[statusWithdrawn] {
+		level = slog.LevelInfo
+	}
+	d.log.Log(context.Background(), level, "cluster port refused a connection", args...)
+}
+
+// refusalReason returns the metric label for a failed handshake. inTLS reports that TLS was not
+// yet established.
+func refusalReason(err error, inTLS bool) string {
+	switch {
+	case errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, context.DeadlineExceeded):
+		return "timeout"
+	case errors.Is(err, ErrCertificate):
+		return "certificate"
+	case inTLS:
+		return "tls"
+	case errors.Is(err, ErrCookie):
+		return "cookie"
+	}
+	return "protocol"
+}
+
+// isHangUp reports whether the other node closed the connection.
+func isHangUp(err error) bool {
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.ErrClosedPipe) {
+		return true
+	}
+	op, ok := errors.AsType[*net.OpError](err)
+	return ok && !op.Timeout() && op.Op != "remote error"
 }

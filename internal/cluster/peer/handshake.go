@@ -2,17 +2,86 @@ package peer
 
 import (
 	"bytes"
+	"context"
 	"crypto/hmac"
 	"crypto/sha256"
 	"crypto/tls"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"slices"
+	"sync"
+	"time"
+
+	grpcpeer "google.golang.org/grpc/peer"
 
 	"github.com/mqadmin/mqadmin/internal/base/steady"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
+
+// Kind is the purpose of a connection between two nodes. Each kind has connections of its own, so
+// that a long snapshot never delays a message.
+type Kind byte
+
+// The kinds of connection. Numbers are on the wire.
+const (
+	// KindRaft carries the Raft log, heartbeats and snapshots.
+	KindRaft Kind = 1
+	// KindGRPC carries calls: forwarded metadata commands, admin calls to other nodes, hand-over
+	// of queues, and discovery before a join.
+	KindGRPC Kind = 2
+	// KindLink carries messages, in the frames of wire.go.
+	KindLink Kind = 3
+	// KindReplica carries the log of a message store, from its node to the holder of its replica.
+	KindReplica Kind = 4
+	// KindWatch carries nothing. Its end shows that the process of the acceptor has ended; see watch.go.
+	KindWatch Kind = 5
+)
+
+// Identity is the description of a node that every handshake sends and proves.
+type Identity struct {
+	Node message.NodeID
+	// Name is the configured node name, name@host.
+	Name       string
+	Cluster    message.ClusterID
+	Generation message.Generation
+	// Incarnation counts the starts of the node. It must grow with each start, because the
+	// sequences of frames begin with it.
+	Incarnation uint32
+	// Version is the version of the program, for the text of a refusal. `cluster show` prints the one in the
+	// metadata.
+	Version string
+	// Address is the advertised host:port of the cluster port.
+	Address string
+}
+
+// LogValue logs the name and the id of the node.
+func (i Identity) LogValue() slog.Value {
+	return slog.GroupValue(slog.String("name", i.Name), slog.String("id", i.Node.String()))
+}
+
+// Member is one node of the cluster, as recorded in the metadata.
+type Member struct {
+	ID      message.NodeID
+	Name    string
+	Address string
+}
+
+// AuthType names the handshake. With it an Identity is the credentials.AuthInfo of gRPC calls.
+func (Identity) AuthType() string { return "mqadmin-peer" }
+
+// CallerFrom returns the caller of the gRPC call that ctx belongs to; false for calls that did not
+// come through a Port.
+func CallerFrom(ctx context.Context) (Identity, bool) {
+	p, ok := grpcpeer.FromContext(ctx)
+	if !ok {
+		return Identity{}, false
+	}
+	id, ok := p.AuthInfo.(Identity)
+	return id, ok
+}
 
 // The handshake inside TLS is one record in each direction: a preamble of fixed size, whose layout
 // is the same in all versions, a proof of the whole record, and a body. Before the proof is
@@ -199,4 +268,90 @@ func decodeHello(p, body []byte) (hello, error) {
 		h.process, h.clock = binary.BigEndian.Uint64(body), steady.DecodeReading(body[8:])
 	}
 	return h, nil
+}
+
+// A rolling upgrade is supported from the previous release only. The handshake refuses older nodes.
+
+const (
+	// PreviousRelease is the oldest release that can run in one cluster with this one.
+	PreviousRelease = "0.9.0"
+	// previousProtocol is the highest protocol version of PreviousRelease. All earlier releases have lower ones.
+	previousProtocol = 7
+	// currentProtocol is the highest protocol version of this release. Each release has its own, even if no frame has
+	// changed, so that the next one can tell it from PreviousRelease.
+	currentProtocol = 8
+	// upgradeAdvice is the remedy for a node that is older than PreviousRelease.
+	upgradeAdvice = "upgrade the older nodes to release " + PreviousRelease + " one at a time, or stop them all and upgrade them together"
+)
+
+// errTooOld is the ErrVersion for a node that is older than PreviousRelease.
+var errTooOld = fmt.Errorf("node is too old: %w", ErrVersion)
+
+func supportedVersions() versionRange { return versionRange{previousProtocol, currentProtocol} }
+
+// limitTo removes the versions above highest, unless that is 0.
+func (v versionRange) limitTo(highest uint16) versionRange {
+	if highest == 0 {
+		return v
+	}
+	return versionRange{min(v.Min, highest), min(v.Max, highest)}
+}
+
+func (h hello) isTooOld() bool { return h.versions.Max < previousProtocol }
+
+func newTooOldError(h hello) error {
+	text := fmt.Sprintf("node %s runs version %s, which is too old to work with this node: %s", h.id.Name, h.id.Version, upgradeAdvice)
+	return &refusedError{reason: errTooOld, text: text, other: h.id}
+}
+
+// FindOldNode returns the other node if err is the refusal of a node that is older than PreviousRelease.
+func FindOldNode(err error) (Identity, bool) {
+	if e, ok := errors.AsType[*refusedError](err); ok && errors.Is(e, errTooOld) {
+		return e.other, true
+	}
+	return Identity{}, false
+}
+
+// addUpgradeAdvice changes the refusal for a node that is too old. That node logs no other text of the answer than the version.
+func (h *hello) addUpgradeAdvice() { h.id.Version += "; " + upgradeAdvice }
+
+// AskRelease is Greet, and also reports whether the node runs PreviousRelease.
+func (p *Port) AskRelease(ctx context.Context, address string) (id Identity, isPrevious bool, err error) {
+	c, err := p.dialNode(ctx, KindGRPC, address, 0, true)
+	if err != nil {
+		return Identity{}, false, err
+	}
+	c.abort()
+	return c.peer, c.isPreviousRelease, nil
+}
+
+// Every handshake carries the steady clocks of both nodes, so they agree before any stored time crosses the connection.
+
+// readClock returns the zero Reading if the port has no clock.
+func (p *Port) readClock() steady.Reading {
+	if p.cfg.Clock == nil {
+		return steady.Reading{}
+	}
+	return p.cfg.Clock.Read()
+}
+
+// compareClock adjusts this node's clock to that in the record of a member, which was written after notBefore.
+func (p *Port) compareClock(own Identity, h hello, notBefore time.Time) {
+	if p.cfg.Clock != nil && own.Cluster != 0 && h.id.Cluster == own.Cluster {
+		p.cfg.Clock.Compare(h.id.Name, h.clock, time.Since(notBefore))
+	}
+}
+
+// CompareClocks makes a handshake with each member. It returns when all have answered or failed.
+func (p *Port) CompareClocks(ctx context.Context) {
+	var wg sync.WaitGroup
+	for id, l := range *p.links.Load() {
+		wg.Go(func() {
+			// The link reports a member that is unreachable, and compares the clocks when it returns.
+			if c, err := p.dialNode(ctx, KindGRPC, l.dialAddress(), id, false); err == nil {
+				c.abort()
+			}
+		})
+	}
+	wg.Wait()
 }

@@ -10,11 +10,15 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
+	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
 
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/account"
 	"github.com/mqadmin/mqadmin/internal/cluster/liveness"
@@ -199,4 +203,138 @@ func (k *Keeper) AdmitFilters() func(filter string) error {
 
 func newMemoryError(limit int64) error {
 	return fmt.Errorf("%w: durable sessions have reached max_session_memory (%d bytes)", session.ErrQuota, limit)
+}
+
+// A node reports its last maxHits different hits for hitMemory. A user who only uses a whole quota is not a problem.
+const (
+	maxHits   = 5
+	hitMemory = 10 * time.Minute
+)
+
+// hit is a quota that has refused or delayed something.
+type hit struct {
+	user     string
+	resource account.Resource
+	limit    int32
+}
+
+type timedHit struct {
+	hit
+	at time.Time
+}
+
+type hits struct {
+	mu     sync.Mutex
+	recent []timedHit // the oldest first
+}
+
+func (k *Keeper) recordHit(h hit) {
+	k.exceeded[h.resource].Inc()
+	k.hits.mu.Lock()
+	defer k.hits.mu.Unlock()
+	list := slices.DeleteFunc(k.hits.recent, func(old timedHit) bool { return old.hit == h })
+	if len(list) == maxHits {
+		list = slices.Delete(list, 0, 1)
+	}
+	list = append(list, timedHit{h, time.Now()})
+	k.hits.recent = list
+}
+
+// nameQuota returns the argument of "user set" if the user has an own value, and otherwise the setting.
+func (k *Keeper) nameQuota(h hit) string {
+	if k.accounts.Load().Quotas(h.user)[h.resource] == account.DefaultQuota {
+		return h.resource.Setting()
+	}
+	return strings.ReplaceAll(h.resource.Key(), "_", "-")
+}
+
+func (k *Keeper) explainHit(h hit) error {
+	return fmt.Errorf("%w: the user has reached %s (%d)", session.ErrQuota, k.nameQuota(h), h.limit)
+}
+
+// ListExceeded returns the quotas that have recently applied on this node, and have not been changed since.
+func (k *Keeper) ListExceeded() (list []*pb.FullLimit) {
+	k.hits.mu.Lock()
+	defer k.hits.mu.Unlock()
+	for _, h := range k.hits.recent {
+		if time.Since(h.at) < hitMemory && k.findLimit(h.user, h.resource) == h.limit {
+			list = append(list, &pb.FullLimit{
+				Kind: pb.FullLimit_KIND_QUOTA, Name: k.nameQuota(h.hit), Limit: int64(h.limit), Consumer: strings.ToValidUTF8(h.user, "?"),
+			})
+		}
+	}
+	return list
+}
+
+// Consumer is a user, or a topic filter with its mountpoint, and the amount that it has of a limit.
+type Consumer struct {
+	Mountpoint, Name string
+	Amount           int64
+}
+
+// FindLargestUser returns the user with the largest amount, and of several the first by name.
+func FindLargestUser(amounts map[string]int64) (largest Consumer) {
+	for name, amount := range amounts {
+		if amount > largest.Amount || amount == largest.Amount && name < largest.Name {
+			largest = Consumer{Name: name, Amount: amount}
+		}
+	}
+	return largest
+}
+
+// MeasureSessions returns the memory of the durable sessions of each user.
+func MeasureSessions(v *state.View) map[string]int64 {
+	amounts := map[string]int64{}
+	v.Sessions(message.SessionID{}, func(s *state.Session) bool {
+		if s.Durable {
+			amounts[s.CountedUser()] += v.MemoryOf(s)
+		}
+		return true
+	})
+	return amounts
+}
+
+// maxPrefixLevels bounds the passes of FindLargestPrefix over the messages.
+const maxPrefixLevels = 5
+
+// FindLargestPrefix returns a filter for the first topic level with the largest retained messages in total. It adds further
+// levels while one of them has three quarters of that, because all topics may begin with the name of a site.
+func FindLargestPrefix(v *state.View, measure func(*message.Packed) int) Consumer {
+	largest := findLargestChild(v, Consumer{}, measure)
+	enough := largest.Amount * 3 / 4
+	for levels := 1; strings.HasSuffix(largest.Name, "/"); levels++ {
+		child := findLargestChild(v, largest, measure)
+		if child.Amount < enough || levels == maxPrefixLevels {
+			largest.Name += "#"
+			break
+		}
+		largest = child
+	}
+	return largest
+}
+
+// findLargestChild returns the largest prefix with one more level than parent. It ends with a slash unless it is a whole topic.
+// The zero parent stands for all mountpoints. Topics with the same prefix are adjacent, so the search needs no table.
+func findLargestChild(v *state.View, parent Consumer, measure func(*message.Packed) int) (largest Consumer) {
+	var current Consumer
+	v.RetainedFrom(parent.Mountpoint, parent.Name, func(r *state.Retained) bool {
+		m := &r.Message
+		mountpoint, prefix := m.Mountpoint(), m.Topic()
+		rest, isBelow := strings.CutPrefix(prefix, parent.Name)
+		if parent.Name != "" && (!isBelow || mountpoint != parent.Mountpoint) {
+			return false
+		}
+		if i := strings.IndexByte(rest, '/'); i >= 0 {
+			prefix = prefix[:len(parent.Name)+i+1]
+		}
+		if mountpoint != current.Mountpoint || prefix != current.Name {
+			current = Consumer{Mountpoint: mountpoint, Name: prefix}
+		}
+		current.Amount += int64(measure(m))
+		if current.Amount > largest.Amount {
+			largest = current
+		}
+		return true
+	})
+	return largest
 }

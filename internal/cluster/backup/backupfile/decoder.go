@@ -9,11 +9,14 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
+	"github.com/mqadmin/mqadmin/internal/storage/storedjob"
 )
 
 // section is a part of the file. The records of a section are consecutive.
@@ -199,3 +202,30 @@ func decodeID(id *clusterpb.SessionID) message.SessionID {
 
 // isMQTTString reports whether s can be part of a key: the stores separate names with U+0000.
 func isMQTTString(s string) bool { return utf8.ValidString(s) && !strings.Contains(s, "\x00") }
+
+func decodeJob(r *clusterpb.BackupMessage) (j storedjob.Job, _ error) {
+	if r.GetStoredJob() == nil {
+		return decodeFormerJob(r.GetJob()), nil
+	}
+	in := fields.Reader{Rest: r.GetStoredJob()}
+	j.Read(&in, false)
+	if in.Err != nil || len(in.Rest) > 0 {
+		return j, damaged("a job is invalid")
+	}
+	return j, nil
+}
+
+// decodeFormerJob reads a job of the formats up to 7. It returns the zero value for nil.
+func decodeFormerJob(saved *clusterpb.BackupJob) storedjob.Job {
+	j := storedjob.Job{
+		Since: ticket.Time(saved.GetSince()), Policy: saved.GetPolicy(), Failures: uint16(saved.GetFailures()), Due: ticket.Time(saved.GetDue()),
+		WasRefused: saved.GetWasRefused(), ReceivedAt: ticket.Time(saved.GetReceivedAt()), IsHistory: saved.GetIsHistory(), IsCopy: saved.GetIsCopy(),
+	}
+	if saved.GetDeathReason() != "" {
+		j.Death = &storedjob.Death{
+			Reason: saved.GetDeathReason(), Member: saved.GetDeathMember(), At: ticket.Time(saved.GetDeathTime()),
+			Code: byte(saved.GetDeathCode()), Error: saved.GetDeathError(),
+		}
+	}
+	return j
+}
