@@ -6,17 +6,16 @@
 //
 // The files, by subject:
 //
-//	register.go, replaced.go   a client connects, or its connection ends
-//	abandoned.go               a packet arrives on a connection that its client may have left
-//	reserve.go                 a session that belongs to one user
-//	disconnect.go, expire.go   an operator or the time ends a session
-//	observer.go, members.go    a session, a member or a link changes
-//	reconcile.go               this node starts, or its view of the metadata is replaced
-//	reassign.go, transfer.go   sessions and their queues move to other members
-//	order.go                   messages wait for older ones on other nodes
-//	waits.go                   an operator asks what waits for other nodes, or ends that
-//	lease.go                   PUBLISHes wait while this node may lack subscriptions
-//	ban.go, declarations.go    operators change bans and declared groups
+//	register.go    a client connects, or its connection ends
+//	replaced.go    a client has left a connection on one node, and continues on another
+//	observer.go    a session, a member or a link changes
+//	reconcile.go   this node starts, or its view of the metadata is replaced
+//	ending.go      an operator or the time ends a session
+//	reassign.go    sessions without a client move to other members
+//	transfer.go    other members ask for queues and outboxes, and messages wait for older ones
+//	waits.go       an operator asks what waits for other nodes, or ends that
+//	lease.go       PUBLISHes wait while this node may lack subscriptions
+//	operator.go    operators change bans and declared groups
 package cluster
 
 import (

@@ -218,7 +218,7 @@ func (c *cut) hasAllMembers() bool {
 	})
 }
 
-// This file lets the second copy of an unreachable member take that member's place in a partial backup.
+// In a partial backup, the second copy of an unreachable member takes that member's place.
 
 // Copies are the second copies that this node stores. Implemented by replica.Holder.
 type Copies interface {

@@ -127,8 +127,6 @@ func (d *snapshotSender) flush() error {
 	return d.stream.Send(resp)
 }
 
-// This file sends the content of a snapshot.
-
 func isOutbox(q msgstore.SnapshotQueue, kind outbox.Kind) bool {
 	t, ok := outbox.ParseName(q.ID)
 	return ok && t.Kind == kind

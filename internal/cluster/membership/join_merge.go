@@ -20,7 +20,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 )
 
-// This file brings the users, rules, keys, bans, settings, groups and sinks of a joining node into the cluster.
+// This file brings the former metadata of a joining node into the cluster: its users, rules, keys, bans, settings, groups and sinks
+// before the join is committed, and its sessions and retained messages afterwards.
 // state.View.PlanImport decides which of them the cluster accepts.
 
 func sendObjects(ctx context.Context, client clusterpb.ClusterServiceClient, offer *metapb.Provision, isDryRun bool) (*clusterpb.ImportResponse, error) {
@@ -90,8 +91,6 @@ func (j *Joiner) settleObjects(former *state.View, result *pb.JoinResult) (err e
 		"entries", replaced.CountObjects(), "file", result.GetSavedFile())
 	return nil
 }
-
-// This file merges the former metadata of a node that has joined into that of its cluster.
 
 // FinishInterrupted completes a join during which the previous process has ended. It returns when the merge has succeeded or
 // the node stops.

@@ -314,7 +314,7 @@ func (d *departure) removeSelf(ctx context.Context, timeout time.Duration) error
 	return err
 }
 
-// This file carries the progress of a leave or a recovery from the node that runs it to the node that was asked.
+// The remaining functions carry the progress of a leave or a recovery from the node that runs it to the node that was asked.
 
 // sendProgress returns a function that sends the progress of a leave to another node.
 func sendProgress(stream grpc.ServerStream) func(*pb.LeaveProgress) {

@@ -153,7 +153,7 @@ func (r *Remover) ReassignUnowned() {
 	}
 }
 
-// This file has the one check that precedes every removal of a member, and its dry run.
+// One check precedes every removal of a member, and also serves as its dry run.
 
 // deliveryWait is how long the check waits for a member to deliver the copy of a removed node before it refuses. A script
 // can thus remove one node after another.

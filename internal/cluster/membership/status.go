@@ -118,7 +118,7 @@ func (s *Status) resumeService() error {
 	return nil
 }
 
-// This file lets the removals in a cluster take turns. Two nodes that left at the same time would give their queues to each other.
+// The removals in a cluster take turns. Two nodes that left at the same time would give their queues to each other.
 //
 // A node first sets isRemoving, and then asks all running members whether they have set theirs. Of two nodes that do so, the one that
 // asks last sees the flag of the other, so they cannot both proceed. If each sees the other, both give way for a random time. The

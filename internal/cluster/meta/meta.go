@@ -4,7 +4,7 @@
 //
 // Each node has one Store. Its methods are grouped into files by subject:
 //
-//	changes      propose.go, operator.go    a method for each command; it returns when this node has applied the command
+//	changes      commands.go, operator.go   a method for each command; it returns when this node has applied the command
 //	reads        status.go                  read this node's copy
 //	waiting      WaitApplied, WaitVisible   until this node, or every member, has applied a change
 //	members      control.go                 the leader adds and removes them

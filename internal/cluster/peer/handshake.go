@@ -32,7 +32,7 @@ const (
 	// KindGRPC carries calls: forwarded metadata commands, admin calls to other nodes, hand-over
 	// of queues, and discovery before a join.
 	KindGRPC Kind = 2
-	// KindLink carries messages, in the frames of wire.go.
+	// KindLink carries messages, in the frames of codec.go.
 	KindLink Kind = 3
 	// KindReplica carries the log of a message store, from its node to the holder of its replica.
 	KindReplica Kind = 4

@@ -9,7 +9,7 @@
 //	connections    handshake.go, dial.go, accept.go    Run accepts and authenticates them
 //	addresses      route.go                            a member is found although its name is outdated
 //	crashes        watch.go                            StateOf tells the end of a process from a cut
-//	cookie         secret.go, keyring.go               AcceptSecret, UseSecret and RetireSecrets change it
+//	cookie         keyring.go                          AcceptSecret, UseSecret and RetireSecrets change it
 //	messages       link.go, inbound.go                 Forward and TrySend on one node, Receiver on the other
 //	calls          grpc.go                             Conn reaches a member, DialAddress any node with the cookie
 //	Raft           stream.go                           StreamLayer
