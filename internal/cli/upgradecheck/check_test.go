@@ -7,6 +7,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/manual"
@@ -51,11 +54,48 @@ func newPair() *Cluster {
 	c := &Cluster{view: &pb.ShowClusterResponse{Node: "n1"}}
 	for _, name := range []string{"n1", "n2"} {
 		c.view.Members = append(c.view.Members, &pb.Member{Node: name, Running: true, Version: FromRelease})
+		c.nodes = append(c.nodes, node{name: name, settings: map[string]*pb.Setting{}})
 	}
+	c.set(fromFile, "max_online_bytes=64MB")
+	c.set(byDefault, "max_inflight_messages=20", "shared_subscription_overflow=drop", "reserve_sessions=on", "message_store.reassign_after=10m")
 	return c
 }
 
+const (
+	byDefault = pb.SettingOrigin_SETTING_ORIGIN_DEFAULT
+	fromFile  = pb.SettingOrigin_SETTING_ORIGIN_FILE
+)
+
+// set gives all nodes settings, each as key=value.
+func (c *Cluster) set(origin pb.SettingOrigin, settings ...string) {
+	for _, n := range c.nodes {
+		for _, s := range settings {
+			key, value, _ := strings.Cut(s, "=")
+			n.settings[key] = &pb.Setting{Key: key, Value: value, Origin: origin}
+		}
+	}
+}
+
+func withSettings(settings ...string) func(*Cluster) {
+	return func(c *Cluster) { c.set(fromFile, settings...) }
+}
+
+// withGroups adds a group of each kind, and some settings.
+func withGroups(settings ...string) func(*Cluster) {
+	return func(c *Cluster) {
+		c.set(fromFile, settings...)
+		c.groups = []*pb.Group{
+			{Name: "shared", Topic: "t"},
+			{Name: "narrow", Topic: "t", Declared: true, Settings: &pb.GroupSettings{Window: new(int64(20))}},
+			{Name: "wide", Topic: "t", Declared: true, Settings: &pb.GroupSettings{Window: new(int64(21))}},
+			{Name: "sink", Topic: "t", Declared: true, SinkType: "http", Settings: &pb.GroupSettings{Window: new(int64(21))}},
+			{Name: "history", Topic: "t", Declared: true, Settings: &pb.GroupSettings{History: durationpb.New(time.Hour)}},
+		}
+	}
+}
+
 func TestCheck(t *testing.T) {
+	const servesAlone, keys = "allow_publish_during_netsplit=on", "possible job_keys: narrow (t), wide (t), sink (t)"
 	found := map[string]bool{}
 	for name, test := range map[string]struct {
 		prepare func(*Cluster)
@@ -67,6 +107,20 @@ func TestCheck(t *testing.T) {
 		"asking an upgraded node": {func(c *Cluster) {
 			c.view.FinalizePending, c.view.Members[0].Version = true, ToRelease+"-dev.g1"
 		}, nil},
+		"a pair that serves alone": {withSettings(servesAlone), []string{"changed silent_node: n1, n2", "possible indirect_link: n1, n2"}},
+		"a time for the release":   {withSettings(servesAlone, "message_store.reassign_after=10m"), []string{"possible indirect_link: n1, n2"}},
+		"a witness": {func(c *Cluster) {
+			c.set(fromFile, servesAlone)
+			c.view.Members = append(c.view.Members, &pb.Member{Node: "w", Running: true, Version: FromRelease, Witness: true})
+		}, nil},
+		"no limit for clean sessions": {func(c *Cluster) { c.set(byDefault, "max_online_bytes=64MB") }, []string{"possible clean_sessions: n1, n2"}},
+		"a limit that refuses":        {withSettings("queue_overflow=refuse"), []string{"possible clean_sessions: n1, n2"}},
+		"groups":                      {withGroups(), []string{"possible undeclared_groups: shared (t)", "possible fixed_window: wide (t)", keys}},
+		"groups with other limits":    {withGroups("max_inflight_messages=10", "shared_subscription_overflow=refuse"), []string{keys}},
+		"anonymous clients":           {withSettings("allow_anonymous=on"), []string{"possible anonymous_sessions: n1, n2"}},
+		"no reservations":             {withSettings("allow_anonymous=on", "reserve_sessions=off"), nil},
+		"a JSON log":                  {withSettings("log.console.file.format=json"), []string{"changed json_log: n1, n2"}},
+		"single sign-on":              {withSettings("oidc.issuer=https://login.example.org"), []string{"changed sign_on: n1, n2"}},
 	} {
 		c := newPair()
 		test.prepare(c)

@@ -124,8 +124,8 @@ func (r *ring) checkUpgradeAdvice(ctx context.Context) {
 			args = append(args, "--node", r.nodes[0].Name)
 		}
 		result := clustertest.Run(ctx, filepath.Join(clustertest.Bin(), "mqadmin"), args...)
-		if result.Code != 0 || strings.TrimSpace(result.Stdout) != "" {
-			r.t.Fatalf("on %s, want exit code 0 and no change: %+v", n.Name, result)
+		if result.Code != 0 || !strings.Contains(result.Stdout, "clean_sessions") {
+			r.t.Fatalf("on %s, want exit code 0 and the change that affects all default settings: %+v", n.Name, result)
 		}
 	}
 }
