@@ -91,7 +91,7 @@ func tokenServer(t *testing.T, keys *apikey.Keyring, change func(*Config)) func(
 	f := &fake{}
 	c := Config{
 		Name: "n1", Cluster: f, Joiner: f, Leaver: f, Recovery: f, Owners: f, Node: f, Sessions: f, LocalSessions: f,
-		Retained: fakeRetained{}, Routes: fakeRoutes{}, Metrics: metrics.New(), Logger: discard(), Keys: keys,
+		Retained: fakeRetained{}, Routes: fakeRoutes{}, Peers: fakePeers{}, Metrics: metrics.New(), Logger: discard(), Keys: keys,
 	}
 	if change != nil {
 		change(&c)

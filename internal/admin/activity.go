@@ -8,20 +8,12 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/fanout"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 )
-
-// Activity measures the load of this node.
-type Activity interface {
-	// Measure counts for a period, and returns the busiest clients and topics and the longest
-	// queues, limit of each at most.
-	Measure(ctx context.Context, period time.Duration, limit int) *pb.ShowActivityResponse
-}
 
 type activityService struct {
 	pb.UnsafeActivityServiceServer // a new method must not compile until written
@@ -46,27 +38,18 @@ func (as activityService) ShowActivity(ctx context.Context, req *pb.ShowActivity
 	}
 	limit := int(min(cmp.Or(req.GetLimit(), defaultActivityRows), maxActivityRows))
 	if req.GetLocalOnly() {
-		return as.s.cfg.Activity.Measure(ctx, period, limit), nil
+		return as.s.cfg.MeasureActivity(ctx, period, limit), nil
 	}
 	var groups *pb.ShowGroupsResponse
 	var groupsErr error
 	var wg sync.WaitGroup
-	if as.s.cfg.Groups != nil { // at the same time, so that a silent member delays the answer only once
-		wg.Go(func() {
-			groups, groupsErr = groupService{s: as.s}.ShowGroups(ctx, &pb.ShowGroupsRequest{Ranked: true, Limit: uint32(limit)})
-		})
-	}
-	answers, err := members[*pb.ShowActivityResponse]{
-		s: as.s,
-		local: func(ctx context.Context) (*pb.ShowActivityResponse, error) {
-			return as.s.cfg.Activity.Measure(ctx, period, limit), nil
-		},
-		remote: func(ctx context.Context, conn grpc.ClientConnInterface) (*pb.ShowActivityResponse, error) {
-			return pb.NewActivityServiceClient(conn).ShowActivity(ctx, &pb.ShowActivityRequest{
-				Period: durationpb.New(period), Limit: maxActivityRows, LocalOnly: true, // a topic may be busy on all
-			})
-		},
-	}.ask(ctx, target{all: true})
+	wg.Go(func() { // at the same time, so that a silent member delays the answer only once
+		groups, groupsErr = groupService{s: as.s}.ShowGroups(ctx, &pb.ShowGroupsRequest{Ranked: true, Limit: uint32(limit)})
+	})
+	allRows := &pb.ShowActivityRequest{Period: durationpb.New(period), Limit: maxActivityRows, LocalOnly: true} // a topic may be busy on all nodes
+	answers, err := askNodes(ctx, as.s, target{all: true}, allRows, func(ctx context.Context, _ *pb.ShowActivityRequest) (*pb.ShowActivityResponse, error) {
+		return as.s.cfg.MeasureActivity(ctx, period, limit), nil
+	})
 	answers = omitFailedWitnesses(as.s, answers)
 	wg.Wait()
 	if err := cmp.Or(err, groupsErr); err != nil {

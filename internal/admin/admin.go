@@ -6,15 +6,12 @@ package admin
 
 import (
 	"context"
-	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/audit"
 	"github.com/mqadmin/mqadmin/internal/admin/query"
-	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
 // Cluster describes the members of the cluster. It is implemented by membership.Directory.
@@ -87,43 +84,8 @@ type LocalSessions interface {
 	PurgeMarked(ctx context.Context, id message.SessionID, mark *queue.Mark) (int, error)
 }
 
-// Metrics gives access to the metrics of this node. It is implemented by metrics.Registry.
-type Metrics interface {
-	// Samples returns all values ordered by name, then by labels.
-	Samples() []metrics.Sample
-	// Reset zeroes the counters.
-	Reset()
-	// CountResettable returns the number of metrics that Reset sets to zero.
-	CountResettable() int
-}
-
-// History has recent values of the main metrics of this node. It is implemented by metrics.History.
-type History interface {
-	// Read returns the times of samples in Unix milliseconds, oldest first, and the
-	// figures at these times.
-	Read(now time.Time) ([]int64, []metrics.Series)
-}
-
 // Peers connects to the other nodes of the cluster.
 type Peers = query.Peers
-
-// APIKeys manages the API keys of the cluster. It is implemented by apikey.Keyring, and returns that
-// package's errors.
-type APIKeys interface {
-	// Create creates a key and returns its secret.
-	Create(ctx context.Context, r apikey.Request) (string, apikey.Key, error)
-	// PlanCreate and PlanDelete report what Create and Delete would do.
-	PlanCreate(r apikey.Request) (apikey.Plan, error)
-	PlanDelete(reference, scope string) (apikey.Key, error)
-	// Delete revokes the key with that secret, ID or name.
-	Delete(ctx context.Context, reference, scope string) error
-	List(scope string) ([]apikey.Key, error)
-	// Check finds the key that a caller at the address remote has sent.
-	Check(remote, secret, scope string) (apikey.Key, error)
-	// Verify checks that a key is still valid.
-	Verify(k apikey.Key) error
-	Expired(k apikey.Key) bool
-}
 
 // Audit stores the administrative actions. Implemented by audit.Log.
 type Audit interface {

@@ -191,7 +191,7 @@ func start(t testing.TB, f *fake, change func(*Config), creds credentials.Transp
 	t.Helper()
 	cfg := Config{
 		Name: cmp.Or(f.name, "n1"), Cluster: f, Joiner: f, Leaver: f, Recovery: f, Owners: f, Node: f, Sessions: f, LocalSessions: f,
-		Retained: fakeRetained{f}, Routes: fakeRoutes{f}, Metrics: metrics.New(), Logger: slog.New(slog.DiscardHandler),
+		Retained: fakeRetained{f}, Routes: fakeRoutes{f}, Peers: fakePeers{}, Metrics: metrics.New(), Logger: slog.New(slog.DiscardHandler),
 	}
 	if change != nil {
 		change(&cfg)
@@ -218,13 +218,30 @@ func start(t testing.TB, f *fake, change func(*Config), creds credentials.Transp
 	return conn
 }
 
+// startOlder returns a connection to a member whose version has none of the services.
+func startOlder(t *testing.T) *grpc.ClientConn {
+	t.Helper()
+	l, older := bufconn.Listen(1<<16), grpc.NewServer()
+	go older.Serve(l)
+	conn, err := grpc.NewClient("passthrough:///test", grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return l.DialContext(ctx) }))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		conn.Close()
+		older.Stop()
+	})
+	return conn
+}
+
 func discard() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
 func newServer(t *testing.T, f *fake) *Server {
 	t.Helper()
 	s, err := New(Config{
 		Name: "n1", Cluster: f, Joiner: f, Leaver: f, Recovery: f, Owners: f, Node: f, Sessions: f, LocalSessions: f,
-		Retained: fakeRetained{f}, Routes: fakeRoutes{f}, Metrics: metrics.New(), Logger: slog.New(slog.DiscardHandler),
+		Retained: fakeRetained{f}, Routes: fakeRoutes{f}, Peers: fakePeers{}, Metrics: metrics.New(), Logger: slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -7,9 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
@@ -21,14 +18,8 @@ type keyService struct {
 	s                            *Server
 }
 
-// errNoKeys: this server was made without them.
-var errNoKeys = status.Error(codes.Unimplemented, "this node does not support API keys")
-
 //nolint:revive,staticcheck // the name is that of the generated code
 func (k keyService) CreateApiKey(ctx context.Context, req *pb.CreateApiKeyRequest) (*pb.CreateApiKeyResponse, error) {
-	if k.s.cfg.Keys == nil {
-		return nil, errNoKeys
-	}
 	var expires time.Time
 	if req.GetExpiresAt() != nil {
 		expires = req.GetExpiresAt().AsTime()
@@ -76,9 +67,6 @@ func (k keyService) describeNamesakes(key apikey.Key) (warnings []string) {
 
 //nolint:revive,staticcheck // the name is that of the generated code
 func (k keyService) DeleteApiKey(ctx context.Context, req *pb.DeleteApiKeyRequest) (*pb.DeleteApiKeyResponse, error) {
-	if k.s.cfg.Keys == nil {
-		return nil, errNoKeys
-	}
 	if req.GetKey() == "" {
 		return nil, missing("key", "no key was given")
 	}
@@ -107,9 +95,6 @@ func (k keyService) existsInAnyScope(reference string) bool {
 
 //nolint:revive,staticcheck // the name is that of the generated code
 func (k keyService) ShowApiKeys(_ context.Context, req *pb.ShowApiKeysRequest) (*pb.ShowApiKeysResponse, error) {
-	if k.s.cfg.Keys == nil {
-		return nil, errNoKeys
-	}
 	keys, err := k.s.cfg.Keys.List(req.GetScope())
 	if err != nil {
 		return nil, err

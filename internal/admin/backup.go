@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"context"
 	"errors"
 	"io"
 
@@ -11,13 +10,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/backup/backupfile"
 )
-
-// Backups saves and restores the cluster. Implemented by backup.Service.
-type Backups interface {
-	Create(ctx context.Context, req *pb.CreateBackupRequest, send func(*pb.CreateBackupResponse) error) error
-	Restore(ctx context.Context, file io.Reader, dryRun bool) (*pb.RestoreBackupResponse, error)
-	CancelRestore(ctx context.Context, dryRun bool) (*pb.RestoreBackupResponse, error)
-}
 
 type backupService struct {
 	pb.UnsafeBackupServiceServer // a new method must not compile until written

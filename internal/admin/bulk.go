@@ -165,12 +165,9 @@ func (b bulkService) CloseSessions(req *pb.CloseSessionsRequest, stream grpc.Ser
 		return err
 	}
 	names := []string{b.s.cfg.Name}
-	if b.s.cfg.Peers != nil && !req.GetLocalOnly() {
-		names = append(names, b.s.cfg.Peers.DataNames()...)
-	}
-	slices.Sort(names)
 	var undeclared []*pb.Group
 	if !req.GetLocalOnly() {
+		names = b.s.listNodes(allDataNodes())
 		undeclared = b.s.readUndeclaredGroups(ctx)
 	}
 	answers := fanout.Ask(names, func(name string) (*pb.CloseSessionsResult, error) {
@@ -289,7 +286,7 @@ func (b bulkService) closeHere(ctx context.Context, req *pb.CloseSessionsRequest
 		return result, nil
 	}
 	t.add(0, uint64(len(list)))
-	closer, rate := b.s.cfg.Jobs.Sessions, cmp.Or(req.GetRate(), defaultCloseRate)
+	closer, rate := b.s.cfg.Closer, cmp.Or(req.GetRate(), defaultCloseRate)
 	var online []selected
 	for _, s := range list {
 		if s.isOnline {
@@ -323,7 +320,7 @@ func (b bulkService) deleteGroup(ctx context.Context, group []selected, report f
 	for i, s := range group {
 		ids[i], epochs[i] = s.id, s.epoch
 	}
-	return b.s.cfg.Jobs.Sessions.DeleteIf(ctx, ids, epochs, func(i int, isGone bool) { report(group[i], isGone) })
+	return b.s.cfg.Closer.DeleteIf(ctx, ids, epochs, func(i int, isGone bool) { report(group[i], isGone) })
 }
 
 func (b bulkService) closeOn(ctx context.Context, node string, req *pb.CloseSessionsRequest, t *tally) (result *pb.CloseSessionsResult, err error) {

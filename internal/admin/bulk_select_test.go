@@ -42,7 +42,7 @@ func newSelectionLab(t *testing.T) *selectionLab {
 		}
 		return stored, nil
 	}
-	l.conn = start(t, &l.fake, func(c *Config) { c.Jobs = &Jobs{Sessions: l} }, as(adminID))
+	l.conn = start(t, &l.fake, func(c *Config) { c.Closer = l }, as(adminID))
 	return l
 }
 

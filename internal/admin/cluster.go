@@ -47,37 +47,36 @@ func (c clusterService) askFigures(ctx context.Context, resp *pb.ShowClusterResp
 	began := time.Now()
 	limited, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	ask := c.s.newStatusQuestion()
 	var wg sync.WaitGroup
 	spools := make([]map[string]int64, len(resp.GetMembers())) // of each member, by the name of the receiver
 	links := make([]map[string]bool, len(resp.GetMembers()))   // likewise
 	var lags map[string]*durationpb.Duration
 	for i, m := range resp.GetMembers() {
 		self := m.GetNode() == resp.GetNode()
-		if !self && (!m.GetRunning() || m.GetDiverged() || c.s.cfg.Peers == nil) {
+		if !self && (!m.GetRunning() || m.GetDiverged()) {
 			continue
 		}
 		wg.Go(func() {
 			asking, stop := c.whileLinked(limited, m)
 			defer stop()
-			a := ask.askOne(asking, m.GetNode(), self)
-			if a.Err != nil {
+			own, err := c.s.readStatus(asking, m.GetNode())
+			if err != nil {
 				if m.Running = self; !self {
 					m.Since = nil // the link is up since then; the time at which the member stopped to answer is unknown
 				}
 				return
 			}
-			spools[i], links[i] = a.Value.GetSpooledBytes(), a.Value.GetMembers()
-			m.Sessions, m.Queued = new(a.Value.GetNumOnline()+a.Value.GetNumOffline()), new(a.Value.GetNumQueued())
-			m.Applied, m.Cordoned, m.Ready = new(a.Value.GetApplied()), a.Value.GetCordoned(), new(a.Value.GetReady())
-			m.NotReadyReasons, m.Autonomy, m.CopyMissing = a.Value.GetNotReadyReasons(), a.Value.GetAutonomy(), a.Value.GetCopyMissing()
+			spools[i], links[i] = own.GetSpooledBytes(), own.GetMembers()
+			m.Sessions, m.Queued = new(own.GetNumOnline()+own.GetNumOffline()), new(own.GetNumQueued())
+			m.Applied, m.Cordoned, m.Ready = new(own.GetApplied()), own.GetCordoned(), new(own.GetReady())
+			m.NotReadyReasons, m.Autonomy, m.CopyMissing = own.GetNotReadyReasons(), own.GetAutonomy(), own.GetCopyMissing()
 			c.noteSlowWitness(ctx, resp, m, time.Since(began))
-			m.Memory, m.Waits, m.IndirectMembers = a.Value.GetMemory(), a.Value.GetWaits(), a.Value.GetIndirectMembers()
+			m.Memory, m.Waits, m.IndirectMembers = own.GetMemory(), own.GetWaits(), own.GetIndirectMembers()
 			if m.GetRole() == pb.MemberRole_MEMBER_ROLE_LEADER {
-				lags = a.Value.GetFollowerLags()
+				lags = own.GetFollowerLags()
 			}
-			if a.Value.GetStartedAt() != nil { // the member's own start time is more accurate
-				m.Since = a.Value.GetStartedAt()
+			if own.GetStartedAt() != nil { // the member's own start time is more accurate
+				m.Since = own.GetStartedAt()
 			}
 		})
 	}

@@ -8,8 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"google.golang.org/grpc"
-
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/config"
 )
@@ -28,24 +26,17 @@ type configService struct {
 }
 
 func (c configService) ReloadConfig(_ context.Context, req *pb.ReloadConfigRequest) (*pb.ReloadConfigResponse, error) {
-	return c.s.cfg.Jobs.Config.Reload(req.GetDryRun())
+	return c.s.cfg.ConfigFile.Reload(req.GetDryRun())
 }
 
 func (c configService) DiffConfig(ctx context.Context, req *pb.DiffConfigRequest) (*pb.DiffConfigResponse, error) {
-	files, err := members[[]*pb.FileDifference]{
-		s:     c.s,
-		local: func(context.Context) ([]*pb.FileDifference, error) { return c.s.cfg.Jobs.Config.Diff() },
-		remote: func(ctx context.Context, conn grpc.ClientConnInterface) ([]*pb.FileDifference, error) {
-			resp, err := pb.NewConfigServiceClient(conn).DiffConfig(ctx, &pb.DiffConfigRequest{LocalOnly: true})
-			return resp.GetAgainstFile(), err
-		},
-	}.ask(ctx, target{all: !req.GetLocalOnly()})
+	files, err := askNodes(ctx, c.s, target{all: !req.GetLocalOnly()}, &pb.DiffConfigRequest{LocalOnly: true}, c.diffOwnFile)
 	if err != nil {
 		return nil, err
 	}
 	resp := &pb.DiffConfigResponse{}
 	for _, a := range files {
-		if resp.AgainstFile = append(resp.AgainstFile, a.Value...); a.Err != nil {
+		if resp.AgainstFile = append(resp.AgainstFile, a.Value.GetAgainstFile()...); a.Err != nil {
 			resp.Failures = append(resp.Failures, newNodeFailure(a.Node, a.Err))
 		}
 	}
@@ -66,6 +57,11 @@ func (c configService) DiffConfig(ctx context.Context, req *pb.DiffConfigRequest
 	}
 	resp.BetweenNodes = compareNodes(answered, req.GetIncludeNodeSpecific())
 	return resp, nil
+}
+
+func (c configService) diffOwnFile(context.Context, *pb.DiffConfigRequest) (*pb.DiffConfigResponse, error) {
+	differences, err := c.s.cfg.ConfigFile.Diff()
+	return &pb.DiffConfigResponse{AgainstFile: differences}, err
 }
 
 // compareNodes returns each node's value of the settings that differ.

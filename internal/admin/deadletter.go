@@ -47,7 +47,7 @@ func (v groupService) ReplayDeadLetters(ctx context.Context, req *pb.ReplayDeadL
 	}
 	local := proto.CloneOf(req)
 	local.Topic, local.Mountpoint, local.LocalOnly = g.Filter, g.Mountpoint, true
-	sum, err := changePartitions(ctx, v, g, v.ReplayDeadLetters, pb.GroupServiceClient.ReplayDeadLetters, local)
+	sum, err := changePartitions(ctx, v.s, g, local, v.ReplayDeadLetters)
 	sum.warnOfUnreplayed()
 	return &pb.ReplayDeadLettersResponse{Effect: sum.effect, Failures: sum.failures, Skipped: sum.skipped, Left: sum.left}, err
 }
@@ -103,7 +103,7 @@ func (v groupService) DeleteDeadLetters(ctx context.Context, req *pb.DeleteDeadL
 	}
 	local := proto.CloneOf(req)
 	local.Topic, local.Mountpoint, local.LocalOnly = g.Filter, g.Mountpoint, true
-	sum, err := changePartitions(ctx, v, g, v.DeleteDeadLetters, pb.GroupServiceClient.DeleteDeadLetters, local)
+	sum, err := changePartitions(ctx, v.s, g, local, v.DeleteDeadLetters)
 	return &pb.DeleteDeadLettersResponse{Effect: sum.effect, Failures: sum.failures}, err
 }
 

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
@@ -18,13 +17,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
-
-// Delayed has the delayed messages of one node. Implemented by group.Wheel.
-type Delayed interface {
-	CountDelayed() int64
-	ListDelayed(ctx context.Context, s groupinfo.DelayedSelection, from string, limit, maxPayload int) ([]groupinfo.Delayed, error)
-	DeleteDelayed(ctx context.Context, s groupinfo.DelayedSelection, isDryRun bool) (int, error)
-}
 
 const delayedDeleted = "delayed_messages_deleted"
 
@@ -55,18 +47,12 @@ func (v delayedService) readSelection(filter, id *string, mountpoint string) (s 
 }
 
 // askForDelayed sends a request with local_only to all nodes. They may have to read all their messages, so the deadline is the caller's.
-func askForDelayed[Req any, Resp interface{ GetFailures() []*pb.NodeFailure }](ctx context.Context, s *Server, local func(context.Context, Req) (Resp, error),
-	remote func(pb.DelayedServiceClient, context.Context, Req, ...grpc.CallOption) (Resp, error), req Req,
+func askForDelayed[Req proto.Message, Resp partialResponse](ctx context.Context, s *Server, req Req,
+	local func(context.Context, Req) (Resp, error),
 ) (parts []Resp, failures []*pb.NodeFailure, err error) {
 	asking, cancel := leaveTimeToAnswer(ctx)
 	defer cancel()
-	answers, err := members[Resp]{
-		s: s, isLong: true,
-		local: func(ctx context.Context) (Resp, error) { return local(ctx, req) },
-		remote: func(ctx context.Context, conn grpc.ClientConnInterface) (Resp, error) {
-			return remote(pb.NewDelayedServiceClient(conn), ctx, req)
-		},
-	}.ask(asking, allDataNodes())
+	answers, err := askNodes(asking, s, target{all: true, skipsWitnesses: true, isLong: true}, req, local)
 	parts, failures = fanout.Split(answers)
 	for _, part := range parts {
 		failures = append(failures, part.GetFailures()...)
@@ -96,7 +82,7 @@ func (v delayedService) ShowDelayed(ctx context.Context, req *pb.ShowDelayedRequ
 func (v delayedService) listAll(ctx context.Context, req *pb.ShowDelayedRequest, _ groupinfo.DelayedSelection) (*pb.ShowDelayedResponse, error) {
 	local := proto.CloneOf(req)
 	local.LocalOnly = true
-	parts, failures, err := askForDelayed(ctx, v.s, v.ShowDelayed, pb.DelayedServiceClient.ShowDelayed, local)
+	parts, failures, err := askForDelayed(ctx, v.s, local, v.ShowDelayed)
 	if err != nil {
 		return nil, err
 	}
@@ -157,7 +143,7 @@ func (v delayedService) DeleteDelayed(ctx context.Context, req *pb.DeleteDelayed
 	}
 	local := proto.CloneOf(req)
 	local.LocalOnly = true
-	parts, failures, err := askForDelayed(ctx, v.s, v.DeleteDelayed, pb.DelayedServiceClient.DeleteDelayed, local)
+	parts, failures, err := askForDelayed(ctx, v.s, local, v.DeleteDelayed)
 	deleted := 0
 	for _, part := range parts {
 		deleted += int(part.GetEffect().GetCounts()[delayedDeleted])

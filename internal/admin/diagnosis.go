@@ -2,30 +2,20 @@ package admin
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"io"
+	"runtime"
+	"runtime/pprof"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 )
-
-// Diagnosis provides data of the process for bug reports.
-type Diagnosis interface {
-	// Profile measures the process; a CPU profile takes d, unless ctx ends before.
-	Profile(ctx context.Context, kind pb.ProfileKind, d time.Duration, w io.Writer) error
-	// Files are the parts of a report that other calls of this API do not have.
-	Files() []ReportFile
-}
-
-// ReportFile is one file of a report.
-type ReportFile struct {
-	Name  string
-	Write func(w io.Writer) error
-}
 
 // How long CPU profiles take.
 const (
@@ -58,7 +48,7 @@ func (v diagnosisService) ProfileNode(req *pb.ProfileNodeRequest, stream grpc.Se
 		return apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "the duration of a profile must be greater than 0", "argument", "duration")
 	}
 	w := inParts(func(b []byte) error { return stream.Send(&pb.ProfileNodeResponse{Data: b}) })
-	if err := v.s.cfg.Diagnosis.Profile(stream.Context(), req.GetKind(), d, w); err != nil {
+	if err := writeProfile(stream.Context(), req.GetKind(), d, w); err != nil {
 		return err
 	}
 	return w.Flush()
@@ -104,4 +94,27 @@ func (s sender) Write(b []byte) (n int, err error) {
 		n = end
 	}
 	return n, nil
+}
+
+// writeProfile measures this process. A CPU profile takes d, unless ctx ends before.
+func writeProfile(ctx context.Context, kind pb.ProfileKind, d time.Duration, w io.Writer) error {
+	switch kind {
+	case pb.ProfileKind_PROFILE_KIND_HEAP:
+		runtime.GC() // the profile describes the heap at the last collection, which may be minutes ago
+		return pprof.Lookup("heap").WriteTo(w, 0)
+	case pb.ProfileKind_PROFILE_KIND_GOROUTINES: // the more detailed text would stop all goroutines meanwhile
+		return pprof.Lookup("goroutine").WriteTo(w, 1)
+	case pb.ProfileKind_PROFILE_KIND_CPU, pb.ProfileKind_PROFILE_KIND_UNSPECIFIED:
+	}
+	var b bytes.Buffer // the profiler ignores errors of its writer
+	if err := pprof.StartCPUProfile(&b); err != nil {
+		return apierror.New(pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING, "another CPU profile is already running")
+	}
+	cadence.Pause(ctx, d)
+	pprof.StopCPUProfile()
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	_, err := b.WriteTo(w)
+	return err
 }

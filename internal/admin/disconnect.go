@@ -100,7 +100,7 @@ func (b *batch) countChosen() uint64 { return b.result.GetDisconnected() + b.res
 // the first.
 func (b *batch) targetNodes() ([]string, error) {
 	var others []string
-	if b.s.cfg.Peers != nil && !b.req.GetLocalOnly() {
+	if !b.req.GetLocalOnly() {
 		others = b.s.cfg.Peers.DataNames()
 	}
 	asked := b.req.GetNodes()
@@ -112,10 +112,10 @@ func (b *batch) targetNodes() ([]string, error) {
 		switch {
 		case n == b.s.cfg.Name:
 			out = slices.Insert(out, 0, "")
-		case b.s.cfg.Peers != nil && slices.Contains(b.s.cfg.Peers.Names(), n):
+		case slices.Contains(b.s.cfg.Peers.Names(), n):
 			out = append(out, n)
 		default:
-			return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNKNOWN, "the cluster has no node named "+n, "node", n)
+			return nil, newUnknownNodeError(n)
 		}
 	}
 	return out, nil

@@ -25,3 +25,11 @@ func oneIf(changed bool) int {
 	}
 	return 0
 }
+
+// choose returns the function that only checks in a dry run, and otherwise the one that makes the change.
+func choose[F any](dryRun bool, check, change F) F {
+	if dryRun {
+		return check
+	}
+	return change
+}

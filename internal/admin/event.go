@@ -16,17 +16,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/event"
 )
 
-// Events gives access to the recent events of this node. It is implemented by event.Log.
-type Events interface {
-	// FindLatest returns the range of numbers that has the latest n matching events.
-	FindLatest(n uint32, match func(*event.Event) bool) (from, end uint64)
-	// Read returns the first events of a range, and the number at which to continue. A slow reader delays
-	// nobody else: lost is the number of events that were discarded before it read them.
-	Read(from, end uint64) (events []event.Event, next, lost uint64)
-	// Await is like Read, but waits until there is an event.
-	Await(ctx context.Context, from uint64) (events []event.Event, next, lost uint64)
-}
-
 type eventService struct {
 	pb.UnsafeEventServiceServer // a new method must not compile until written
 	s                           *Server
@@ -38,7 +27,7 @@ func (v eventService) WatchEvents(req *pb.WatchEventsRequest, stream grpc.Server
 			return apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "unknown event type", "argument", "type")
 		}
 	}
-	if req.GetLocalOnly() || v.s.cfg.Peers == nil {
+	if req.GetLocalOnly() {
 		return v.s.watchEvents(stream.Context(), req, stream.Send)
 	}
 	return v.s.watchCluster(stream.Context(), req, stream.Send)

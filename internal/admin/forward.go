@@ -35,8 +35,8 @@ func (s *Server) targetNode(ctx context.Context, id Identity) (string, error) {
 	if name == s.cfg.Name {
 		return "", nil
 	}
-	if s.cfg.Peers == nil || !slices.Contains(s.cfg.Peers.Names(), name) {
-		return "", apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNKNOWN, "the cluster has no node named "+name, "node", name)
+	if !slices.Contains(s.cfg.Peers.Names(), name) {
+		return "", newUnknownNodeError(name)
 	}
 	return name, nil
 }

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
@@ -41,28 +40,15 @@ type groupScope struct {
 	failed []*pb.NodeFailure
 	// figures are those that findGroup has read.
 	figures *pb.Group
-	// isLong is as in members.
+	// isLong is as in target.
 	isLong bool
 }
 
-// askForGroups sends a request with local_only to all nodes.
-func askForGroups[Req, Resp any](ctx context.Context, s *Server, scope groupScope, local func(context.Context, Req) (Resp, error),
-	remote func(pb.GroupServiceClient, context.Context, Req, ...grpc.CallOption) (Resp, error), req Req,
+// askPartitions sends a request with local_only to all data nodes. It returns the answers, and the failures of the other nodes.
+func askPartitions[Req, Resp proto.Message](ctx context.Context, s *Server, g groupScope, req Req,
+	local func(context.Context, Req) (Resp, error),
 ) (parts []Resp, failures []*pb.NodeFailure, err error) {
-	return askPartitions(ctx, s, scope, pb.NewGroupServiceClient, local, remote, req)
-}
-
-// askPartitions is askForGroups for any service.
-func askPartitions[Client, Req, Resp any](ctx context.Context, s *Server, scope groupScope, newClient func(grpc.ClientConnInterface) Client,
-	local func(context.Context, Req) (Resp, error), remote func(Client, context.Context, Req, ...grpc.CallOption) (Resp, error), req Req,
-) (parts []Resp, failures []*pb.NodeFailure, err error) {
-	answers, err := members[Resp]{
-		s: s, failed: scope.failed, isLong: scope.isLong,
-		local: func(ctx context.Context) (Resp, error) { return local(ctx, req) },
-		remote: func(ctx context.Context, conn grpc.ClientConnInterface) (Resp, error) {
-			return remote(newClient(conn), ctx, req)
-		},
-	}.ask(ctx, allDataNodes())
+	answers, err := askNodes(ctx, s, target{all: true, skipsWitnesses: true, failed: g.failed, isLong: g.isLong}, req, local)
 	parts, failures = fanout.Split(answers)
 	return parts, failures, cmp.Or(err, ctx.Err())
 }
@@ -98,7 +84,7 @@ func (v groupService) listGroups(ctx context.Context, req *pb.ShowGroupsRequest)
 	}
 	local := proto.CloneOf(req)
 	local.LocalOnly = true
-	parts, failures, err := askForGroups(ctx, v.s, groupScope{}, v.ShowGroups, pb.GroupServiceClient.ShowGroups, local)
+	parts, failures, err := askPartitions(ctx, v.s, groupScope{}, local, v.ShowGroups)
 	if err != nil {
 		return nil, err
 	}
@@ -211,8 +197,8 @@ func (v groupService) InspectGroup(ctx context.Context, req *pb.InspectGroupRequ
 	if err != nil {
 		return nil, err
 	}
-	parts, failures, err := askForGroups(ctx, v.s, g, v.InspectGroup, pb.GroupServiceClient.InspectGroup,
-		&pb.InspectGroupRequest{Name: g.Name, Topic: g.Filter, Mountpoint: g.Mountpoint, History: req.GetHistory(), JobId: req.GetJobId(), LocalOnly: true})
+	local := &pb.InspectGroupRequest{Name: g.Name, Topic: g.Filter, Mountpoint: g.Mountpoint, History: req.GetHistory(), JobId: req.GetJobId(), LocalOnly: true}
+	parts, failures, err := askPartitions(ctx, v.s, g, local, v.InspectGroup)
 	if err != nil {
 		return nil, err
 	}

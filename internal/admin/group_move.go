@@ -43,7 +43,7 @@ func (v groupService) MoveJobs(ctx context.Context, req *pb.MoveJobsRequest) (*p
 		Name: from.Name, Topic: from.Filter, Mountpoint: from.Mountpoint, To: target.GetName(), ToTopic: target.GetTopic(), DryRun: req.GetDryRun(), LocalOnly: true,
 		Until: req.GetUntil(),
 	}
-	sum, err := changePartitions(ctx, v, from, v.MoveJobs, pb.GroupServiceClient.MoveJobs, local)
+	sum, err := changePartitions(ctx, v.s, from, local, v.MoveJobs)
 	if sum.skipped > 0 {
 		sum.warn("skipped %s whose topic does not match the filter %.200q of the other group", human.Count(sum.skipped, "job"), target.GetTopic())
 	}

@@ -98,10 +98,10 @@ func (v groupService) previewHistoryChange(ctx context.Context, former, d *group
 
 // countOverdue counts the jobs on all nodes that are older than some time. It has warnings only if the count may be incomplete.
 func (v groupService) countOverdue(ctx context.Context, k groupinfo.Key, age time.Duration) (loss impact.JobLoss) {
-	parts, failures, err := askForGroups(ctx, v.s, groupScope{}, v.countOwnOverdue, pb.GroupServiceClient.SetGroup, &pb.SetGroupRequest{
+	parts, failures, err := askPartitions(ctx, v.s, groupScope{}, &pb.SetGroupRequest{
 		Name: k.Name, Topic: k.Filter, Mountpoint: k.Mountpoint, DryRun: true, LocalOnly: true,
 		Settings: &pb.GroupSettings{MessageExpiry: durationpb.New(age)},
-	})
+	}, v.countOwnOverdue)
 	for _, part := range parts {
 		loss.Jobs += int(part.GetEffect().GetCounts()[jobsDeleted])
 	}

@@ -83,7 +83,7 @@ func (v groupService) deleteIfFinished(ctx context.Context, d *groupinfo.Declara
 
 // areAllReady reports whether every node is ready. One that is still fetching or restoring its store does not count all its jobs.
 func (s *Server) areAllReady(ctx context.Context) bool {
-	answers, err := s.newStatusQuestion().ask(ctx, allDataNodes())
+	answers, err := askNodes(ctx, s, allDataNodes(), &pb.GetNodeStatusRequest{}, nodeService{s: s}.GetNodeStatus)
 	nodes, failures := fanout.Split(answers)
 	return err == nil && failures == nil && !slices.ContainsFunc(nodes, func(n *pb.GetNodeStatusResponse) bool { return !n.GetReady() })
 }

@@ -9,16 +9,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/waits"
 )
 
-// HeldWork is the work on this node that waits for other nodes. Implemented by cluster.Cluster.
-type HeldWork interface {
-	// AwaitWaits returns the waits, including those for a node that has only just failed.
-	AwaitWaits(ctx context.Context) (waits.List, error)
-	// ReleaseWaits ends some waits that have no obstacle, and returns all waits that are left afterwards.
-	ReleaseWaits(ctx context.Context, released waits.List) (remaining waits.List, err error)
-}
-
 func (m maintenanceService) ReleaseHeldWork(ctx context.Context, req *pb.ReleaseHeldWorkRequest) (*pb.ReleaseHeldWorkResponse, error) {
-	held, node := m.s.cfg.Jobs.Held, m.s.cfg.Name
+	held, node := m.s.cfg.Held, m.s.cfg.Name
 	found, err := held.AwaitWaits(ctx)
 	if err != nil {
 		return nil, err

@@ -56,9 +56,6 @@ func readHistorySelection(filter *string, since, until *timestamppb.Timestamp) (
 
 // watchTakenOver returns a function that lists the nodes which this one has stood in for since the call.
 func (s *Server) watchTakenOver() func() []string {
-	if s.cfg.ListTakenOver == nil {
-		return func() []string { return nil }
-	}
 	before := s.cfg.ListTakenOver()
 	return func() []string {
 		return slices.DeleteFunc(s.cfg.ListTakenOver(), func(node string) bool { return !slices.Contains(before, node) })
@@ -93,7 +90,7 @@ func (v groupService) ReadHistory(ctx context.Context, req *pb.ReadHistoryReques
 	}
 	local.Name, local.Topic, local.Mountpoint = g.Name, g.Filter, g.Mountpoint
 	local.LocalOnly, g.isLong = true, true
-	parts, failures, err := askForGroups(ctx, v.s, g, v.readOwnHistory, pb.GroupServiceClient.ReadHistory, local)
+	parts, failures, err := askPartitions(ctx, v.s, g, local, v.readOwnHistory)
 	if err != nil {
 		return nil, err
 	}

@@ -83,7 +83,7 @@ func (c historyCopy) runOnNodes(ctx context.Context) (*pb.CopyHistoryResult, err
 	c.req.ToTopic, c.req.LocalOnly = target.GetTopic(), true
 	c.req.Step, c.req.Records = pb.CopyStep_COPY_STEP_UNSPECIFIED, nil
 	isLastPart := c.prepareRecords(ctx, from.failed)
-	run, isOrdered := c.askNodes, c.v.ordersTopics(ctx, target) && len(c.listDataNodes()) > 1
+	run, isOrdered := c.askNodes, c.v.ordersTopics(target) && len(c.listDataNodes()) > 1
 	if isOrdered && c.canMerge() {
 		run = c.mergeParts
 	}
@@ -151,13 +151,7 @@ func (c historyCopy) askNodes(ctx context.Context, names []string, down []*pb.No
 	return parts, failures, int(unconfirmed.Load())
 }
 
-func (c historyCopy) listDataNodes() []string {
-	names := []string{c.v.s.cfg.Name}
-	if peers := c.v.s.cfg.Peers; peers != nil {
-		names = append(names, peers.DataNames()...)
-	}
-	return slices.Compact(slices.Sorted(slices.Values(names)))
-}
+func (c historyCopy) listDataNodes() []string { return slices.Compact(c.v.s.listNodes(allDataNodes())) }
 
 func (c historyCopy) listNodes() ([]string, error) {
 	names, only := c.listDataNodes(), c.req.GetFromNode()

@@ -5,9 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"google.golang.org/grpc"
-
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/fanout"
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
@@ -26,23 +25,12 @@ func (v groupService) listDoubts(ctx context.Context, g groupScope, period group
 	if period == (groupinfo.Period{}) {
 		return doubts
 	}
-	judge := func(ask func() (*pb.PingNodeResponse, error)) (string, error) {
-		sent := time.Now()
-		pong, err := ask()
-		return judgeClock(pong, sent, period), err
-	}
 	// A node that does not answer is among the failures of the call itself.
-	answers, _ := members[string]{
-		s: v.s, failed: g.failed,
-		local: func(context.Context) (string, error) {
-			return judge(func() (*pb.PingNodeResponse, error) { return v.s.cfg.Node.Ping(), nil })
-		},
-		remote: func(ctx context.Context, conn grpc.ClientConnInterface) (string, error) {
-			return judge(func() (*pb.PingNodeResponse, error) {
-				return pb.NewNodeServiceClient(conn).PingNode(ctx, &pb.PingNodeRequest{})
-			})
-		},
-	}.ask(ctx, allDataNodes())
+	answers := fanout.Ask(v.s.listNodes(allDataNodes()), func(name string) (string, error) {
+		sent := time.Now()
+		pong, err := askNode(ctx, v.s, target{failed: g.failed}, name, &pb.PingNodeRequest{}, nodeService{s: v.s}.PingNode)
+		return judgeClock(pong, sent, period), err
+	})
 	for _, a := range answers {
 		if a.Err == nil && a.Value != "" {
 			doubts = append(doubts, a.Value)

@@ -14,20 +14,16 @@ import (
 // This file copies a history to a group that keeps the order of its topics. The values of one topic can be on several nodes, so this
 // node merges the parts of all, and adds every job itself.
 
-func (v groupService) ordersTopics(ctx context.Context, g *pb.Group) bool {
+func (v groupService) ordersTopics(g *pb.Group) bool {
 	policy := g.GetSettings().GetPolicy()
-	if policy == "" && v.s.cfg.Settings != nil {
-		if found, _ := v.s.cfg.Settings.List(ctx, []string{"shared_subscription_policy"}, ""); len(found) > 0 { // only an unknown key fails
-			policy = found[0].Value
-		}
+	if policy == "" {
+		policy = v.s.cfg.Settings.Config().Show("shared_subscription_policy")
 	}
 	return policy == "by_topic" || g.GetSinkType() != ""
 }
 
 // canMerge is false while a node of the previous release may be a member. It would take COPY_STEP_SEND for a copy.
-func (c historyCopy) canMerge() bool {
-	return c.v.s.cfg.Finalizer == nil || c.v.s.cfg.Finalizer.IsFinalized()
-}
+func (c historyCopy) canMerge() bool { return c.v.s.cfg.Finalizer.IsFinalized() }
 
 // mergeParts has the results of askNodes.
 func (c historyCopy) mergeParts(ctx context.Context, names []string, down []*pb.NodeFailure) ([]*pb.CopyHistoryResult, []*pb.NodeFailure, int) {

@@ -185,9 +185,6 @@ func (s *Server) tokenIdentity(ctx context.Context, remote net.Addr, token strin
 		}
 		return AccountIdentity(account), nil
 	}
-	if s.cfg.Keys == nil {
-		return Identity{}, s.newNobodyError()
-	}
 	key, err := s.cfg.Keys.Check(remote.String(), token, apikey.Management)
 	switch {
 	case errors.Is(err, apikey.ErrLimited):

@@ -33,7 +33,7 @@ func (ss sessionService) ImportSession(ctx context.Context, req *pb.ImportSessio
 	if err != nil {
 		return nil, err
 	}
-	if owner := ss.s.cfg.Owners.Owner(id); owner != "" && owner != ss.s.cfg.Name && !req.GetLocalOnly() && ss.s.cfg.Peers != nil {
+	if owner := ss.s.cfg.Owners.Owner(id); owner != "" && owner != ss.s.cfg.Name && !req.GetLocalOnly() {
 		conn, err := ss.s.cfg.Peers.Conn(ctx, owner)
 		if err != nil {
 			return nil, ownerDown(id, owner)

@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -18,13 +17,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
-
-// QueueImports stores the messages that another broker has queued. It is implemented by router.Router.
-type QueueImports interface {
-	OpenImport(id message.SessionID) (*queue.Import, error)
-	// ImportPackets returns when the packets are durable, with the number of repeated messages among them.
-	ImportPackets(ctx context.Context, im *queue.Import, packets []queue.ImportedPacket) (repeated int, err error)
-}
 
 type importStream = grpc.BidiStreamingServer[pb.ImportQueueRequest, pb.ImportQueueResponse]
 

@@ -29,20 +29,28 @@ const ownPrefix = "/mqadmin.v1."
 // actorKey carries the first caller's name when one member asks another.
 const actorKey = "mqadmin-actor"
 
-// methodRoles reads the role of every method from its option.
-func methodRoles() map[string]pb.Role {
-	roles := map[string]pb.Role{}
+// listMethods returns the methods of this API by their full names.
+func listMethods() map[string]protoreflect.MethodDescriptor {
+	methods := map[string]protoreflect.MethodDescriptor{}
 	protoregistry.GlobalFiles.RangeFilesByPackage("mqadmin.v1", func(fd protoreflect.FileDescriptor) bool {
 		for i := range fd.Services().Len() {
 			sd := fd.Services().Get(i)
 			for j := range sd.Methods().Len() {
 				md := sd.Methods().Get(j)
-				role, _ := proto.GetExtension(md.Options(), pb.E_Role).(pb.Role)
-				roles[fmt.Sprintf("/%s/%s", sd.FullName(), md.Name())] = role
+				methods[fmt.Sprintf("/%s/%s", sd.FullName(), md.Name())] = md
 			}
 		}
 		return true
 	})
+	return methods
+}
+
+// methodRoles reads the role of every method from its option.
+func methodRoles() map[string]pb.Role {
+	roles := map[string]pb.Role{}
+	for name, md := range listMethods() {
+		roles[name], _ = proto.GetExtension(md.Options(), pb.E_Role).(pb.Role)
+	}
 	for _, version := range []string{"v1", "v1alpha"} { // the descriptors, as a call like any other
 		roles["/grpc.reflection."+version+".ServerReflection/ServerReflectionInfo"] = pb.Role_ROLE_VIEWER
 	}

@@ -38,7 +38,7 @@ func (v jobService) CancelJobs(ctx context.Context, req *pb.CancelJobsRequest) (
 	}
 	g.isLong = true
 	return askAgainIfMissed(ctx, s, func() (*pb.CancelJobsResponse, bool, error) {
-		parts, failures, err := askPartitions(ctx, v.groups.s, g, pb.NewJobServiceClient, v.CancelJobs, pb.JobServiceClient.CancelJobs, local)
+		parts, failures, err := askPartitions(ctx, v.groups.s, g, local, v.CancelJobs)
 		sum := sumChanges(req, parts, failures)
 		resp := &pb.CancelJobsResponse{Effect: sum.effect, Failures: sum.failures}
 		for _, part := range parts {
@@ -90,7 +90,7 @@ func (v jobService) RetryJobs(ctx context.Context, req *pb.RetryJobsRequest) (*p
 	local.Topic, local.Mountpoint, local.LocalOnly = g.Filter, g.Mountpoint, true
 	g.isLong = true
 	return askAgainIfMissed(ctx, s, func() (*pb.RetryJobsResponse, bool, error) {
-		parts, failures, err := askPartitions(ctx, v.groups.s, g, pb.NewJobServiceClient, v.RetryJobs, pb.JobServiceClient.RetryJobs, local)
+		parts, failures, err := askPartitions(ctx, v.groups.s, g, local, v.RetryJobs)
 		sum := sumChanges(req, parts, failures)
 		resp := &pb.RetryJobsResponse{Effect: sum.effect, Failures: sum.failures, Skipped: sum.skipped, Left: sum.left}
 		for _, part := range parts {

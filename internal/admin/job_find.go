@@ -26,7 +26,7 @@ func (v groupService) FindJob(ctx context.Context, req *pb.FindJobRequest) (*pb.
 	local := proto.CloneOf(req)
 	local.LocalOnly = true
 	listTakenOver := v.s.watchTakenOver()
-	parts, failures, err := askForGroups(ctx, v.s, groupScope{isLong: true}, v.FindJob, pb.GroupServiceClient.FindJob, local)
+	parts, failures, err := askPartitions(ctx, v.s, groupScope{isLong: true}, local, v.FindJob)
 	// A takeover covers only the waiting jobs of a node. If the job is not among them, it may be with a worker of that node.
 	if slices.ContainsFunc(parts, func(part *pb.FindJobResponse) bool { return len(part.GetPlaces()) > 0 }) {
 		failures = omitTakenOver(failures, listTakenOver())

@@ -36,10 +36,7 @@ func (s *Server) refuseGroup(id Identity, name string) error {
 
 // guardWorkerMessage allows what ProduceJobs allows.
 func (s *Server) guardWorkerMessage(id Identity, req *pb.PublishMessageRequest) error {
-	name, err := req.GetTopic(), error(nil)
-	if s.cfg.ResolveTopic != nil {
-		name, err = s.cfg.ResolveTopic(name)
-	}
+	name, err := s.cfg.ResolveTopic(req.GetTopic())
 	switch {
 	case err != nil:
 		return invalidArgument("topic", err.Error())

@@ -83,7 +83,7 @@ func (v jobService) ShowJobs(ctx context.Context, req *pb.ShowJobsRequest) (*pb.
 
 // collectJobs merges one page from all nodes.
 func (v jobService) collectJobs(ctx context.Context, g groupScope, local *pb.ShowJobsRequest) (*pb.ShowJobsResponse, error) {
-	parts, failures, err := askPartitions(ctx, v.groups.s, g, pb.NewJobServiceClient, v.ShowJobs, pb.JobServiceClient.ShowJobs, local)
+	parts, failures, err := askPartitions(ctx, v.groups.s, g, local, v.ShowJobs)
 	resp := &pb.ShowJobsResponse{Failures: failures}
 	var jobs []*pb.GroupJob
 	for _, part := range parts {

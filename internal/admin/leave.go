@@ -45,7 +45,7 @@ func (c clusterService) planLeave(ctx context.Context, req *pb.LeaveClusterReque
 	case !view.GetHasQuorum() && (!isRunning || req.GetKillSessions()):
 		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NO_QUORUM, "a node cannot be removed without a majority of the cluster")
 	case req.GetDryRun() && !req.GetCancel() && (!isRunning || req.GetKillSessions()) && len(view.GetMembers()) > 1: // Leave checks by itself
-		if err := c.s.cfg.Jobs.Remover.CheckRemoval(ctx, req.GetNode(), false); err != nil {
+		if err := c.s.cfg.Remover.CheckRemoval(ctx, req.GetNode(), false); err != nil {
 			return nil, err
 		}
 	}

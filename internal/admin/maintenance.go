@@ -47,13 +47,13 @@ type maintenanceService struct {
 }
 
 func (m maintenanceService) CordonNode(_ context.Context, req *pb.CordonNodeRequest) (*pb.CordonNodeResponse, error) {
-	changed, err := m.s.cfg.Jobs.Cordon.Set(req.GetForRemoval(), req.GetDryRun())
+	changed, err := m.s.cfg.Cordon.Set(req.GetForRemoval(), req.GetDryRun())
 	clients := uint64(m.s.cfg.Node.Status().GetNumOnline())
 	return &pb.CordonNodeResponse{Node: m.s.cfg.Name, Changed: changed, Clients: clients, DryRun: req.GetDryRun()}, err
 }
 
 func (m maintenanceService) UncordonNode(_ context.Context, req *pb.UncordonNodeRequest) (*pb.UncordonNodeResponse, error) {
-	changed, err := m.s.cfg.Jobs.Cordon.Clear(req.GetStandalone(), req.GetDryRun())
+	changed, err := m.s.cfg.Cordon.Clear(req.GetStandalone(), req.GetDryRun())
 	return &pb.UncordonNodeResponse{Node: m.s.cfg.Name, Changed: changed, DryRun: req.GetDryRun()}, err
 }
 
@@ -75,7 +75,7 @@ func (m maintenanceService) DrainNode(req *pb.DrainNodeRequest, stream grpc.Serv
 
 // cordonForDrain cordons this node, unless its clients would have no node to go to.
 func (m maintenanceService) cordonForDrain(ctx context.Context, req *pb.DrainNodeRequest) (changed bool, err error) {
-	cordon := m.s.cfg.Jobs.Cordon
+	cordon := m.s.cfg.Cordon
 	wasCordoned := cordon.IsCordoned()
 	clients, err := m.listClients(ctx, 0)
 	if err != nil {
@@ -140,7 +140,7 @@ func describeClosedNodes(nodes []*pb.Member) string {
 // drain disconnects clients and the callers of TakeJobs until there are none, and returns their number.
 func (m maintenanceService) drain(ctx context.Context, req *pb.DrainNodeRequest, t *tally) (moved uint64, err error) {
 	checkCordon := func() error {
-		if m.s.cfg.Jobs.Cordon.IsCordoned() {
+		if m.s.cfg.Cordon.IsCordoned() {
 			return nil
 		}
 		return apierror.New(pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING, "the drain was aborted, because the node was uncordoned")
@@ -164,7 +164,7 @@ func (m maintenanceService) drain(ctx context.Context, req *pb.DrainNodeRequest,
 			continue // they are finishing their jobs
 		}
 		if err != nil || len(list) == 0 {
-			m.s.cfg.Jobs.Sessions.AwaitRecordedEnds(ctx)
+			m.s.cfg.Closer.AwaitRecordedEnds(ctx)
 			return moved, cmp.Or(err, checkCordon())
 		}
 		if err := m.checkListenersClosed(); err != nil {
@@ -220,7 +220,7 @@ func (m maintenanceService) listClients(ctx context.Context, minAge time.Duratio
 func (m maintenanceService) moveClients(ctx context.Context, list []selected, rate uint32, redirect string, t *tally, check func() error) (uint64, error) {
 	var moved atomic.Uint64
 	t.add(0, uint64(len(list)))
-	finisher := m.s.cfg.Jobs.BeginFinish(packet.UseAnotherServer, redirect)
+	finisher := m.s.cfg.BeginFinish(packet.UseAnotherServer, redirect)
 	defer finisher.Wait()
 	err := forEachPaced(ctx, list, cmp.Or(rate, defaultMoveRate), func(s selected) error {
 		if err := check(); err != nil {

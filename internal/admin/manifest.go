@@ -6,24 +6,14 @@ import (
 	"google.golang.org/grpc"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/admin/impact"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 )
 
-// Manifests exports and applies the entries of the cluster as a YAML file. *provision.Service implements it.
-type Manifests interface {
-	// SetGroups is called at most once, before all other methods.
-	SetGroups(impact.Groups)
-	FindOwner(state.Entry) string
-	ExportManifest(ctx context.Context, r *pb.ExportManifestRequest) (*pb.ExportManifestResponse, error)
-	ApplyManifest(ctx context.Context, r *pb.ApplyManifestRequest, caller string) (*pb.ApplyManifestResponse, error)
-}
-
 func (s *Server) findOwner(e state.Entry) string {
-	if s.cfg.Manifests == nil {
+	if s.cfg.Provision == nil {
 		return ""
 	}
-	return s.cfg.Manifests.FindOwner(e)
+	return s.cfg.Provision.FindOwner(e)
 }
 
 type manifestService struct {
@@ -32,7 +22,7 @@ type manifestService struct {
 }
 
 func (v manifestService) ExportManifest(ctx context.Context, req *pb.ExportManifestRequest) (*pb.ExportManifestResponse, error) {
-	resp, err := v.s.cfg.Manifests.ExportManifest(ctx, req)
+	resp, err := v.s.cfg.Provision.ExportManifest(ctx, req)
 	if err == nil && !v.s.cfg.Cluster.Show().GetHasQuorum() {
 		resp.Warnings = append(resp.Warnings, "the other node is unreachable; the export lacks any ban or revocation that was made there in the meantime")
 	}
@@ -46,11 +36,11 @@ func (v manifestService) ApplyManifest(stream grpc.ClientStreamingServer[pb.Appl
 	if err := v.s.receiveUpload(stream, req, memory); err != nil {
 		return err
 	}
-	resp, err := v.s.cfg.Manifests.ApplyManifest(stream.Context(), req, callerName(stream.Context()))
+	resp, err := v.s.cfg.Provision.ApplyManifest(stream.Context(), req, callerName(stream.Context()))
 	if err != nil {
 		return err
 	}
-	if r := resp.GetReport(); !r.GetDryRun() && v.s.cfg.Groups != nil && r.GetGroups().GetUpdated()+r.GetSinks().GetUpdated() > 0 {
+	if r := resp.GetReport(); !r.GetDryRun() && r.GetGroups().GetUpdated()+r.GetSinks().GetUpdated() > 0 {
 		groupService{s: v.s}.forwardBacklogs(stream.Context())
 	}
 	resp.Report = v.s.warnInReport(resp.GetReport())

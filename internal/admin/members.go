@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/fanout"
@@ -25,6 +26,10 @@ type target struct {
 	all  bool
 	// skipsWitnesses limits all to this node and the data nodes.
 	skipsWitnesses bool
+	// failed are the members that did not answer an earlier question of the same call. They are not asked again.
+	failed []*pb.NodeFailure
+	// isLong is set if the members have work to do, so that PeerTimeout does not apply.
+	isLong bool
 }
 
 // allDataNodes is the target of a question about clients or messages, which has a complete answer while a witness is down.
@@ -46,46 +51,40 @@ func isUnreachable(err error) bool {
 // isOutdated reports whether a member has answered that its version does not have a call.
 func isOutdated(err error) bool { return status.Code(err) == codes.Unimplemented }
 
-// members runs one question on the members of a target.
-type members[T any] struct {
-	s      *Server
-	local  func(context.Context) (T, error)
-	remote func(context.Context, grpc.ClientConnInterface) (T, error)
-	// failed are the members that did not answer an earlier question of the same call. They are not asked again.
-	failed []*pb.NodeFailure
-	// isLong: the members have work to do, so PeerTimeout does not apply.
-	isLong bool
+// askNodes sends a request to the members of t at the same time, and returns their answers ordered by name. This node answers with
+// local. The others get req as an ordinary call, so req must keep them from asking further nodes, usually with local_only.
+//
+// If t is a single member, its failure is also the error of askNodes. Of several members, each has its own.
+func askNodes[Req, Resp proto.Message](ctx context.Context, s *Server, t target, req Req,
+	local func(context.Context, Req) (Resp, error),
+) ([]fanout.Answer[Resp], error) {
+	ask := func(name string) (Resp, error) { return askNode(ctx, s, t, name, req, local) }
+	switch name := cmp.Or(t.node, s.cfg.Name); {
+	case t.all && t.node != "":
+		return nil, invalidArgument("all", "specify either one node or all nodes, not both")
+	case t.all:
+		answers := fanout.Ask(s.listNodes(t), ask)
+		return answers, findUsageError(answers)
+	case !slices.Contains(s.listNodes(t), name):
+		return nil, newUnknownNodeError(name)
+	default:
+		resp, err := ask(name)
+		return []fanout.Answer[Resp]{{Node: name, Value: resp, Err: err}}, err
+	}
 }
 
-// ask asks the members of t at the same time. A single member's failure is the
-// call's; of several, each has its own. Answers are ordered by name.
-func (m members[T]) ask(ctx context.Context, t target) ([]fanout.Answer[T], error) {
-	if t.all && t.node != "" {
-		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "specify either one node or all nodes, not both", "argument", "all")
+// listNodes returns the sorted names of this node and of the others that t allows.
+func (s *Server) listNodes(t target) []string {
+	listOthers := s.cfg.Peers.Names
+	if t.skipsWitnesses {
+		listOthers = s.cfg.Peers.DataNames
 	}
-	var names []string
-	if m.s.cfg.Peers != nil {
-		list := m.s.cfg.Peers.Names
-		if t.skipsWitnesses {
-			list = m.s.cfg.Peers.DataNames
-		}
-		names = slices.DeleteFunc(list(), func(n string) bool { return n == m.s.cfg.Name })
-	}
-	if !t.all {
-		name := cmp.Or(t.node, m.s.cfg.Name)
-		if name != m.s.cfg.Name && !slices.Contains(names, name) {
-			return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNKNOWN, "the cluster has no node named "+name, "node", name)
-		}
-		a := m.askOne(ctx, name, name == m.s.cfg.Name)
-		return []fanout.Answer[T]{a}, a.Err
-	}
-	names = append(names, m.s.cfg.Name)
-	slices.Sort(names)
-	out := fanout.Ask(names, func(name string) (T, error) {
-		a := m.askOne(ctx, name, name == m.s.cfg.Name)
-		return a.Value, a.Err
-	})
-	return out, findUsageError(out)
+	others := slices.DeleteFunc(listOthers(), func(name string) bool { return name == s.cfg.Name })
+	return slices.Sorted(slices.Values(append(others, s.cfg.Name)))
+}
+
+func newUnknownNodeError(name string) error {
+	return apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNKNOWN, "the cluster has no node named "+name, "node", name)
 }
 
 // findUsageError returns the error of an argument that no member has accepted. Such a call has not failed partially.
@@ -101,31 +100,32 @@ func findUsageError[T any](answers []fanout.Answer[T]) (err error) {
 	return err
 }
 
-// askOne asks one member, this one itself.
-func (m members[T]) askOne(ctx context.Context, name string, self bool) fanout.Answer[T] {
-	a := fanout.Answer[T]{Node: name}
-	if self {
-		a.Value, a.Err = m.local(ctx)
-		return a
+// askNode is askNodes for the member with a name, which may be this node. Of t, it uses only failed and isLong.
+func askNode[Req, Resp proto.Message](ctx context.Context, s *Server, t target, name string, req Req,
+	local func(context.Context, Req) (Resp, error),
+) (none Resp, _ error) {
+	if name == s.cfg.Name {
+		return local(ctx, req)
 	}
-	if i := slices.IndexFunc(m.failed, func(f *pb.NodeFailure) bool { return f.GetNode() == name }); i >= 0 {
-		a.Err = errors.New(m.failed[i].GetMessage())
-		return a
+	if i := slices.IndexFunc(t.failed, func(f *pb.NodeFailure) bool { return f.GetNode() == name }); i >= 0 {
+		return none, errors.New(t.failed[i].GetMessage())
 	}
-	if !m.isLong {
+	if !t.isLong {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, m.s.cfg.PeerTimeout())
+		ctx, cancel = context.WithTimeout(ctx, s.cfg.PeerTimeout())
 		defer cancel()
 	}
-	conn, err := m.s.cfg.Peers.Conn(ctx, name)
+	conn, err := s.cfg.Peers.Conn(ctx, name)
 	if err != nil {
-		a.Err = toStatus(apierror.New(pb.ErrorReason_ERROR_REASON_NODE_DOWN, fmt.Sprintf("%s cannot be reached: %v", name, err), "node", name))
-		return a
+		return none, toStatus(apierror.New(pb.ErrorReason_ERROR_REASON_NODE_DOWN, fmt.Sprintf("%s cannot be reached: %v", name, err), "node", name))
 	}
-	if a.Value, a.Err = m.remote(ctx, conn); isOutdated(a.Err) {
-		a.Err = toStatus(a.Err)
+	resp := none.ProtoReflect().New().Interface().(Resp)
+	if err := conn.Invoke(ctx, s.methods[proto.MessageName(req)], req, resp); isOutdated(err) {
+		return none, toStatus(err)
+	} else if err != nil {
+		return none, err
 	}
-	return a
+	return resp, nil
 }
 
 // followStream gives fn the answers of another member to a streaming call, until they end. It fails when

@@ -75,7 +75,7 @@ func (m messageService) PublishMessage(ctx context.Context, req *pb.PublishMessa
 		}
 		p.Properties = &message.Properties{User: []message.UserProperty{{Name: message.JobKeyProperty, Value: key}}}
 	}
-	receipt, err := m.s.cfg.Jobs.Messages.Publish(ctx, req.GetMountpoint(), p, req.GetDryRun())
+	receipt, err := m.s.cfg.Messages.Publish(ctx, req.GetMountpoint(), p, req.GetDryRun())
 	if errors.Is(err, session.ErrMessageTooLarge) {
 		return nil, invalidArgument("message", err.Error())
 	}
@@ -109,7 +109,7 @@ func (m messageService) WatchMessages(req *pb.WatchMessagesRequest, stream grpc.
 	ctx, cancel := context.WithCancelCause(stream.Context())
 	defer cancel(nil)
 	received := uint32(0)
-	skipped, err := m.s.cfg.Jobs.Messages.Watch(ctx, req.GetMountpoint(), req.GetTopic(), func(p *packet.Publish, skipped uint64) error {
+	skipped, err := m.s.cfg.Messages.Watch(ctx, req.GetMountpoint(), req.GetTopic(), func(p *packet.Publish, skipped uint64) error {
 		if p == nil {
 			if duration > 0 { // the time that subscribing took does not count
 				timer := time.AfterFunc(duration, func() { cancel(errEnough) })

@@ -5,8 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"google.golang.org/grpc"
-
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/fanout"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
@@ -34,7 +32,7 @@ func (m metricsService) ShowMetrics(ctx context.Context, req *pb.ShowMetricsRequ
 	for _, s := range samples {
 		resp.Metrics = append(resp.Metrics, metricToProto(s))
 	}
-	if req.GetHistory() && m.s.cfg.History != nil {
+	if req.GetHistory() {
 		resp.History = historyToProto(m.s.cfg.History.Read(time.Now()))
 	}
 	return resp, nil
@@ -57,13 +55,7 @@ func (m metricsService) SumMetrics(ctx context.Context, req *pb.SumMetricsReques
 		defer cancel()
 	}
 	show := &pb.ShowMetricsRequest{Labels: req.GetLabels(), Aggregate: req.GetAggregate(), Names: req.GetNames()}
-	answers, err := members[*pb.ShowMetricsResponse]{
-		s:     m.s,
-		local: func(ctx context.Context) (*pb.ShowMetricsResponse, error) { return m.ShowMetrics(ctx, show) },
-		remote: func(ctx context.Context, conn grpc.ClientConnInterface) (*pb.ShowMetricsResponse, error) {
-			return pb.NewMetricsServiceClient(conn).ShowMetrics(ctx, show)
-		},
-	}.ask(ctx, target{all: true})
+	answers, err := askNodes(ctx, m.s, target{all: true}, show, m.ShowMetrics)
 	if err != nil {
 		return nil, err
 	}

@@ -5,8 +5,6 @@ import (
 	"context"
 	"strings"
 
-	"google.golang.org/grpc"
-
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/search"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
@@ -22,14 +20,14 @@ func (n nodeService) GetNodeStatus(ctx context.Context, req *pb.GetNodeStatusReq
 	if status = n.s.cfg.Node.Status(); req.GetOwnSubscriptions() {
 		status.NumSubscriptions, err = n.countOwnSubscriptions(ctx)
 	}
-	if req.GetRuleWarnings() && n.s.cfg.Access != nil {
+	if req.GetRuleWarnings() {
 		status.RuleWarnings = n.s.cfg.Access.ListRuleMistakes()
 		status.RefusedSubscriptions = n.s.cfg.Access.ListRefusedSubscriptions()
 	}
-	if req.GetFullLimits() && n.s.cfg.ListFullLimits != nil {
+	if req.GetFullLimits() {
 		status.FullLimits = n.s.cfg.ListFullLimits()
 	}
-	if req.GetClientTroubles() && n.s.cfg.ListTroubles != nil {
+	if req.GetClientTroubles() {
 		for _, t := range n.s.cfg.ListTroubles() {
 			status.ClientTroubles = append(status.ClientTroubles, &pb.ClientTrouble{
 				Kind: troubleKinds[t.Kind], ClientId: t.Session.ClientID, Mountpoint: t.Session.Mountpoint,
@@ -61,19 +59,7 @@ func (n nodeService) PingNode(context.Context, *pb.PingNodeRequest) (*pb.PingNod
 	return n.s.cfg.Node.Ping(), nil
 }
 
-// newStatusQuestion asks members for their status.
-func (s *Server) newStatusQuestion() members[*pb.GetNodeStatusResponse] {
-	return members[*pb.GetNodeStatusResponse]{
-		s:     s,
-		local: func(context.Context) (*pb.GetNodeStatusResponse, error) { return s.cfg.Node.Status(), nil },
-		remote: func(ctx context.Context, conn grpc.ClientConnInterface) (*pb.GetNodeStatusResponse, error) {
-			return pb.NewNodeServiceClient(conn).GetNodeStatus(ctx, &pb.GetNodeStatusRequest{})
-		},
-	}
-}
-
 // readStatus returns the status of a member, which may be this node.
 func (s *Server) readStatus(ctx context.Context, node string) (*pb.GetNodeStatusResponse, error) {
-	a := s.newStatusQuestion().askOne(ctx, node, node == s.cfg.Name)
-	return a.Value, a.Err
+	return askNode(ctx, s, target{}, node, &pb.GetNodeStatusRequest{}, nodeService{s: s}.GetNodeStatus)
 }

@@ -24,7 +24,7 @@ func onOwner[T any](ctx context.Context, s *Server, id message.SessionID, local 
 	switch {
 	case owner == s.cfg.Name || local:
 		return own()
-	case owner == "" || s.cfg.Peers == nil:
+	case owner == "":
 		return resp, unknownSession(id)
 	}
 	conn, err := s.cfg.Peers.Conn(ctx, owner)

@@ -6,12 +6,12 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 )
 
-// Plugins are those of this node.
+// Plugins are the plugins of this node. Package broker implements it.
 type Plugins interface {
-	List(ctx context.Context) ([]*pb.Plugin, error)
-	// Enable and Disable report whether something changed.
-	Enable(ctx context.Context, name string, dryRun bool) (bool, error)
-	Disable(ctx context.Context, name string, dryRun bool) (bool, error)
+	// ListPlugins returns those that are on, in the order in which they are asked, and then the others.
+	ListPlugins() []*pb.Plugin
+	// SwitchPlugin turns a plugin on or off.
+	SwitchPlugin(name string, on, dryRun bool) (isChange bool, err error)
 }
 
 type pluginService struct {
@@ -19,23 +19,22 @@ type pluginService struct {
 	s                            *Server
 }
 
-func (v pluginService) ShowPlugins(ctx context.Context, _ *pb.ShowPluginsRequest) (*pb.ShowPluginsResponse, error) {
-	list, err := v.s.cfg.Plugins.List(ctx)
-	return &pb.ShowPluginsResponse{Plugins: list}, err
+func (v pluginService) ShowPlugins(context.Context, *pb.ShowPluginsRequest) (*pb.ShowPluginsResponse, error) {
+	return &pb.ShowPluginsResponse{Plugins: v.s.cfg.Plugins.ListPlugins()}, nil
 }
 
-func (v pluginService) EnablePlugin(ctx context.Context, req *pb.EnablePluginRequest) (*pb.EnablePluginResponse, error) {
+func (v pluginService) EnablePlugin(_ context.Context, req *pb.EnablePluginRequest) (*pb.EnablePluginResponse, error) {
 	if req.GetPlugin() == "" {
 		return nil, missing("name", "the plugin name is missing")
 	}
-	changed, err := v.s.cfg.Plugins.Enable(ctx, req.GetPlugin(), req.GetDryRun())
+	changed, err := v.s.cfg.Plugins.SwitchPlugin(req.GetPlugin(), true, req.GetDryRun())
 	return &pb.EnablePluginResponse{Changed: changed}, err
 }
 
-func (v pluginService) DisablePlugin(ctx context.Context, req *pb.DisablePluginRequest) (*pb.DisablePluginResponse, error) {
+func (v pluginService) DisablePlugin(_ context.Context, req *pb.DisablePluginRequest) (*pb.DisablePluginResponse, error) {
 	if req.GetPlugin() == "" {
 		return nil, missing("name", "the plugin name is missing")
 	}
-	changed, err := v.s.cfg.Plugins.Disable(ctx, req.GetPlugin(), req.GetDryRun())
+	changed, err := v.s.cfg.Plugins.SwitchPlugin(req.GetPlugin(), false, req.GetDryRun())
 	return &pb.DisablePluginResponse{Changed: changed}, err
 }

@@ -273,7 +273,7 @@ func (c *produceCall) publishJob(ctx context.Context, job *pb.NewJob) *status.St
 	case hasLongText(p.Properties):
 		return status.Newf(codes.InvalidArgument, "a property can have at most %d bytes", math.MaxUint16)
 	}
-	_, err := c.s.cfg.Jobs.Messages.Publish(ctx, c.mountpoint, p, true) // checks the limits, from which the session is exempt
+	_, err := c.s.cfg.Messages.Publish(ctx, c.mountpoint, p, true) // checks the limits, from which the session is exempt
 	if err == nil {
 		err = c.producer.Publish(p, job.GetNumber(), job.GetSentAt().AsTime().Add(delay))
 	}

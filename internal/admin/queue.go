@@ -12,15 +12,8 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/query"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
-	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
-
-// QueueMarks tells the messages that a queue had at one moment from later ones. It is implemented by queue.Manager.
-type QueueMarks interface {
-	TakeMark(id message.SessionID) (queue.Mark, error)
-	CountLater(id message.SessionID, mark queue.Mark) (waiting, inFlight int, err error)
-}
 
 const markFormat = "%x-%x-%x"
 

@@ -5,9 +5,6 @@ import (
 	"context"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/readiness"
 )
@@ -31,15 +28,8 @@ func (r readinessService) CheckSafeToStop(ctx context.Context, req *pb.CheckSafe
 	if err := checkMaxWait(req.GetMaxWait().AsDuration()); err != nil {
 		return nil, err
 	}
-	return r.checkRestart(ctx).CheckSafeToStop(ctx, r.fetchCluster, req)
-}
-
-// checkRestart precedes the check of the cluster, which may use up the caller's time.
-func (r readinessService) checkRestart(ctx context.Context) readiness.Restart {
-	if r.s.cfg.Jobs == nil {
-		return readiness.Restart{}
-	}
-	return r.s.cfg.Jobs.CheckRestart(ctx)
+	// The check of the restart comes first, because that of the cluster may use up the caller's time.
+	return r.s.cfg.CheckRestart(ctx).CheckSafeToStop(ctx, r.fetchCluster, req)
 }
 
 func (r readinessService) ReserveStop(ctx context.Context, req *pb.ReserveStopRequest) (*pb.ReserveStopResponse, error) {
@@ -47,17 +37,14 @@ func (r readinessService) ReserveStop(ctx context.Context, req *pb.ReserveStopRe
 	if limit < 0 {
 		return nil, invalidArgument("time_limit", "time_limit must be positive")
 	}
-	if r.s.cfg.Jobs == nil {
-		return nil, status.Error(codes.Unimplemented, "this node cannot reserve a stop")
-	}
 	if err := checkMaxWait(req.GetMaxWait().AsDuration()); err != nil {
 		return nil, err
 	}
-	restart := r.checkRestart(ctx)
+	restart := r.s.cfg.CheckRestart(ctx)
 	isMember := restart.Standing != readiness.Removed
 	check, err := restart.CheckSafeToStop(ctx, r.fetchCluster, &pb.CheckSafeToStopRequest{MaxWait: req.GetMaxWait()})
 	if check.GetSafeToStop() && isMember && !req.GetDryRun() {
-		check, err = r.s.cfg.Jobs.Reserver.Reserve(ctx, r.fetchCluster, limit)
+		check, err = r.s.cfg.Reserver.Reserve(ctx, r.fetchCluster, limit)
 	}
 	if err != nil {
 		return nil, err

@@ -185,20 +185,13 @@ func (r *rebalance) findNodes(ctx context.Context) error {
 }
 
 func (r *rebalance) countClients(ctx context.Context) ([]uint64, error) {
-	status := members[*pb.GetNodeStatusResponse]{
-		s:     r.s,
-		local: func(context.Context) (*pb.GetNodeStatusResponse, error) { return r.s.cfg.Node.Status(), nil },
-		remote: func(ctx context.Context, conn grpc.ClientConnInterface) (*pb.GetNodeStatusResponse, error) {
-			return pb.NewNodeServiceClient(conn).GetNodeStatus(ctx, &pb.GetNodeStatusRequest{})
-		},
-	}
 	counts := make([]uint64, len(r.nodes))
 	for i, n := range r.nodes {
-		a := status.askOne(ctx, n.GetNode(), n.GetNode() == r.s.cfg.Name)
-		if a.Err != nil {
-			return nil, a.Err
+		status, err := r.s.readStatus(ctx, n.GetNode())
+		if err != nil {
+			return nil, err
 		}
-		counts[i] = uint64(a.Value.GetNumOnline())
+		counts[i] = uint64(status.GetNumOnline())
 	}
 	return counts, nil
 }

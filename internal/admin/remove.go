@@ -10,15 +10,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 )
 
-// Remover removes nodes from the cluster. *membership.Leaver implements it.
-type Remover interface {
-	// CheckRemoval fails if the cluster needs the node for its majority, or, unless acceptsLoss is set, for the last copy of
-	// another node's messages.
-	CheckRemoval(ctx context.Context, node string, acceptsLoss bool) error
-	// Remove is Leave with kill_sessions. It fails if the node is not in the expected state, running or down.
-	Remove(ctx context.Context, r *pb.LeaveClusterRequest, isRunning bool, progress func(*pb.LeaveProgress)) error
-}
-
 func (m maintenanceService) RemoveNode(req *pb.RemoveNodeRequest, stream grpc.ServerStreamingServer[pb.RemoveNodeResponse]) error {
 	leave, err := checkLeave(&pb.LeaveClusterRequest{Node: req.GetNode(), KillSessions: true})
 	if err != nil {
@@ -28,7 +19,7 @@ func (m maintenanceService) RemoveNode(req *pb.RemoveNodeRequest, stream grpc.Se
 	plan, err := m.planRemoval(ctx, req)
 	if err == nil && plan.GetChanged() && !req.GetDryRun() {
 		if err = m.prepareRemoval(ctx, req, plan); err == nil {
-			err = m.s.cfg.Jobs.Remover.Remove(ctx, leave, plan.GetRunning(), func(p *pb.LeaveProgress) {
+			err = m.s.cfg.Remover.Remove(ctx, leave, plan.GetRunning(), func(p *pb.LeaveProgress) {
 				send.progress(&pb.RemoveNodeResponse{Event: &pb.RemoveNodeResponse_Progress{Progress: p}})
 			})
 		}
@@ -66,7 +57,7 @@ func (m maintenanceService) planRemoval(ctx context.Context, req *pb.RemoveNodeR
 	case len(plan.GetMembers()) == 0:
 		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_LAST_NODE, plan.GetNode()+" is the only node of its cluster", "node", plan.GetNode())
 	}
-	if err := m.s.cfg.Jobs.Remover.CheckRemoval(ctx, req.GetNode(), !plan.GetRunning()); err != nil { // prepareRemoval asks for accept_loss
+	if err := m.s.cfg.Remover.CheckRemoval(ctx, req.GetNode(), !plan.GetRunning()); err != nil { // prepareRemoval asks for accept_loss
 		return nil, err
 	}
 	switch {
@@ -94,13 +85,6 @@ func (m maintenanceService) prepareRemoval(ctx context.Context, req *pb.RemoveNo
 			plan.GetNode()+" is down, so any messages that are stored only on it would be lost; start it first, or set accept_loss",
 			"command", "mqadmin cluster remove node="+plan.GetNode())
 	}
-	cordon := &pb.CordonNodeRequest{ForRemoval: true}
-	_, err := members[*pb.CordonNodeResponse]{
-		s:     m.s,
-		local: func(ctx context.Context) (*pb.CordonNodeResponse, error) { return m.CordonNode(ctx, cordon) },
-		remote: func(ctx context.Context, conn grpc.ClientConnInterface) (*pb.CordonNodeResponse, error) {
-			return pb.NewMaintenanceServiceClient(conn).CordonNode(ctx, cordon)
-		},
-	}.ask(ctx, target{node: plan.GetNode()})
+	_, err := askNodes(ctx, m.s, target{node: plan.GetNode()}, &pb.CordonNodeRequest{ForRemoval: true}, m.CordonNode)
 	return err
 }

@@ -20,7 +20,7 @@ func (s *Server) verifyCaller(c *call) error {
 	switch {
 	case c.id.Account != nil:
 		err = s.cfg.SignOn.CheckAccount(*c.id.Account)
-	case c.id.Key != nil && s.cfg.Keys != nil:
+	case c.id.Key != nil:
 		err = s.verifyKey(c)
 	}
 	if err != nil {

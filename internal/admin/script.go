@@ -6,12 +6,12 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 )
 
-// Scripts are the Lua scripts that the plugin vmq_diversity of this node runs.
+// Scripts are the Lua scripts of the plugin vmq_diversity. Package broker implements it, so that the minimal build can leave Lua out.
 type Scripts interface {
-	List(ctx context.Context) ([]*pb.Script, error)
-	Load(ctx context.Context, path string, dryRun bool) error
-	Reload(ctx context.Context, path string, dryRun bool) error
-	Unload(ctx context.Context, path string, dryRun bool) error
+	List() ([]*pb.Script, error)
+	Load(path string, dryRun bool) error
+	Reload(path string, dryRun bool) error
+	Unload(path string, dryRun bool) error
 }
 
 type scriptService struct {
@@ -19,23 +19,23 @@ type scriptService struct {
 	s                            *Server
 }
 
-func (v scriptService) ShowScripts(ctx context.Context, _ *pb.ShowScriptsRequest) (*pb.ShowScriptsResponse, error) {
-	list, err := v.s.cfg.Scripts.List(ctx)
+func (v scriptService) ShowScripts(context.Context, *pb.ShowScriptsRequest) (*pb.ShowScriptsResponse, error) {
+	list, err := v.s.cfg.Scripts.List()
 	return &pb.ShowScriptsResponse{Scripts: list}, err
 }
 
-func (v scriptService) LoadScript(ctx context.Context, req *pb.LoadScriptRequest) (*pb.LoadScriptResponse, error) {
-	effect, err := changeScript(ctx, req, v.s.cfg.Scripts.Load, "scripts_loaded")
+func (v scriptService) LoadScript(_ context.Context, req *pb.LoadScriptRequest) (*pb.LoadScriptResponse, error) {
+	effect, err := changeScript(req, v.s.cfg.Scripts.Load, "scripts_loaded")
 	return &pb.LoadScriptResponse{Effect: effect}, err
 }
 
-func (v scriptService) ReloadScript(ctx context.Context, req *pb.ReloadScriptRequest) (*pb.ReloadScriptResponse, error) {
-	effect, err := changeScript(ctx, req, v.s.cfg.Scripts.Reload, "scripts_reloaded")
+func (v scriptService) ReloadScript(_ context.Context, req *pb.ReloadScriptRequest) (*pb.ReloadScriptResponse, error) {
+	effect, err := changeScript(req, v.s.cfg.Scripts.Reload, "scripts_reloaded")
 	return &pb.ReloadScriptResponse{Effect: effect}, err
 }
 
-func (v scriptService) UnloadScript(ctx context.Context, req *pb.UnloadScriptRequest) (*pb.UnloadScriptResponse, error) {
-	effect, err := changeScript(ctx, req, v.s.cfg.Scripts.Unload, "scripts_unloaded")
+func (v scriptService) UnloadScript(_ context.Context, req *pb.UnloadScriptRequest) (*pb.UnloadScriptResponse, error) {
+	effect, err := changeScript(req, v.s.cfg.Scripts.Unload, "scripts_unloaded")
 	return &pb.UnloadScriptResponse{Effect: effect}, err
 }
 
@@ -45,9 +45,9 @@ type scriptRequest interface {
 	GetDryRun() bool
 }
 
-func changeScript(ctx context.Context, req scriptRequest, change func(context.Context, string, bool) error, countKey string) (*pb.Effect, error) {
+func changeScript(req scriptRequest, change func(path string, dryRun bool) error, countKey string) (*pb.Effect, error) {
 	if req.GetPath() == "" {
 		return nil, missing("path", "the script path is missing")
 	}
-	return newEffect(req, counts{countKey: 1}), change(ctx, req.GetPath(), req.GetDryRun())
+	return newEffect(req, counts{countKey: 1}), change(req.GetPath(), req.GetDryRun())
 }

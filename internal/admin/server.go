@@ -18,116 +18,165 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/reflection"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
+	"github.com/mqadmin/mqadmin/internal/admin/provision"
 	"github.com/mqadmin/mqadmin/internal/admin/query"
+	"github.com/mqadmin/mqadmin/internal/admin/readiness"
 	"github.com/mqadmin/mqadmin/internal/admin/sso"
 	"github.com/mqadmin/mqadmin/internal/base/budget"
 	"github.com/mqadmin/mqadmin/internal/base/steady"
+	"github.com/mqadmin/mqadmin/internal/cluster"
+	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
+	"github.com/mqadmin/mqadmin/internal/cluster/backup"
+	"github.com/mqadmin/mqadmin/internal/cluster/cookie"
+	"github.com/mqadmin/mqadmin/internal/cluster/membership"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
+	"github.com/mqadmin/mqadmin/internal/cluster/router"
+	"github.com/mqadmin/mqadmin/internal/config"
+	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/observe/event"
+	"github.com/mqadmin/mqadmin/internal/observe/logging"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+	"github.com/mqadmin/mqadmin/internal/observe/unmatched"
+	"github.com/mqadmin/mqadmin/internal/plugin/sink"
+	"github.com/mqadmin/mqadmin/internal/plugin/webhooks"
+	"github.com/mqadmin/mqadmin/internal/plugin/worker"
 )
 
-// Config has the settings and collaborators of a Server.
+// Config has the parts of the node that a Server works with, and its limits. The broker sets every part. A test sets those that New
+// checks and those that its calls use.
 type Config struct {
-	// IsWitness is set if this node has no clients, bridges or sinks.
+	// Name is the name of this node. IsWitness is set if it has no clients, bridges or sinks.
+	Name      string
 	IsWitness bool
-	// LeaderTimeout is how long a leader continues without answers from a majority.
-	LeaderTimeout time.Duration
-	// Name is this node's.
-	Name     string
-	Cluster  Cluster
-	Joiner   Joiner
-	Leaver   Leaver
-	Recovery Recovery
-	Owners   Owners
-	Node     Node
-	Sessions query.Sessions
-	// LocalSessions change at the request of an operator.
-	LocalSessions LocalSessions
-	Retained      Retained
-	QueueImports  QueueImports
-	Routes        query.Routes
-	Queues        query.Queues
-	QueueMarks    QueueMarks
-	Activity      Activity
-	Metrics       Metrics
-	Finalizer     Finalizer
-	// History is shown with the metrics; nil: there is none.
-	History History
-	Peers   Peers // nil: a node alone
-	// PeerProcesses may be nil. Then an unreachable node never counts as stopped.
-	PeerProcesses PeerProcesses
-	// Settings are shown and changed; nil: the calls about them are not served.
-	Settings Settings
-	// Keys are checked when callers send one; nil: there are none.
-	Keys APIKeys
-	// SignOn verifies the tokens of the identity provider; nil: there is none.
-	SignOn *sso.Provider
-	// Audit gets an entry for each call that changes something or is refused, and with AuditReads
-	// for all calls; may be nil.
-	Audit      Audit
-	AuditReads bool
-	// The fields below describe the broker itself. All may be nil.
-	Listeners    Listeners
-	Plugins      Plugins
-	Bridges      Bridges
-	Logs         Logs
-	Certificates Certificates
-	Console      Console
-	Traces       Traces
-	Webhooks     Webhooks
-	Diagnosis    Diagnosis
-	Scripts      Scripts
-	Losses       Losses
-	Unmatched    Unmatched
-	Events       Events
-	Bans         Bans
-	Backups      Backups
-	// Groups, Delayed, GroupMonitor and Declarations are all set or all nil.
-	Groups       groupinfo.Engine
-	Delayed      Delayed
-	GroupMonitor *groupstats.Monitor
-	Declarations Declarations
-	// Sinks may be nil. Otherwise it needs Groups.
-	Sinks Sinks
-	// Workers may be nil, and needs Groups.
-	Workers Workers
-	// ListTakenOver returns the nodes that are down, and whose jobs this node delivers. It may be nil.
-	ListTakenOver func() []string
-	// ListFullLimits and ListTroubles may be nil.
-	ListFullLimits func() []*pb.FullLimit
-	ListTroubles   func() []session.Trouble
-	// CheckPayloadSize returns the limit that a job would exceed. It is needed with Workers.
-	CheckPayloadSize func(size int64) error
-	// HandOver reserves a session for a user, and reports whether that is a change.
-	HandOver func(ctx context.Context, id message.SessionID, user string, dryRun bool) (isChange bool, err error)
-	// ResolveTopic is session.Manager.ResolveTopic. It may be nil.
-	ResolveTopic func(name string) (string, error)
-	// Users, Access and Manifests are all set or all nil.
-	Users     Users
-	Access    AccessChecker
-	Manifests Manifests
-	// Jobs may be nil; then the calls for routine jobs are not served.
-	Jobs *Jobs
-	// MaxUploadBytes limits the files of one call; 0 is no limit.
-	MaxUploadBytes int
+
+	// This process.
+	Node    Node
+	Started time.Time
+	// OpenFiles is the number of files that the process may open.
+	OpenFiles int
+	Log       *logging.Logger
 	// Budget is the memory budget of the node; nil means no limit.
 	Budget *budget.Budget
-	// Identify recognises callers on servers that were not started with Serve,
-	// see ServerOptions; optional.
-	Identify func(context.Context) (Identity, bool)
-	// Logger gets the audit lines; required.
-	Logger *slog.Logger
-	// Registry counts calls, refusals and failures; optional.
-	Registry *metrics.Registry
-	// MaxTopicDepth returns the most levels of a topic that a client may use; nil: any number.
-	MaxTopicDepth func() int
+	// Clock measures expiry; nil stands for the wall clock.
+	Clock  *steady.Clock
+	Cordon Cordon
+	// Stop makes the process end, and returns before it does.
+	Stop func()
+	// CheckRestart returns why this node could not start again with its present files, or could not rejoin its cluster.
+	CheckRestart func(context.Context) readiness.Restart
+	// Verify checks the files of this node, until report returns an error.
+	Verify func(req *pb.VerifyNodeRequest, report func(*pb.VerifyProgress) error) (*pb.VerifyResult, error)
+
+	// The cluster.
+	Peers         Peers
+	PeerProcesses PeerProcesses
+	Meta          *meta.Store
+	Cluster       Cluster
+	Joiner        Joiner
+	Leaver        Leaver
+	Recovery      Recovery
+	Remover       *membership.Leaver
+	Replacer      *membership.Replacer
+	Finalizer     *membership.Finalizer
+	Reserver      *readiness.Reserver
+	Cookie        *cookie.Rotator
+	Backups       *backup.Service
+	// Held has the work on this node that waits for other nodes.
+	Held *cluster.Cluster
+	// ListTakenOver returns the nodes that are down, and whose jobs this node delivers.
+	ListTakenOver func() []string
+
+	// Sessions and their messages.
+	Sessions      query.Sessions
+	Queues        query.Queues
+	Routes        query.Routes
+	Owners        Owners
+	LocalSessions LocalSessions
+	Closer        SessionCloser
+	Retained      Retained
+	Messages      Messages
+	QueueMarks    *queue.Manager
+	QueueImports  *router.Router
+	// HandOver reserves a session for a user, and reports whether that is a change.
+	HandOver func(ctx context.Context, id message.SessionID, user string, dryRun bool) (isChange bool, err error)
+	// BeginFinish, CheckPayloadSize, ResolveTopic and ListTroubles are methods of session.Manager.
+	BeginFinish      func(reason packet.Reason, serverReference string) *session.Finisher
+	CheckPayloadSize func(size int64) error
+	ResolveTopic     func(name string) (string, error)
+	ListTroubles     func() []session.Trouble
+
+	// Shared groups. If Groups is nil, the calls about sessions count no lost jobs.
+	Groups       groupinfo.Engine
+	Delayed      *group.Wheel
+	Declarations *cluster.Declarations
+	GroupMonitor *groupstats.Monitor
+	Sinks        *sink.Set
+	Workers      *worker.Host
+
+	// Settings, ports and plugins.
+	Settings   *config.Live
+	ConfigFile ConfigFile
+	// ApplySharedSettings makes the settings in Meta take effect on this node.
+	ApplySharedSettings func()
+	Listeners           ListenerService
+	Certificates        TLSService
+	Bridges             BridgeService
+	Plugins             Plugins
+	Scripts             Scripts
+	// FindWebhooks returns nil while the plugin is off.
+	FindWebhooks func() *webhooks.Plugin
+
+	// The rights of MQTT clients. If Provision is nil, no entry has an owner, and if Access is nil, an import checks no rules.
+	Provision *provision.Service
+	Access    AccessChecker
+	Bans      Bans
+
+	// Reports.
+	Metrics *metrics.Registry
+	History *metrics.History
 	// MetricsNamespace goes before names in Prometheus' format.
 	MetricsNamespace string
+	Events           *event.Log
+	Losses           *loss.Ledger
+	Unmatched        *unmatched.Tally
+	Traces           Traces
+	// MeasureActivity counts for a period, and returns the busiest clients and topics and the longest queues, at most limit of each.
+	MeasureActivity func(ctx context.Context, period time.Duration, limit int) *pb.ShowActivityResponse
+	ListFullLimits  func() []*pb.FullLimit
+	// CheckCluster runs the checks of package doctor, which is itself a client of this API.
+	CheckCluster func(context.Context) (*pb.CheckClusterResponse, error)
+
+	// The callers of this API.
+	Keys    *apikey.Keyring
+	Console Console
+	// SignOn verifies the tokens of the identity provider. It is nil if there is none.
+	SignOn *sso.Provider
+	// Identify recognises callers on servers that were not started with Serve; see ServerOptions. It may be nil.
+	Identify func(context.Context) (Identity, bool)
+	// Audit gets an entry for each call that changes something or is refused, and with AuditReads for all calls. It is nil if the
+	// audit log is off. Logger gets the same entries as lines.
+	Audit      Audit
+	AuditReads bool
+	Logger     *slog.Logger
+	// Registry counts calls, refusals and failures. It may be nil.
+	Registry *metrics.Registry
+
+	// LeaderTimeout is how long a leader continues without answers from a majority.
+	LeaderTimeout time.Duration
+	// MaxTopicDepth returns the most levels of a topic that a client may use; nil: any number.
+	MaxTopicDepth func() int
+	// MaxUploadBytes limits the files of one call; 0 is no limit.
+	MaxUploadBytes int
 	// CallTimeout ends unary calls that came without a deadline; 60 s when 0.
 	CallTimeout time.Duration
 	// PeerTimeout is how long another member may be silent before the answer
@@ -147,8 +196,6 @@ type Config struct {
 	MaxListEntries int
 	// MaxConnections bounds the connections of one listener; 1000 when 0.
 	MaxConnections int
-	// Clock measures expiry; nil stands for the wall clock.
-	Clock *steady.Clock
 }
 
 // maxRequest is the longest request in bytes: a client id and a mountpoint of
@@ -168,9 +215,11 @@ func chooseMaxRequest(l net.Listener) int {
 
 // Server answers mqadmin, on as many listeners as it is given.
 type Server struct {
-	cfg     Config
-	lists   *query.Engine
-	roles   map[string]pb.Role
+	cfg   Config
+	lists *query.Engine
+	roles map[string]pb.Role
+	// methods has the full name of the method for each type of request. The linter lets no two methods share a type.
+	methods map[protoreflect.FullName]string
 	calls   *metrics.Counter
 	failed  *metrics.Counter
 	refused *metrics.Counter
@@ -208,11 +257,8 @@ var errStopping = status.Error(codes.Unavailable, "the node is stopping")
 
 // New checks cfg and returns a Server that does not listen yet.
 func New(cfg Config) (*Server, error) {
-	if cfg.Cluster == nil || cfg.Joiner == nil || cfg.Leaver == nil || cfg.Recovery == nil || cfg.Owners == nil {
-		return nil, errors.New("admin: Cluster, Joiner, Leaver, Recovery and Owners are required")
-	}
-	if cfg.Node == nil || cfg.Sessions == nil || cfg.LocalSessions == nil || cfg.Retained == nil || cfg.Routes == nil || cfg.Metrics == nil || cfg.Logger == nil {
-		return nil, errors.New("admin: Node, Sessions, LocalSessions, Retained, Routes, Metrics and Logger are required")
+	if cfg.Node == nil || cfg.Cluster == nil || cfg.Peers == nil || cfg.Logger == nil {
+		return nil, errors.New("admin: Node, Cluster, Peers and Logger are required")
 	}
 	if cfg.CallTimeout == 0 {
 		cfg.CallTimeout = time.Minute
@@ -248,11 +294,13 @@ func New(cfg Config) (*Server, error) {
 		Node:  cfg.Name, Sessions: cfg.Sessions, Queues: cfg.Queues, Retained: cfg.Retained, Routes: cfg.Routes,
 		Peers: cfg.Peers, PeerTimeout: cfg.PeerTimeout, Recover: s.recoverPanic,
 	}
-	if cfg.Users != nil {
-		cfg.Users.SetSessions(s.lists)
+	if cfg.Provision != nil {
+		cfg.Provision.SetSessions(s.lists)
+		cfg.Provision.SetGroups(groupService{s: s})
 	}
-	if cfg.Manifests != nil && cfg.Groups != nil {
-		cfg.Manifests.SetGroups(groupService{s: s})
+	s.methods = map[protoreflect.FullName]string{}
+	for name, md := range listMethods() {
+		s.methods[md.Input().FullName()] = name
 	}
 	s.capacity = map[class]capacity{}
 	for _, c := range allClasses() {
@@ -303,88 +351,48 @@ func (s *Server) Serve(l net.Listener, transport credentials.TransportCredential
 // Register adds the services to an existing gRPC server, made with ServerOptions.
 func (s *Server) Register(r grpc.ServiceRegistrar) {
 	r = guardedNames{r}
+	pb.RegisterActivityServiceServer(r, activityService{s: s})
+	pb.RegisterApiKeyServiceServer(r, keyService{s: s})
+	pb.RegisterAuditServiceServer(r, auditService{s: s})
+	pb.RegisterBackupServiceServer(r, backupService{s: s})
+	pb.RegisterBanServiceServer(r, banService{s: s})
+	pb.RegisterBridgeServiceServer(r, s.cfg.Bridges)
+	pb.RegisterBulkSessionServiceServer(r, bulkService{s: s})
 	pb.RegisterClusterServiceServer(r, clusterService{s: s})
+	pb.RegisterConfigServiceServer(r, configService{s: s})
+	pb.RegisterConsoleServiceServer(r, consoleService{s: s})
+	pb.RegisterCookieServiceServer(r, cookieService{s: s})
+	pb.RegisterDelayedServiceServer(r, delayedService{s: s})
+	pb.RegisterDiagnosisServiceServer(r, diagnosisService{s: s})
+	pb.RegisterDoctorServiceServer(r, doctorService{s: s})
+	pb.RegisterEventServiceServer(r, eventService{s: s})
+	pb.RegisterGroupServiceServer(r, groupService{s: s})
+	pb.RegisterIdentityServiceServer(r, identityService{s: s})
+	pb.RegisterJobServiceServer(r, jobService{groups: groupService{s: s}})
+	pb.RegisterListenerServiceServer(r, s.cfg.Listeners)
+	pb.RegisterLogServiceServer(r, logService{s: s})
+	pb.RegisterLossServiceServer(r, lossService{s: s})
+	pb.RegisterMaintenanceServiceServer(r, maintenanceService{s: s})
+	pb.RegisterManifestServiceServer(r, manifestService{s: s})
+	pb.RegisterMessageServiceServer(r, messageService{s: s})
+	pb.RegisterMetricsServiceServer(r, metricsService{s: s})
 	pb.RegisterNodeServiceServer(r, nodeService{s: s})
-	pb.RegisterSessionServiceServer(r, sessionService{s: s})
+	pb.RegisterPluginServiceServer(r, pluginService{s: s})
+	pb.RegisterQueueServiceServer(r, queueService{s: s})
+	pb.RegisterReadinessServiceServer(r, readinessService{s: s})
 	pb.RegisterRetainServiceServer(r, retainService{s: s})
 	pb.RegisterRouteServiceServer(r, routeService{s: s})
-	pb.RegisterMetricsServiceServer(r, metricsService{s: s})
-	if s.cfg.Activity != nil {
-		pb.RegisterActivityServiceServer(r, activityService{s: s})
-	}
-	if s.cfg.Queues != nil {
-		pb.RegisterQueueServiceServer(r, queueService{s: s})
-	}
-	if s.cfg.Settings != nil {
-		pb.RegisterSettingServiceServer(r, settingService{s: s})
-	}
-	pb.RegisterApiKeyServiceServer(r, keyService{s: s})
-	pb.RegisterIdentityServiceServer(r, identityService{s: s})
-	pb.RegisterReadinessServiceServer(r, readinessService{s: s})
-	pb.RegisterAuditServiceServer(r, auditService{s: s})
-	if s.cfg.Listeners != nil {
-		pb.RegisterListenerServiceServer(r, listenerService{s: s})
-	}
-	if s.cfg.Plugins != nil {
-		pb.RegisterPluginServiceServer(r, pluginService{s: s})
-	}
-	if s.cfg.Sinks != nil {
-		pb.RegisterSinkServiceServer(r, sinkService{s: s})
-	}
-	if s.cfg.Bridges != nil {
-		pb.RegisterBridgeServiceServer(r, bridgeService{s: s})
-	}
-	if s.cfg.Logs != nil {
-		pb.RegisterLogServiceServer(r, logService{s: s})
-	}
-	if s.cfg.Certificates != nil {
-		pb.RegisterTLSServiceServer(r, tlsService{s: s})
-	}
-	if s.cfg.Console != nil {
-		pb.RegisterConsoleServiceServer(r, consoleService{s: s})
-	}
-	if s.cfg.Traces != nil {
-		pb.RegisterTraceServiceServer(r, traceService{s: s})
-	}
-	if s.cfg.Webhooks != nil {
-		pb.RegisterWebhookServiceServer(r, webhookService{s: s})
-	}
-	if s.cfg.Diagnosis != nil {
-		pb.RegisterDiagnosisServiceServer(r, diagnosisService{s: s})
-	}
-	if s.cfg.Events != nil {
-		pb.RegisterEventServiceServer(r, eventService{s: s})
-	}
-	if s.cfg.Bans != nil {
-		pb.RegisterBanServiceServer(r, banService{s: s})
-	}
-	if s.cfg.Groups != nil {
-		pb.RegisterGroupServiceServer(r, groupService{s: s})
-		pb.RegisterJobServiceServer(r, jobService{groups: groupService{s: s}})
-		pb.RegisterDelayedServiceServer(r, delayedService{s: s})
-	}
-	if s.cfg.Workers != nil {
-		pb.RegisterWorkServiceServer(r, workService{s: s})
-	}
-	if s.cfg.Backups != nil {
-		pb.RegisterBackupServiceServer(r, backupService{s: s})
-	}
-	if s.cfg.Users != nil {
-		pb.RegisterUserServiceServer(r, userService{s: s})
-		pb.RegisterManifestServiceServer(r, manifestService{s: s})
-	}
-	if s.cfg.Jobs != nil {
-		s.registerJobs(r)
-	}
-	if s.cfg.Losses != nil {
-		pb.RegisterLossServiceServer(r, lossService{s: s})
-	}
-	if s.cfg.Unmatched != nil {
-		pb.RegisterUnmatchedServiceServer(r, unmatchedService{s: s})
-	}
-	if s.cfg.Scripts != nil {
-		pb.RegisterScriptServiceServer(r, scriptService{s: s})
-	}
+	pb.RegisterScriptServiceServer(r, scriptService{s: s})
+	pb.RegisterSessionServiceServer(r, sessionService{s: s})
+	pb.RegisterSettingServiceServer(r, settingService{s: s})
+	pb.RegisterSinkServiceServer(r, sinkService{s: s})
+	pb.RegisterStorageServiceServer(r, storageService{s: s})
+	pb.RegisterTLSServiceServer(r, s.cfg.Certificates)
+	pb.RegisterTraceServiceServer(r, traceService{s: s})
+	pb.RegisterUnmatchedServiceServer(r, unmatchedService{s: s})
+	pb.RegisterUserServiceServer(r, userService{s: s})
+	pb.RegisterWebhookServiceServer(r, webhookService{s: s})
+	pb.RegisterWorkServiceServer(r, workService{s: s})
 }
 
 // ServerOptions returns the interceptors. They let calls of other services

@@ -9,8 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"google.golang.org/grpc"
-
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/fanout"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
@@ -24,13 +22,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 	"github.com/mqadmin/mqadmin/internal/plugin/sink"
 )
-
-// Sinks are the sinks of this node. *sink.Set implements it.
-type Sinks interface {
-	// Check returns a *groupinfo.FieldError if the target refuses a definition.
-	Check(d *groupinfo.Declaration) error
-	Test(ctx context.Context, d *groupinfo.Declaration, sample *sink.Job) sink.TestResult
-}
 
 type sinkService struct {
 	pb.UnsafeSinkServiceServer // a new method must not compile until written
@@ -81,15 +72,7 @@ func (v sinkService) ShowSinks(ctx context.Context, req *pb.ShowSinksRequest) (*
 	if err != nil || len(declarations) == 0 {
 		return &pb.ShowSinksResponse{}, err
 	}
-	local := &pb.ShowSinksRequest{Name: req.GetName(), LocalOnly: true}
-	answers, err := members[*pb.ShowSinksResponse]{
-		s:     v.s,
-		local: func(context.Context) (*pb.ShowSinksResponse, error) { return v.showOwnFigures(local), nil },
-		remote: func(ctx context.Context, conn grpc.ClientConnInterface) (*pb.ShowSinksResponse, error) {
-			return pb.NewSinkServiceClient(conn).ShowSinks(ctx, local)
-		},
-	}.ask(ctx, allDataNodes())
-	nodes, failures := fanout.Split(answers)
+	nodes, failures, err := askPartitions(ctx, v.s, groupScope{}, &pb.ShowSinksRequest{Name: req.GetName(), LocalOnly: true}, v.ShowSinks)
 	resp := &pb.ShowSinksResponse{Failures: failures}
 	var parts []*pb.Group
 	for _, node := range nodes {
@@ -149,7 +132,7 @@ func (v sinkService) TestSink(ctx context.Context, req *pb.TestSinkRequest) (*pb
 	if err != nil {
 		return nil, err
 	}
-	testHere := func(ctx context.Context) (*pb.TestSinkResponse, error) {
+	testHere := func(ctx context.Context, _ *pb.TestSinkRequest) (*pb.TestSinkResponse, error) {
 		if v.s.cfg.IsWitness { // it runs no sinks, so it need not reach their targets
 			return &pb.TestSinkResponse{}, nil
 		}
@@ -163,17 +146,12 @@ func (v sinkService) TestSink(ctx context.Context, req *pb.TestSinkRequest) (*pb
 		return &pb.TestSinkResponse{Results: []*pb.SinkTestResult{result}}, nil
 	}
 	if req.GetLocalOnly() {
-		return testHere(ctx)
+		return testHere(ctx, req)
 	}
 	asking, cancel := leaveTimeToAnswer(ctx)
 	defer cancel()
-	answers, err := members[*pb.TestSinkResponse]{
-		s: v.s, isLong: true, local: testHere,
-		remote: func(ctx context.Context, conn grpc.ClientConnInterface) (*pb.TestSinkResponse, error) {
-			local := &pb.TestSinkRequest{Name: d.Name, Topic: d.Filter, Mountpoint: d.Mountpoint, Sample: req.GetSample(), LocalOnly: true}
-			return pb.NewSinkServiceClient(conn).TestSink(ctx, local)
-		},
-	}.ask(asking, allDataNodes())
+	local := &pb.TestSinkRequest{Name: d.Name, Topic: d.Filter, Mountpoint: d.Mountpoint, Sample: req.GetSample(), LocalOnly: true}
+	answers, err := askNodes(asking, v.s, target{all: true, skipsWitnesses: true, isLong: true}, local, testHere)
 	nodes, failures := fanout.Split(answers)
 	resp := &pb.TestSinkResponse{Failures: failures}
 	for _, node := range nodes {

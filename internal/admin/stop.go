@@ -2,32 +2,23 @@ package admin
 
 import (
 	"context"
-
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
+	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/readiness"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 )
 
-// Stopper is a Node whose process can be stopped.
-type Stopper interface {
-	// Stop makes the process end and returns before it does.
-	Stop(ctx context.Context) error
-}
+// stopAnswerTime is how long a node waits after the end of StopNode for the answer to be sent, which gRPC does not report.
+const stopAnswerTime = 100 * time.Millisecond
 
 func (n nodeService) StopNode(ctx context.Context, req *pb.StopNodeRequest) (*pb.StopNodeResponse, error) {
-	stopper, ok := n.s.cfg.Node.(Stopper)
-	if !ok {
-		return nil, status.Error(codes.Unimplemented, "this node cannot be stopped through the admin API")
-	}
 	resp := &pb.StopNodeResponse{Node: n.s.cfg.Name, Sessions: n.s.cfg.Node.Status().GetNumOnline()}
 	resp.Warnings = readiness.WarnOfStop(n.s.cfg.Cluster.Show())
-	if req.GetDryRun() {
-		return resp, nil
+	if !req.GetDryRun() {
+		context.AfterFunc(ctx, func() { time.AfterFunc(stopAnswerTime, n.s.cfg.Stop) }) // ctx ends with the call
 	}
-	return resp, stopper.Stop(ctx)
+	return resp, nil
 }
 
 // PeerProcesses reports on the processes of other nodes.
@@ -43,9 +34,6 @@ type PeerProcesses interface {
 // since then, and its port is closed.
 func (s *Server) forwardStop(ctx context.Context, name, method string, req *pb.StopNodeRequest) (any, error) {
 	processes := s.cfg.PeerProcesses
-	if processes == nil {
-		return s.forwardUnary(ctx, name, method, req)
-	}
 	incarnation := processes.Incarnation(name)
 	resp, err := s.forwardUnary(ctx, name, method, req)
 	if err == nil {

@@ -8,7 +8,7 @@ type storageService struct {
 }
 
 func (v storageService) VerifyNode(req *pb.VerifyNodeRequest, stream pb.StorageService_VerifyNodeServer) error {
-	result, err := v.s.cfg.Jobs.Verify(req, func(p *pb.VerifyProgress) error {
+	result, err := v.s.cfg.Verify(req, func(p *pb.VerifyProgress) error {
 		if err := stream.Context().Err(); err != nil {
 			return err
 		}

@@ -46,7 +46,7 @@ func (v traceService) TraceClient(req *pb.TraceClientRequest, stream grpc.Server
 	o.ID = message.SessionID{Mountpoint: req.GetMountpoint(), ClientID: req.GetClientId()}
 	t := clientTrace{s: v.s, options: o, request: proto.CloneOf(req)}
 	t.request.LocalOnly = true
-	if req.GetLocalOnly() || v.s.cfg.Peers == nil {
+	if req.GetLocalOnly() {
 		return t.runHere(stream.Context(), stream.Send)
 	}
 	return traceCluster(stream.Context(), v.s, t, stream.Send)

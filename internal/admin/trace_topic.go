@@ -31,7 +31,7 @@ func (v traceService) TraceTopic(req *pb.TraceTopicRequest, stream grpc.ServerSt
 	o.ID.Mountpoint, o.Filter = req.GetMountpoint(), req.GetTopic()
 	t := topicTrace{s: v.s, options: o, request: proto.CloneOf(req)}
 	t.request.LocalOnly = true
-	if req.GetLocalOnly() || v.s.cfg.Peers == nil {
+	if req.GetLocalOnly() {
 		return t.runHere(stream.Context(), stream.Send)
 	}
 	return traceCluster(stream.Context(), v.s, t, stream.Send)
@@ -77,7 +77,7 @@ func (t topicTrace) addCause(ctx context.Context, m *pb.TracedMessage) {
 	case m.GetFate() == pb.MessageFate_MESSAGE_FATE_UNMATCHED:
 		found, _ := similar.Find(ctx, t.s.cfg.Routes, mountpoint, []string{m.GetTopic()}, maxTracedRoutes) // it fails only when the trace ends
 		m.Similar = found[m.GetTopic()]
-	case m.GetReason() == hook.DeniedCause && t.s.cfg.Access != nil:
+	case m.GetReason() == hook.DeniedCause:
 		client := &hook.Client{ID: message.SessionID{Mountpoint: mountpoint, ClientID: m.GetClientId()}, Username: m.GetUser(), HasUsername: m.GetUser() != ""}
 		m.Rule = describeDenyRule(t.s.cfg.Access.CheckAccess(client, true, m.GetTopic()))
 	}

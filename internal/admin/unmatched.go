@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
@@ -16,9 +15,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/similar"
 	"github.com/mqadmin/mqadmin/internal/observe/unmatched"
 )
-
-// Unmatched has the messages of this node that had no subscriber; *unmatched.Tally is one.
-type Unmatched interface{ Report() unmatched.Report }
 
 type unmatchedService struct {
 	pb.UnsafeUnmatchedServiceServer // a new method must not compile until written
@@ -30,20 +26,8 @@ const defaultUnmatchedRows = 100
 // ShowUnmatched sums all rows of all members, so that small counts on many nodes add up. Every node knows all routes, so
 // only this one searches for similar subscriptions.
 func (v unmatchedService) ShowUnmatched(ctx context.Context, req *pb.ShowUnmatchedRequest) (*pb.ShowUnmatchedResponse, error) {
-	nodes := allDataNodes()
-	if req.GetLocalOnly() {
-		nodes = target{}
-	}
-	answers, err := members[*pb.ShowUnmatchedResponse]{
-		s: v.s,
-		local: func(context.Context) (*pb.ShowUnmatchedResponse, error) {
-			return convertUnmatched(v.s.cfg.Unmatched.Report()), nil
-		},
-		remote: func(ctx context.Context, conn grpc.ClientConnInterface) (*pb.ShowUnmatchedResponse, error) {
-			allRows := &pb.ShowUnmatchedRequest{Limit: unmatched.MaxTopics, LocalOnly: true, CountsOnly: true}
-			return pb.NewUnmatchedServiceClient(conn).ShowUnmatched(ctx, allRows)
-		},
-	}.ask(ctx, nodes)
+	allRows := &pb.ShowUnmatchedRequest{Limit: unmatched.MaxTopics, LocalOnly: true, CountsOnly: true}
+	answers, err := askNodes(ctx, v.s, target{all: !req.GetLocalOnly(), skipsWitnesses: true}, allRows, v.listOwnTopics)
 	if err != nil {
 		return nil, err
 	}
@@ -57,7 +41,8 @@ func (v unmatchedService) ShowUnmatched(ctx context.Context, req *pb.ShowUnmatch
 	return resp, v.addSimilar(ctx, resp.GetTopics())
 }
 
-func convertUnmatched(r unmatched.Report) *pb.ShowUnmatchedResponse {
+func (v unmatchedService) listOwnTopics(context.Context, *pb.ShowUnmatchedRequest) (*pb.ShowUnmatchedResponse, error) {
+	r := v.s.cfg.Unmatched.Report()
 	resp := &pb.ShowUnmatchedResponse{Total: r.Total, Since: timestamppb.New(r.Since), Truncated: r.IsTruncated}
 	for _, row := range r.Rows {
 		resp.Topics = append(resp.Topics, &pb.UnmatchedTopic{
@@ -65,7 +50,7 @@ func convertUnmatched(r unmatched.Report) *pb.ShowUnmatchedResponse {
 			ClientId: strings.ToValidUTF8(row.ClientID, "\uFFFD"), Messages: row.Messages, Approximate: row.IsApproximate, Last: timestamppb.New(row.Last),
 		})
 	}
-	return resp
+	return resp, nil
 }
 
 // sumUnmatched returns the topics of all members, the most frequent first.

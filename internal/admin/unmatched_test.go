@@ -24,7 +24,7 @@ func newTally(publisher, topics string) *unmatched.Tally {
 
 func TestUnmatchedMessagesOfAllMembers(t *testing.T) {
 	n2 := start(t, &fake{}, func(c *Config) { c.Unmatched = newTally("there", "b b c") }, as(memberID))
-	n3 := start(t, &fake{}, nil, as(memberID)) // an older version
+	n3 := startOlder(t)
 	conn := start(t, &fake{}, func(c *Config) { c.Unmatched, c.Peers = newTally("here", "a a b"), fakePeers{"n2": n2, "n3": n3} }, as(adminID))
 	for want, req := range map[string]*pb.ShowUnmatchedRequest{
 		"6 false [n3] [n3] b=3 a=2 c=1": {},
@@ -43,7 +43,7 @@ func TestUnmatchedMessagesOfAllMembers(t *testing.T) {
 }
 
 func TestTraceOfATopicNamesOlderMembers(t *testing.T) {
-	n2 := start(t, &fake{}, nil, as(memberID))
+	n2 := startOlder(t)
 	conn := start(t, &fake{}, func(c *Config) { c.Traces, c.Peers = newFakeTraces(0), fakePeers{"n2": n2} }, as(adminID))
 	stream, err := pb.NewTraceServiceClient(conn).TraceTopic(t.Context(), &pb.TraceTopicRequest{Topic: "#"})
 	if err != nil {

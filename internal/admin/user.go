@@ -9,7 +9,6 @@ import (
 	"google.golang.org/grpc"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/admin/impact"
 	"github.com/mqadmin/mqadmin/internal/cluster/account"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
@@ -18,21 +17,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
-
-// Users changes the users and ACL rules of the cluster. *provision.Service implements it.
-type Users interface {
-	// Accounts returns this node's copy of the users and rules.
-	Accounts() *account.Table
-	// SetSessions is called once, before all other methods.
-	SetSessions(impact.Sessions)
-	AddUser(ctx context.Context, r *pb.AddUserRequest) (*pb.AddUserResponse, error)
-	SetPassword(ctx context.Context, r *pb.SetPasswordRequest) (*pb.SetPasswordResponse, error)
-	SetUser(ctx context.Context, r *pb.SetUserRequest) (*pb.ChangeReport, error)
-	DeleteUser(ctx context.Context, r *pb.DeleteUserRequest) (*pb.ChangeReport, error)
-	ImportUsers(ctx context.Context, r *pb.ImportUsersRequest) (*pb.ChangeReport, error)
-	AddRule(ctx context.Context, r *pb.AddRuleRequest) (*pb.ChangeReport, error)
-	DeleteRule(ctx context.Context, r *pb.DeleteRuleRequest) (*pb.ChangeReport, error)
-}
 
 // AccessChecker examines the rules of the cluster and the ACL file.
 type AccessChecker interface {
@@ -58,31 +42,31 @@ type userService struct {
 }
 
 func (v userService) AddUser(ctx context.Context, req *pb.AddUserRequest) (*pb.AddUserResponse, error) {
-	return v.s.cfg.Users.AddUser(ctx, req)
+	return v.s.cfg.Provision.AddUser(ctx, req)
 }
 
 func (v userService) SetPassword(ctx context.Context, req *pb.SetPasswordRequest) (*pb.SetPasswordResponse, error) {
-	resp, err := v.s.cfg.Users.SetPassword(ctx, req)
+	resp, err := v.s.cfg.Provision.SetPassword(ctx, req)
 	return &pb.SetPasswordResponse{Report: v.s.warnInReport(resp.GetReport()), Password: resp.GetPassword()}, err
 }
 
 func (v userService) SetUser(ctx context.Context, req *pb.SetUserRequest) (*pb.SetUserResponse, error) {
-	report, err := v.s.cfg.Users.SetUser(ctx, req)
+	report, err := v.s.cfg.Provision.SetUser(ctx, req)
 	return &pb.SetUserResponse{Report: v.s.warnInReport(report)}, err
 }
 
 func (v userService) DeleteUser(ctx context.Context, req *pb.DeleteUserRequest) (*pb.DeleteUserResponse, error) {
-	report, err := v.s.cfg.Users.DeleteUser(ctx, req)
+	report, err := v.s.cfg.Provision.DeleteUser(ctx, req)
 	return &pb.DeleteUserResponse{Report: v.s.warnInReport(report)}, err
 }
 
 func (v userService) AddRule(ctx context.Context, req *pb.AddRuleRequest) (*pb.AddRuleResponse, error) {
-	report, err := v.s.cfg.Users.AddRule(ctx, req)
+	report, err := v.s.cfg.Provision.AddRule(ctx, req)
 	return &pb.AddRuleResponse{Report: v.s.warnInReport(report)}, err
 }
 
 func (v userService) DeleteRule(ctx context.Context, req *pb.DeleteRuleRequest) (*pb.DeleteRuleResponse, error) {
-	report, err := v.s.cfg.Users.DeleteRule(ctx, req)
+	report, err := v.s.cfg.Provision.DeleteRule(ctx, req)
 	return &pb.DeleteRuleResponse{Report: v.s.warnInReport(report)}, err
 }
 
@@ -93,7 +77,7 @@ func (v userService) ImportUsers(stream grpc.ClientStreamingServer[pb.ImportUser
 	if err := v.s.receiveUpload(stream, req, memory); err != nil {
 		return err
 	}
-	report, err := v.s.cfg.Users.ImportUsers(stream.Context(), req)
+	report, err := v.s.cfg.Provision.ImportUsers(stream.Context(), req)
 	if err != nil {
 		return err
 	}
@@ -105,7 +89,7 @@ func (v userService) ShowUsers(_ context.Context, req *pb.ShowUsersRequest) (*pb
 	if err != nil {
 		return nil, err
 	}
-	t, resp := v.s.cfg.Users.Accounts(), &pb.ShowUsersResponse{}
+	t, resp := v.s.cfg.Provision.Accounts(), &pb.ShowUsersResponse{}
 	for u := range t.Users(max(from, req.GetName())) {
 		if req.GetName() != "" && u.Name != req.GetName() {
 			break
@@ -130,7 +114,7 @@ func (v userService) ShowRules(_ context.Context, req *pb.ShowRulesRequest) (*pb
 		return nil, err
 	}
 	resp := &pb.ShowRulesResponse{}
-	for r := range v.s.cfg.Users.Accounts().Rules(max(from, account.Rule{User: req.GetUser()}.Key())) {
+	for r := range v.s.cfg.Provision.Accounts().Rules(max(from, account.Rule{User: req.GetUser()}.Key())) {
 		if req.GetUser() != "" && r.User != req.GetUser() {
 			break
 		}
@@ -177,9 +161,9 @@ func (v userService) CheckAccess(_ context.Context, req *pb.CheckAccessRequest) 
 	if err := validate(name, v.s.cfg.MaxTopicDepth()); err != nil {
 		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, fmt.Sprintf("invalid %s: %v", noun, err), "argument", "topic")
 	}
-	if resolve := v.s.cfg.ResolveTopic; resolve != nil && access == account.Write {
+	if access == account.Write {
 		var exception error
-		if name, exception = resolve(name); exception != nil {
+		if name, exception = v.s.cfg.ResolveTopic(name); exception != nil {
 			return &pb.CheckAccessResponse{Allowed: errors.Is(exception, session.ErrNeedsNoRule), Explanation: exception.Error()}, nil
 		}
 	}

@@ -32,7 +32,7 @@ func TestLossesOfAllMembers(t *testing.T) {
 	there.Add(lossOf("c", loss.QueueFull, 1))
 	there.AddDisk("n4", 7)
 	n2 := start(t, &fake{}, func(c *Config) { c.Losses = there }, as(memberID))
-	n3 := start(t, &fake{}, nil, as(memberID)) // an older version
+	n3 := startOlder(t)
 	conn := start(t, &fake{}, func(c *Config) { c.Losses, c.Peers = here, fakePeers{"n2": n2, "n3": n3} }, as(adminID))
 	show := func(req *pb.ShowLossesRequest) (rows []string, resp *pb.ShowLossesResponse) {
 		t.Helper()
@@ -91,7 +91,7 @@ func TestEventsOfAllMembers(t *testing.T) {
 		}
 	}
 	n2 := start(t, &fake{}, func(c *Config) { c.Events = there }, as(memberID))
-	n3 := start(t, &fake{}, nil, as(memberID))
+	n3 := startOlder(t)
 	conn := start(t, &fake{}, func(c *Config) { c.Events, c.Peers = here, fakePeers{"n2": n2, "n3": n3} }, as(adminID))
 	read := func(req *pb.WatchEventsRequest, n int, then func(i int)) (got []string) {
 		t.Helper()

@@ -24,14 +24,6 @@ const payloadPartBytes = 256 << 10
 // maxPrefetch is the largest window that the broker gives an MQTT worker.
 const maxPrefetch = 1024
 
-// Workers adds built-in members to groups. *worker.Host implements it.
-type Workers interface {
-	Join(ctx context.Context, o worker.Options) (*worker.Member, error)
-	OpenProducer(ctx context.Context, mountpoint, username string, secret []byte) (*worker.Producer, error)
-	SetFailure(clientID string, err error)
-	CountTimeout()
-}
-
 type workService struct {
 	pb.UnsafeWorkServiceServer // a new method must not compile until written
 	s                          *Server

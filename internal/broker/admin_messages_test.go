@@ -18,7 +18,7 @@ func TestSlowWatcherCountsSkippedMessages(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		var received uint64
-		skipped, err := b.adminConfig(nil).Jobs.Messages.Watch(ctx, "", "live", func(p *packet.Publish, skipped uint64) error {
+		skipped, err := b.adminConfig(nil).Messages.Watch(ctx, "", "live", func(p *packet.Publish, skipped uint64) error {
 			if p == nil {
 				for range published {
 					publisher.publishPayload("live", make([]byte, 1000), false)

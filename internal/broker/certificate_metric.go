@@ -6,7 +6,7 @@ import (
 	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/broker/adapter"
+	"github.com/mqadmin/mqadmin/internal/admin"
 )
 
 const (
@@ -28,7 +28,7 @@ func (set *secretSet) measureCertificates() {
 		defer mu.Unlock()
 		if current := slices.Sorted(slices.Values(set.listFiles())); !slices.Equal(current, files) || time.Since(readAt) > certificateInterval {
 			files, readAt = current, time.Now()
-			certificates = adapter.Certificates{Secrets: set.list}.ListInUse()
+			certificates = admin.TLSService{Secrets: set.list}.ListInUse()
 		}
 		left := maxValidity
 		for _, c := range certificates {

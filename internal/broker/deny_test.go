@@ -55,7 +55,7 @@ func TestDenyLineOverridesEarlierPlugin(t *testing.T) {
 		b := serveRuledBroker(t, "vmq_acl.acl_file = "+path)
 		b.setRule("", "#", "read")
 		ann, _ := b.join("ann", "ann", 0, "#")
-		if _, err := b.plugins.switchPlugin("vmq_acl", true, false); err != nil {
+		if _, err := b.plugins.SwitchPlugin("vmq_acl", true, false); err != nil {
 			t.Fatal(err)
 		}
 		b.applyDenyRules()
@@ -82,7 +82,7 @@ func TestOneWayDenyRules(t *testing.T) {
 	writeFile(t, path, acl)
 	for source, install := range map[string]func(b ruledBroker){
 		"file": func(b ruledBroker) {
-			if _, err := b.plugins.switchPlugin("vmq_acl", true, false); err != nil {
+			if _, err := b.plugins.SwitchPlugin("vmq_acl", true, false); err != nil {
 				b.t.Fatal(err)
 			}
 		},

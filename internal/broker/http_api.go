@@ -10,7 +10,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin"
 	"github.com/mqadmin/mqadmin/internal/admin/sso"
 	"github.com/mqadmin/mqadmin/internal/admin/web"
-	"github.com/mqadmin/mqadmin/internal/broker/adapter"
 	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/engine/listener"
@@ -35,7 +34,7 @@ func (b *Broker) newHTTPHandler(c *listener.Config) (http.Handler, error) {
 	return web.Handler(web.Config{
 		Node: b.name, Namespace: b.cfg.String("prometheus_namespace"), Modules: modules, Keys: httpKeys{b.keys, b.signOn}, Registry: b.metrics,
 		Readiness: b.health.readiness(), Metrics: b.metrics,
-		Status: adapter.StatusPage{Node: b.node(), Peers: b.peers()}, Logger: b.log.With("part", "web"),
+		Status: statusPage{node: b.node(), peers: b.peers()}, Logger: b.log.With("part", "web"),
 		Connect: b.adminServers.connectCaller, Commands: b.commands, Publish: publisher.publish, Console: pages,
 		OnRefused:  b.adminServers.auditRefusedRequest,
 		StallError: b.StallError,

@@ -113,7 +113,7 @@ func TestSystemPublishOverHTTP(t *testing.T) {
 	if n := metric(b, "http_pub_published"); n != 5 {
 		t.Errorf("%d published", n)
 	}
-	if _, err := b.plugins.switchPlugin(httppub.Name, false, false); err != nil {
+	if _, err := b.plugins.SwitchPlugin(httppub.Name, false, false); err != nil {
 		t.Fatal(err)
 	}
 	if status, body := curl(t, "-d", "x", fixed+"?topic=fixed/rest"); status != "404" {

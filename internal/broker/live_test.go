@@ -2,7 +2,6 @@ package broker
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"net"
@@ -14,11 +13,13 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/status"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin"
 	"github.com/mqadmin/mqadmin/internal/base/outbound"
-	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/observe/logging"
 	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
@@ -293,7 +294,7 @@ func TestRuntimeSettingsAreSeenByTheirUsers(t *testing.T) {
 	maps.Copy(all, bridgeLiveCases())
 	maps.Copy(all, tokenLiveCases(t, dir))
 	maps.Copy(all, loginLiveCases(dir))
-	api := b.adminConfig(nil).Settings
+	api := pb.NewSettingServiceClient(connectAsAdmin(t, b))
 	for _, key := range config.Keys() {
 		s, _ := config.Lookup(key)
 		if !s.Runtime || s.Status != config.Works {
@@ -307,7 +308,7 @@ func TestRuntimeSettingsAreSeenByTheirUsers(t *testing.T) {
 		delete(all, key)
 		key = concrete(key)
 		before := p.seen(b)
-		if _, err := api.Set(t.Context(), admin.SetRequest{Changes: []admin.Change{{Key: key, Value: p.value}}}); err != nil {
+		if _, err := api.SetSettings(t.Context(), &pb.SetSettingsRequest{Changes: []*pb.SettingChange{{Key: key, Value: p.value}}}); err != nil {
 			t.Errorf("%s: %v", key, err)
 			continue
 		}
@@ -315,7 +316,7 @@ func TestRuntimeSettingsAreSeenByTheirUsers(t *testing.T) {
 		if cmp.Equal(before, set) {
 			t.Errorf("%s: its user has not seen that it was set: %v", key, set)
 		}
-		if _, err := api.Reset(t.Context(), admin.ResetRequest{Key: key, Local: true}); err != nil || !cmp.Equal(before, p.seen(b)) {
+		if _, err := api.ResetSettings(t.Context(), &pb.ResetSettingsRequest{Key: key, Local: true}); err != nil || !cmp.Equal(before, p.seen(b)) {
 			t.Errorf("%s: after the reset its user sees %v, before %v: %v", key, p.seen(b), before, err)
 		}
 		extra = key + " = " + p.value
@@ -346,7 +347,8 @@ func TestSetRefusesBrokenFiles(t *testing.T) {
 			filepath.Join(dir, "none"): "no such file",
 		} {
 			for _, try := range []bool{true, false} {
-				_, err := b.adminConfig(nil).Settings.Set(t.Context(), admin.SetRequest{Changes: []admin.Change{{Key: "vmq_acl.acl_file", Value: path}}, ValidateOnly: try})
+				req := &pb.SetSettingsRequest{Changes: []*pb.SettingChange{{Key: "vmq_acl.acl_file", Value: path}}, ValidateOnly: try}
+				_, err := pb.NewSettingServiceClient(connectAsAdmin(t, b)).SetSettings(t.Context(), req)
 				if err == nil || !strings.Contains(err.Error(), want) || b.live.Config().String("vmq_acl.acl_file") != good {
 					t.Errorf("%s: %v", path, err)
 				}
@@ -359,31 +361,37 @@ func TestSetIsAllOrNothing(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		b := testBroker(t, t.TempDir(), "max_client_id_size = 50")
 		defer b.close()
-		api := b.adminConfig(nil).Settings
+		api := pb.NewSettingServiceClient(connectAsAdmin(t, b))
 		for _, tc := range []struct {
-			changes []admin.Change
+			changes []*pb.SettingChange
 			reason  pb.ErrorReason
 			text    string
 		}{
 			{
-				[]admin.Change{{Key: "max_client_id_size", Value: "60"}, {Key: "max_message_rate", Value: "x"}},
+				[]*pb.SettingChange{{Key: "max_client_id_size", Value: "60"}, {Key: "max_message_rate", Value: "x"}},
 				pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "max_message_rate: expected an integer",
 			},
-			{[]admin.Change{{Key: "max_client_id_size", Value: "60"}, {Key: "nodename", Value: "a@b"}}, pb.ErrorReason_ERROR_REASON_SETTING_NEEDS_RESTART, "restart"},
 			{
-				[]admin.Change{{Key: "max_client_id_size", Value: "60"}, {Key: "max_client_id_sise", Value: "1"}},
+				[]*pb.SettingChange{{Key: "max_client_id_size", Value: "60"}, {Key: "nodename", Value: "a@b"}},
+				pb.ErrorReason_ERROR_REASON_SETTING_NEEDS_RESTART, "restart",
+			},
+			{
+				[]*pb.SettingChange{{Key: "max_client_id_size", Value: "60"}, {Key: "max_client_id_sise", Value: "1"}},
 				pb.ErrorReason_ERROR_REASON_SETTING_UNKNOWN, "did you mean max_client_id_size",
 			},
 		} {
-			_, err := api.Set(t.Context(), admin.SetRequest{Changes: tc.changes})
-			e, ok := errors.AsType[*apierror.Error](err)
-			if !ok || e.Reason != tc.reason || !strings.Contains(err.Error(), tc.text) {
+			_, err := api.SetSettings(t.Context(), &pb.SetSettingsRequest{Changes: tc.changes})
+			if readReason(err) != tc.reason || !strings.Contains(err.Error(), tc.text) {
 				t.Errorf("%v", err)
 			}
 		}
-		validation := admin.SetRequest{Changes: []admin.Change{{Key: "max_client_id_size", Value: "60"}}, ValidateOnly: true}
-		if got, err := api.Set(t.Context(), validation); err != nil || got[0].Value != "60" || got[0].Former != "50" {
-			t.Error(got, err)
+		validation := &pb.SetSettingsRequest{Changes: []*pb.SettingChange{{Key: "max_client_id_size", Value: "60"}}, ValidateOnly: true}
+		resp, err := api.SetSettings(t.Context(), validation)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := resp.GetNodes()[0].GetChanges(); got[0].Value != "60" || got[0].Former != "50" {
+			t.Error(got)
 		}
 		if n := b.settings.load().MaxClientIDSize; n != 50 {
 			t.Errorf("max_client_id_size is %d", n)
@@ -398,10 +406,11 @@ func TestResetByScope(t *testing.T) {
 		extra := "retry_interval = 30"
 		b := testBrokerWith(t, logging.Options{}, func() []string { return []string{extra, "topic_max_depth = 10"} }, t.TempDir())
 		defer b.close()
-		api := b.adminConfig(nil).Settings
+		api := pb.NewSettingServiceClient(connectAsAdmin(t, b))
 		set := func(key, value string, everywhere bool) {
 			t.Helper()
-			if _, err := api.Set(t.Context(), admin.SetRequest{Changes: []admin.Change{{Key: key, Value: value}}, Everywhere: everywhere}); err != nil {
+			req := &pb.SetSettingsRequest{Changes: []*pb.SettingChange{{Key: key, Value: value}}, Everywhere: everywhere}
+			if _, err := api.SetSettings(t.Context(), req); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -411,35 +420,55 @@ func TestResetByScope(t *testing.T) {
 		extra = "retry_interval = 40"
 		b.reloader.rereadFile()
 		origins := func() string {
-			list, err := api.List(t.Context(), []string{"retry_interval", "max_message_rate", "vmq_acl.acl_reload_interval"}, "")
+			resp, err := api.ShowSettings(t.Context(), &pb.ShowSettingsRequest{Keys: []string{"retry_interval", "max_message_rate", "vmq_acl.acl_reload_interval"}})
 			if err != nil {
 				t.Fatal(err)
 			}
 			var out []string
-			for _, s := range list {
+			for _, s := range resp.GetNodes()[0].GetSettings() {
 				out = append(out, s.Value+" "+s.Origin.String()[len("SETTING_ORIGIN_"):])
 			}
 			return strings.Join(out, ", ")
 		}
 		for _, tc := range []struct {
-			reset admin.ResetRequest
+			reset *pb.ResetSettingsRequest
 			want  string
 		}{
-			{admin.ResetRequest{Key: "topic_max_depth", Local: true, Global: true}, "5 SET, 5 SET_ALL, 5 SET"},
-			{admin.ResetRequest{Global: true}, "5 SET, 0 DEFAULT, 5 SET"},
-			{admin.ResetRequest{App: "vmq_acl", Local: true}, "5 SET, 0 DEFAULT, 10 DEFAULT"},
-			{admin.ResetRequest{Local: true, Global: true}, "40 FILE, 0 DEFAULT, 10 DEFAULT"},
+			{&pb.ResetSettingsRequest{Key: "topic_max_depth", Local: true, Global: true}, "5 SET, 5 SET_ALL, 5 SET"},
+			{&pb.ResetSettingsRequest{Global: true}, "5 SET, 0 DEFAULT, 5 SET"},
+			{&pb.ResetSettingsRequest{App: "vmq_acl", Local: true}, "5 SET, 0 DEFAULT, 10 DEFAULT"},
+			{&pb.ResetSettingsRequest{Local: true, Global: true}, "40 FILE, 0 DEFAULT, 10 DEFAULT"},
 		} {
-			if _, err := api.Reset(t.Context(), tc.reset); err != nil || origins() != tc.want {
+			if _, err := api.ResetSettings(t.Context(), tc.reset); err != nil || origins() != tc.want {
 				t.Errorf("%+v: %s, want %s (%v)", tc.reset, origins(), tc.want, err)
 			}
 		}
-		for _, r := range []admin.ResetRequest{{App: "vmq_nothing"}, {Key: "nothing"}} {
-			if _, err := api.Reset(t.Context(), r); err == nil {
+		for _, r := range []*pb.ResetSettingsRequest{{App: "vmq_nothing"}, {Key: "nothing"}} {
+			if _, err := api.ResetSettings(t.Context(), r); err == nil {
 				t.Errorf("%+v was accepted", r)
 			}
 		}
 	})
+}
+
+// connectAsAdmin returns the admin API of a broker, which need not be running.
+func connectAsAdmin(t *testing.T, b *Broker) grpc.ClientConnInterface {
+	t.Helper()
+	s, err := admin.New(b.adminConfig(nil))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s.Connect(admin.Identity{Name: "test", Role: adminRole}, nil)
+}
+
+// readReason returns the reason in an error of the admin API.
+func readReason(err error) pb.ErrorReason {
+	for _, d := range status.Convert(err).Details() {
+		if info, ok := d.(*errdetails.ErrorInfo); ok {
+			return pb.ErrorReason(pb.ErrorReason_value["ERROR_REASON_"+info.GetReason()])
+		}
+	}
+	return pb.ErrorReason_ERROR_REASON_UNSPECIFIED
 }
 
 func readFile(t *testing.T, path string) string {

@@ -46,14 +46,14 @@ func newScriptKind(pluginDeps) plugin.Kind {
 // missingScripts implements admin.Scripts.
 type missingScripts struct{ err error }
 
-func adaptScripts(*pluginHost) admin.Scripts {
+func newScripts(*pluginHost) admin.Scripts {
 	return missingScripts{apierror.New(pb.ErrorReason_ERROR_REASON_PLUGIN_OFF, scriptsName+" "+leftOut, "plugin", scriptsName)}
 }
 
-func (m missingScripts) List(context.Context) ([]*pb.Script, error) { return nil, m.err }
-func (m missingScripts) Load(context.Context, string, bool) error   { return m.err }
-func (m missingScripts) Reload(context.Context, string, bool) error { return m.err }
-func (m missingScripts) Unload(context.Context, string, bool) error { return m.err }
+func (m missingScripts) List() ([]*pb.Script, error) { return nil, m.err }
+func (m missingScripts) Load(string, bool) error     { return m.err }
+func (m missingScripts) Reload(string, bool) error   { return m.err }
+func (m missingScripts) Unload(string, bool) error   { return m.err }
 
 type webConsole struct{}
 

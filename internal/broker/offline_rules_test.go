@@ -115,7 +115,7 @@ func TestOfflineQueueKeepsWhatAnotherListenerAllows(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "acl")
 		writeFile(t, path, "user ann\ntopic deny jobs\n")
 		b := serveRuledBroker(t, "vmq_acl.acl_file = "+path, "listener.tcp.default.authz_plugins = [vmq_users]")
-		if _, err := b.plugins.switchPlugin("vmq_acl", true, false); err != nil {
+		if _, err := b.plugins.SwitchPlugin("vmq_acl", true, false); err != nil {
 			t.Fatal(err)
 		}
 		b.leaveOffline("jobs")

@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/broker/adapter"
 	"github.com/mqadmin/mqadmin/internal/cluster"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/config"
@@ -166,20 +165,33 @@ func (h *pluginHost) checkChange(before, after *config.Config) error {
 	return nil
 }
 
-// listStates lists the attached plugins, in their order, then the rest.
-func (h *pluginHost) listStates() []adapter.PluginState {
-	var out []adapter.PluginState
+// ListPlugins implements admin.Plugins.
+func (h *pluginHost) ListPlugins() []*pb.Plugin {
+	var out []*pb.Plugin
 	attached := map[string]bool{}
 	for _, p := range h.hooks.Plugins() {
 		attached[p.Name] = true
-		out = append(out, adapter.PluginState{PluginInfo: p, IsOn: true})
+		out = append(out, describePlugin(p.Name, p.Points, true))
 	}
 	for _, k := range h.kinds {
 		if !attached[k.Name] {
-			out = append(out, adapter.PluginState{PluginInfo: hook.PluginInfo{Name: k.Name, Points: hook.PointsOf(k.Hooks)}, IsOn: h.has(k.Name)})
+			out = append(out, describePlugin(k.Name, hook.PointsOf(k.Hooks), h.has(k.Name)))
 		}
 	}
 	return out
+}
+
+// describePlugin returns the description of a plugin. Its functions have the names of its hooks.
+func describePlugin(name string, points []hook.Point, on bool) *pb.Plugin {
+	p := &pb.Plugin{Plugin: name, Type: "application", Enabled: on}
+	if _, ok := config.Lookup("plugins." + name); !ok || name == localOnlyName {
+		p.Type = "internal"
+	}
+	for _, at := range points {
+		p.Hooks = append(p.Hooks, at.String())
+		p.Functions = append(p.Functions, name+":"+at.String())
+	}
+	return p
 }
 
 // findRunning returns the enabled plugin that is a P or whose hooks are a P. It returns the zero value if there is none.
@@ -195,8 +207,8 @@ func findRunning[P any](h *pluginHost) (found P) {
 	return found
 }
 
-// switchPlugin enables or disables a plugin and reports whether its state changed.
-func (h *pluginHost) switchPlugin(name string, on, dryRun bool) (bool, error) {
+// SwitchPlugin implements admin.Plugins.
+func (h *pluginHost) SwitchPlugin(name string, on, dryRun bool) (isChange bool, _ error) {
 	k, found := findKind(h.kinds, name)
 	if !found {
 		return false, apierror.New(pb.ErrorReason_ERROR_REASON_PLUGIN_UNKNOWN, "there is no plugin "+name, "plugin", name)
@@ -210,7 +222,7 @@ func (h *pluginHost) switchPlugin(name string, on, dryRun bool) (bool, error) {
 		}
 	}
 	if dryRun {
-		return slices.ContainsFunc(h.listStates(), func(p adapter.PluginState) bool { return p.Name == k.Name && p.IsOn }) != on, nil
+		return slices.ContainsFunc(h.ListPlugins(), func(p *pb.Plugin) bool { return p.GetPlugin() == k.Name && p.GetEnabled() }) != on, nil
 	}
 	if !on {
 		h.hooks.Detach(k.Name)

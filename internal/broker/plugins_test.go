@@ -46,7 +46,7 @@ func TestPluginsAreTurnedUnderLoad(t *testing.T) {
 		"plugins.vmq_acl = on", "vmq_acl.acl_file = "+acl, "vmq_jwt.secret_file = "+secret,
 		"vmq_diversity.login.file = "+script, "vmq_webhooks.x.hook = auth_on_register_m5", "vmq_webhooks.x.endpoint = "+endpoint.URL)
 	api := b.adminConfig(nil).Plugins
-	if _, err := api.Enable(t.Context(), jwt.Name, false); err == nil || !strings.Contains(err.Error(), "vmq_jwt cannot be enabled: vmq_jwt.secret_file: ") {
+	if _, err := api.SwitchPlugin(jwt.Name, true, false); err == nil || !strings.Contains(err.Error(), "vmq_jwt cannot be enabled: vmq_jwt.secret_file: ") {
 		t.Errorf("without a secret: %v", err)
 	}
 	writeFile(t, secret, tokenSecret)
@@ -60,7 +60,7 @@ func TestPluginsAreTurnedUnderLoad(t *testing.T) {
 	} {
 		for i := range 10 {
 			before := published()
-			if changed, err := api.Enable(t.Context(), p.name, false); err != nil || !changed {
+			if changed, err := api.SwitchPlugin(p.name, true, false); err != nil || !changed {
 				t.Fatalf("%s on: %v, %v", p.name, changed, err)
 			}
 			c := dialClient(t, "tcp", address)
@@ -70,7 +70,7 @@ func TestPluginsAreTurnedUnderLoad(t *testing.T) {
 			if r := c.publish(p.topic); r.Failed() {
 				t.Errorf("%s on, round %d: %v", p.name, i, r)
 			}
-			if changed, err := api.Disable(t.Context(), p.name, false); err != nil || !changed {
+			if changed, err := api.SwitchPlugin(p.name, false, false); err != nil || !changed {
 				t.Fatalf("%s off: %v, %v", p.name, changed, err)
 			}
 			if r := c.publish(p.topic); r.Failed() != (p.topic == "b") {

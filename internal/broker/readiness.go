@@ -7,7 +7,6 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/readiness"
 	"github.com/mqadmin/mqadmin/internal/base/budget"
-	"github.com/mqadmin/mqadmin/internal/broker/adapter"
 	"github.com/mqadmin/mqadmin/internal/cluster"
 	"github.com/mqadmin/mqadmin/internal/cluster/membership"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
@@ -184,8 +183,8 @@ func (h *nodeHealth) hasStoppedListener() bool {
 	return false
 }
 
-func (h *nodeHealth) readiness() adapter.Readiness {
-	return adapter.Readiness{Checks: h.checks(), Members: h.members, Manager: h.listeners}
+func (h *nodeHealth) readiness() readinessReport {
+	return readinessReport{health: h, checks: h.checks()}
 }
 
 // describeAutonomy returns the settings because of which this node would refuse clients as the only running one.

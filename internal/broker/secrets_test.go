@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
 )
@@ -46,7 +47,8 @@ func TestAdminCertificatesAreReadAgain(t *testing.T) {
 	if err := b.secrets.reload(); err == nil || !strings.Contains(err.Error(), "admin.certfile") || string(served()) != string(second.X509.Raw) {
 		t.Errorf("a broken file: %v", err)
 	}
-	_, failures, err := b.adminConfig(nil).Certificates.Reload(t.Context(), false)
+	resp, err := b.adminConfig(nil).Certificates.ReloadCertificates(t.Context(), &pb.ReloadCertificatesRequest{})
+	failures := resp.GetFailures()
 	if err != nil || len(failures) != 1 || failures[0].GetFile() != "admin.certfile" {
 		t.Error(failures, err)
 	}
@@ -64,7 +66,8 @@ func TestCertificatesInUseAreListed(t *testing.T) {
 		}
 		expect := func(when, name string, failures int) {
 			t.Helper()
-			list, failed, err := b.adminConfig(nil).Certificates.List(t.Context())
+			resp, err := b.adminConfig(nil).Certificates.ShowCertificates(t.Context(), &pb.ShowCertificatesRequest{})
+			list, failed := resp.GetCertificates(), resp.GetFailures()
 			if err != nil || len(list) != 1 || list[0].GetSan()[0] != name || len(failed) != failures {
 				t.Errorf("%s: certificates %v, failures %v, %v", when, list, failed, err)
 			}

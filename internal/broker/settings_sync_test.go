@@ -43,7 +43,7 @@ func TestSetEverywhereReachesWhoComesLater(t *testing.T) {
 		}
 		poll.Until(t, "the cluster's value on the member that joined", holds(b, "7"))
 
-		if _, err := b.adminConfig(nil).Settings.Set(ctx, admin.SetRequest{Changes: []admin.Change{{Key: key, Value: "9"}}}); err != nil {
+		if _, err := settings(b).SetSettings(ctx, &pb.SetSettingsRequest{Changes: []*pb.SettingChange{{Key: key, Value: "9"}}}); err != nil {
 			t.Fatal(err)
 		}
 		if err := a.meta.ChangeSettings(ctx, map[string]string{"max_client_id_size": "30"}, nil); err != nil {
@@ -83,7 +83,8 @@ func TestSetEverywhereSurvivesARestart(t *testing.T) {
 			}
 		}
 		run(func(b *Broker) {
-			if err := b.adminConfig(nil).Settings.Share(t.Context(), []admin.Change{{Key: "max_inflight_messages", Value: "7"}}); err != nil {
+			req := &pb.SetSettingsRequest{All: true, Changes: []*pb.SettingChange{{Key: "max_inflight_messages", Value: "7"}}}
+			if _, err := pb.NewSettingServiceClient(adminConn(t, b)).SetSettings(t.Context(), req); err != nil {
 				t.Error(err)
 			}
 		})

@@ -53,7 +53,7 @@ func (v *fileVerifier) listStoredParts() []storedPart {
 	return parts
 }
 
-// verifyNode implements admin.Jobs.Verify. The repairs begin at the end, because a restart would interrupt the call.
+// verifyNode is admin.Config.Verify. The repairs begin at the end, because a restart would interrupt the call.
 func (v *fileVerifier) verifyNode(req *pb.VerifyNodeRequest, report func(*pb.VerifyProgress) error) (*pb.VerifyResult, error) {
 	parts := slices.DeleteFunc(v.listStoredParts(), func(p storedPart) bool {
 		return len(req.GetParts()) > 0 && !slices.Contains(req.GetParts(), p.name)

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,7 +21,6 @@ import (
 	mqtt "github.com/eclipse/paho.mqtt.golang"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/plugin/webhooks"
@@ -230,11 +230,13 @@ func TestWebhookProperties(t *testing.T) {
 func TestWebhooksOff(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		b := serveBroker(t)
-		_, err := b.adminConfig(nil).Webhooks.List(t.Context())
-		if e, ok := errors.AsType[*apierror.Error](err); !ok || e.Reason != pb.ErrorReason_ERROR_REASON_PLUGIN_OFF {
+		api := pb.NewWebhookServiceClient(adminConn(t, b))
+		_, err := api.ShowWebhooks(t.Context(), &pb.ShowWebhooksRequest{})
+		if readReason(err) != pb.ErrorReason_ERROR_REASON_PLUGIN_OFF {
 			t.Errorf("%v", err)
 		}
-		if n, err := b.adminConfig(nil).Webhooks.ClearCache(t.Context(), "", "", false); n != 0 || err != nil {
+		resp, err := api.ClearWebhookCache(t.Context(), &pb.ClearWebhookCacheRequest{})
+		if n := cmp.Or(resp.GetNodes()...).GetCleared(); n != 0 || err != nil || len(resp.GetFailures()) > 0 {
 			t.Errorf("%d, %v", n, err)
 		}
 	})

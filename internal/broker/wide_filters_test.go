@@ -141,7 +141,7 @@ func TestWideFilterFollowsTheACLFile(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "acl")
 		writeFile(t, path, "user dan\ntopic read p/#\n")
 		b := serveWideBroker(t, "vmq_acl.acl_file = "+path)
-		if _, err := b.plugins.switchPlugin("vmq_acl", true, false); err != nil {
+		if _, err := b.plugins.SwitchPlugin("vmq_acl", true, false); err != nil {
 			t.Fatal(err)
 		}
 		load := func(text string) {

@@ -1,4 +1,4 @@
-package adapter
+package admin
 
 import (
 	"bytes"
@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -17,22 +18,38 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/listener"
 )
 
-// Certificates implements admin.Certificates.
-type Certificates struct {
-	// Secrets returns those of all ports with TLS. ReloadFiles reloads them.
+// TLSService shows and reloads the certificates of this node.
+type TLSService struct {
+	pb.UnsafeTLSServiceServer // a new method must not compile until written
+
+	// Secrets returns the secrets of all ports with TLS. ReloadFiles reloads them.
 	Secrets     func() []*listener.Secrets
 	ReloadFiles func() error
 }
 
-// List implements admin.Certificates.
-func (a Certificates) List(context.Context) ([]*pb.Certificate, []*pb.FileFailure, error) {
-	return a.ListInUse(), a.findFailures(), nil
+// ShowCertificates returns the certificates in use, and the reasons why their files could not be reloaded now.
+func (v TLSService) ShowCertificates(context.Context, *pb.ShowCertificatesRequest) (*pb.ShowCertificatesResponse, error) {
+	return &pb.ShowCertificatesResponse{
+		Certificates: v.ListInUse(), RevocationLists: v.listRevocations(), Failures: v.findFailures(), Now: timestamp(time.Now()),
+	}, nil
+}
+
+// ReloadCertificates makes every port read its files again.
+func (v TLSService) ReloadCertificates(_ context.Context, req *pb.ReloadCertificatesRequest) (*pb.ReloadCertificatesResponse, error) {
+	files := len(v.listFiles())
+	var failures []*pb.FileFailure
+	if req.GetDryRun() {
+		failures = v.findFailures()
+	} else {
+		failures = splitFailures(v.ReloadFiles())
+	}
+	return &pb.ReloadCertificatesResponse{Failures: failures, Effect: newEffect(req, counts{"files_reloaded": files - len(failures)})}, nil
 }
 
 // ListInUse returns the loaded certificates, ordered by file. A file appears twice if only some of its ports could reload it.
-func (a Certificates) ListInUse() (out []*pb.Certificate) {
+func (v TLSService) ListInUse() (out []*pb.Certificate) {
 	var files []listener.CertificateFile
-	for _, s := range a.Secrets() {
+	for _, s := range v.Secrets() {
 		files = append(files, s.InUse()...)
 	}
 	compare := func(x, y listener.CertificateFile) int {
@@ -46,10 +63,10 @@ func (a Certificates) ListInUse() (out []*pb.Certificate) {
 	return out
 }
 
-// ListRevocations implements admin.Certificates. A list that several ports use appears once.
-func (a Certificates) ListRevocations() (out []*pb.RevocationList) {
+// listRevocations returns the revocation lists in use. A list that several ports use appears once.
+func (v TLSService) listRevocations() (out []*pb.RevocationList) {
 	var lists []listener.RevocationList
-	for _, s := range a.Secrets() {
+	for _, s := range v.Secrets() {
 		lists = append(lists, s.RevocationLists()...)
 	}
 	isUsed := map[string]bool{} // listeners without client certificates may only have inherited the file
@@ -62,28 +79,23 @@ func (a Certificates) ListRevocations() (out []*pb.RevocationList) {
 	}
 	slices.SortFunc(lists, compare)
 	for _, l := range slices.CompactFunc(lists, func(x, y listener.RevocationList) bool { return compare(x, y) == 0 }) {
-		list := &pb.RevocationList{File: l.Path, Issuer: l.Issuer, Unused: l.IsUnused}
-		if !l.ThisUpdate.IsZero() {
-			list.ThisUpdate = timestamppb.New(l.ThisUpdate)
-		}
-		if !l.NextUpdate.IsZero() {
-			list.NextUpdate = timestamppb.New(l.NextUpdate)
-		}
-		out = append(out, list)
+		out = append(out, &pb.RevocationList{
+			File: l.Path, Issuer: l.Issuer, Unused: l.IsUnused, ThisUpdate: timestamp(l.ThisUpdate), NextUpdate: timestamp(l.NextUpdate),
+		})
 	}
 	return out
 }
 
 // findFailures returns what prevents a reload: each file that is unusable in itself, and each other port whose files do not fit together.
-func (a Certificates) findFailures() (out []*pb.FileFailure) {
+func (v TLSService) findFailures() (out []*pb.FileFailure) {
 	broken := map[string]bool{}
-	for _, file := range a.listFiles() {
+	for _, file := range v.listFiles() {
 		if err := checkFile(file); err != nil {
 			broken[file] = true
 			out = append(out, &pb.FileFailure{File: file, Message: err.Error()})
 		}
 	}
-	for _, s := range a.Secrets() {
+	for _, s := range v.Secrets() {
 		if !slices.ContainsFunc(s.Files(), func(file string) bool { return broken[file] }) {
 			out = append(out, splitFailures(s.TryReload())...)
 		}
@@ -91,8 +103,8 @@ func (a Certificates) findFailures() (out []*pb.FileFailure) {
 	return out
 }
 
-func (a Certificates) listFiles() (files []string) {
-	for _, s := range a.Secrets() {
+func (v TLSService) listFiles() (files []string) {
+	for _, s := range v.Secrets() {
 		files = append(files, s.Files()...)
 	}
 	slices.Sort(files)
@@ -140,14 +152,6 @@ func otherNames(c *x509.Certificate) []string {
 		out = append(out, u.String())
 	}
 	return out
-}
-
-// Reload implements admin.Certificates.
-func (a Certificates) Reload(_ context.Context, dryRun bool) (int, []*pb.FileFailure, error) {
-	if dryRun {
-		return len(a.listFiles()), a.findFailures(), nil
-	}
-	return len(a.listFiles()), splitFailures(a.ReloadFiles()), nil
 }
 
 // splitFailures converts the errors of ports, which begin with the name of a setting.

@@ -1,4 +1,4 @@
-package adapter
+package admin
 
 import (
 	"context"
@@ -15,7 +15,7 @@ import (
 // One CPU profile is taken at a time, and who gives up ends it.
 func TestCPUProfiles(t *testing.T) {
 	take := func(ctx context.Context, d time.Duration) error {
-		return Diagnosis{}.Profile(ctx, pb.ProfileKind_PROFILE_KIND_CPU, d, io.Discard)
+		return writeProfile(ctx, pb.ProfileKind_PROFILE_KIND_CPU, d, io.Discard)
 	}
 	if err := pprof.StartCPUProfile(io.Discard); err != nil {
 		t.Fatal(err)
