@@ -3,11 +3,14 @@ package query
 import (
 	"context"
 	"errors"
+	"net/netip"
 	"regexp"
 	"regexp/syntax"
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 )
@@ -167,4 +170,19 @@ func requiredPrefix(req request, field string) string {
 		}
 	}
 	return ""
+}
+
+// matchSubnet returns a function that reports whether an address is in the subnet, such as 10.1.0.0/16.
+func matchSubnet(f *pb.Filter) (func(protoreflect.Value) bool, error) {
+	prefix, err := netip.ParsePrefix(f.GetValue())
+	if err != nil {
+		return nil, badFilter(f.GetField(), f.GetValue(), "is not a subnet such as 10.1.0.0/16")
+	}
+	if op := f.GetOperator(); op != pb.Filter_OPERATOR_EQUAL && op != pb.Filter_OPERATOR_NOT_EQUAL {
+		return nil, badFilter(f.GetField(), f.GetValue(), "is a subnet, which can only be compared with = and !=")
+	}
+	return func(v protoreflect.Value) bool {
+		addr, err := netip.ParseAddr(v.String())
+		return err == nil && (prefix.Contains(addr.WithZone("")) || prefix.Contains(addr.Unmap()))
+	}, nil
 }

@@ -5,24 +5,32 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/netip"
 	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 )
 
+// This file selects the sessions that a command disconnects or deletes. The command has the filters of a list, but has to be more careful.
+//
+// A list has a row for each subscription of a session, and shows the rows that match. Take a client that subscribes to "alarms" and to
+// "news", and the filter topic!=alarms. The list shows the client, because of its row for "news". But an operator who deletes the sessions
+// with that filter wants to keep the subscribers of "alarms". So a command selects a session only if all of these conditions hold:
+//
+//  1. One of its rows matches all filters, as in a list.
+//  2. That row has a value in each field with a negated filter. So user!=admin does not select a session whose user is unknown.
+//  3. None of its rows has a value that a negated filter excludes.
+//  4. If a negated filter is about messages, all messages of the session were compared. A list reads only the first ones of a long queue.
+
 // selectTimeout is how long SelectSessions may read the details of one session. Unlike a list, it cannot leave one out.
 const selectTimeout = time.Minute
 
-// SelectSessions calls fn once with each session of this node that an action with these filters may change. These are the
-// sessions that ShowSessions lists, except those for which a negated filter is not certain to hold: the session lacks the
-// field, or another of its rows has the excluded value. If clientIDs is not empty, it only looks at sessions with these ids.
+// SelectSessions calls fn once for each session of this node that a command with these filters may change. If clientIDs is not empty, it
+// looks only at the sessions with these IDs.
 func (e *Engine) SelectSessions(ctx context.Context, limits Limits, filters []*pb.Filter, clientIDs []string, fn func(*session.Info)) error {
 	s, err := e.newSelector(ctx, limits, filters)
 	if err != nil {
@@ -48,7 +56,7 @@ func (e *Engine) SelectSessions(ctx context.Context, limits Limits, filters []*p
 	return errors.Join(failed, err)
 }
 
-// RequireValues returns the filters together with the condition that each negated field has a value.
+// RequireValues adds condition 2 to some filters: each field with a negated filter must have a value.
 func RequireValues(filters []*pb.Filter) []*pb.Filter {
 	out := slices.Clone(filters)
 	for _, f := range filters {
@@ -59,6 +67,7 @@ func RequireValues(filters []*pb.Filter) []*pb.Filter {
 	return out
 }
 
+// newPresenceFilter matches every value, and so only refuses a row that lacks the field.
 func newPresenceFilter(field string) *pb.Filter {
 	return &pb.Filter{Field: field, Operator: pb.Filter_OPERATOR_MATCH, Value: "^"}
 }
@@ -75,11 +84,13 @@ func invertNegation(f *pb.Filter) *pb.Filter {
 	}
 }
 
-// selector decides which sessions an action changes.
+// selector checks the four conditions for one session after the other.
 type selector struct {
+	// included counts the rows that meet the conditions 1 and 2.
 	included *rowCounter
-	excluded []*rowCounter // one for each negated filter
-	// messages counts the messages that filters can see. It is nil unless a negated filter is about messages.
+	// excluded has a counter for each negated filter, which counts the rows that break condition 3.
+	excluded []*rowCounter
+	// messages counts the messages that the filters have seen, for condition 4. It is nil unless a negated filter is about messages.
 	messages *rowCounter
 	// needsConnection is set if a filter is about a field that an online session takes from its connection.
 	needsConnection bool
@@ -97,15 +108,15 @@ func (e *Engine) newSelector(ctx context.Context, limits Limits, filters []*pb.F
 			continue
 		}
 		excluded, err := e.newRowCounter(ctx, limits, inverse)
-		if err == nil && excluded.needs&ofMessage != 0 {
-			s.messages, err = e.newRowCounter(ctx, limits, newPresenceFilter("msg_qos"))
-		}
 		if err != nil {
 			return nil, err
 		}
 		s.excluded = append(s.excluded, excluded)
 	}
-	return s, nil
+	if slices.ContainsFunc(s.excluded, func(c *rowCounter) bool { return c.needs&ofMessage != 0 }) {
+		s.messages, err = e.newRowCounter(ctx, limits, newPresenceFilter("msg_qos")) // every message has a QoS
+	}
+	return s, err
 }
 
 func (s *selector) isSelected(ctx context.Context, info *session.Info) (bool, error) {
@@ -124,8 +135,9 @@ func (s *selector) isSelected(ctx context.Context, info *session.Info) (bool, er
 	if s.messages == nil {
 		return true, nil
 	}
-	n, err := s.messages.countRows(ctx, info) // a list has only the first messages of a queue, and a later one may be excluded
-	return n >= (info.Pending+info.Inflight)*max(conns, 1), err
+	seen, err := s.messages.countRows(ctx, info)
+	rowsPerMessage := max(conns, 1)
+	return seen >= (info.Pending+info.Inflight)*rowsPerMessage, err
 }
 
 // rowCounter counts the rows that ShowSessions would list for a session.
@@ -150,30 +162,4 @@ func (c *rowCounter) countRows(ctx context.Context, info *session.Info) (int, er
 	before := c.rows.total
 	err := c.engine.expandSession(ctx, c.sessionQuery, info, c.rows)
 	return int(c.rows.total - before), cmp.Or(err, ctx.Err())
-}
-
-// matchSubnet returns a function that reports whether an address is in the subnet, such as 10.1.0.0/16.
-func matchSubnet(f *pb.Filter) (func(protoreflect.Value) bool, error) {
-	prefix, err := netip.ParsePrefix(f.GetValue())
-	if err != nil {
-		return nil, badFilter(f.GetField(), f.GetValue(), "is not a subnet such as 10.1.0.0/16")
-	}
-	if op := f.GetOperator(); op != pb.Filter_OPERATOR_EQUAL && op != pb.Filter_OPERATOR_NOT_EQUAL {
-		return nil, badFilter(f.GetField(), f.GetValue(), "is a subnet, which can only be compared with = and !=")
-	}
-	return func(v protoreflect.Value) bool {
-		addr, err := netip.ParseAddr(v.String())
-		return err == nil && (prefix.Contains(addr.WithZone("")) || prefix.Contains(addr.Unmap()))
-	}, nil
-}
-
-// fillUser shows the user of the connection or, for an offline session, the user who was last authorized for it.
-func fillUser(r *pb.SessionRow, s *source) {
-	switch {
-	case s.session.ID.IsBridge(): // the user name of a bridge is only a placeholder
-	case s.conn != nil:
-		r.User = text(s.conn.User)
-	case s.session.LastUser != "":
-		r.User = text(s.session.LastUser)
-	}
 }

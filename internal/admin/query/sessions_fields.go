@@ -247,3 +247,14 @@ func millis(t time.Time) *int64 {
 	}
 	return new(t.UnixMilli())
 }
+
+// fillUser shows the user of the connection or, for an offline session, the user who was last authorized for it.
+func fillUser(r *pb.SessionRow, s *source) {
+	switch {
+	case s.session.ID.IsBridge(): // the user name of a bridge is only a placeholder
+	case s.conn != nil:
+		r.User = text(s.conn.User)
+	case s.session.LastUser != "":
+		r.User = text(s.session.LastUser)
+	}
+}
