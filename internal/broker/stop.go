@@ -19,6 +19,8 @@ func (b *Broker) drain(isPlanned bool) {
 	timeout := b.cfg.Duration("shutdown_timeout")
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
+
+	// No new client connects, and the work in progress ends while its connections are still open.
 	b.listeners.SuspendAll()
 	b.stopSinks(ctx, timeout/6)
 	if isPlanned {
@@ -32,6 +34,8 @@ func (b *Broker) drain(isPlanned bool) {
 	if b.extension != nil {
 		b.extension.OnStop()
 	}
+
+	// The closed connections have left wills, and their jobs have returned to the groups. Both change the store, so they precede the seal.
 	b.cluster.FinishWills(ctx)
 	b.groups.Stop()
 	b.groups.Save()
@@ -46,6 +50,8 @@ func (b *Broker) drain(isPlanned bool) {
 	if isPlanned {
 		markIfUnused(b.id, b.cfg, b.meta, b.log)
 	}
+
+	// The node needs its lease for as long as it serves a client, so it resigns only now. Operators can watch the stop until its end.
 	if err := b.meta.Resign(ctx); err != nil && !b.runState.hasLeft() {
 		b.log.Warn("cannot notify the cluster of this shutdown; the other nodes will pause briefly until they notice that this node is down", "error", err)
 	}
