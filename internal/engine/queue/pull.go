@@ -284,10 +284,10 @@ func (w *inflight) sendPublish(e *entry, p *pull) {
 	}
 }
 
-// sendPacket adds a packet to p and marks it as sent, unless withhold keeps it back.
+// sendPacket adds a packet to p and marks it as sent, unless holdBack makes it wait.
 func (w *inflight) sendPacket(o packetOut, p *pull) {
 	e := o.e
-	if e.pid != 0 && w.withhold(o, p.now) {
+	if e.pid != 0 && w.holdBack(o, p.now) {
 		return
 	}
 	e.sentAt = p.instant

@@ -127,7 +127,7 @@ func (q *Queue) applyGroupWindow(tx *txn.Tx, g groupKey, size int) {
 //   - The member has as many jobs of the group as its window allows, or an earlier job of the group is parked.
 //   - The job is a suspect, and others are not finished. Or another job is a suspect, and has to be alone.
 //
-// Parked packets are not checked one by one. After any change, unpark puts all of them back into inflight.toSend, and withhold parks
+// Parked packets are not checked one by one. After any change, unpark puts all of them back into inflight.toSend, and holdBack parks
 // those again that still have to wait. Guarded by Queue.mu.
 type turns struct {
 	// begun is the number of entries with turnBegun.
@@ -172,8 +172,8 @@ func (w *inflight) countSpecial(e *entry, change int) {
 	}
 }
 
-// withhold reports whether a packet must not be sent now. It parks the packet of a job. now is in Unix milliseconds.
-func (w *inflight) withhold(o packetOut, now int64) (mustWait bool) {
+// holdBack reports whether a packet must not be sent now. It parks the packet of a job. now is in Unix milliseconds.
+func (w *inflight) holdBack(o packetOut, now int64) (mustWait bool) {
 	switch e, t := o.e, &w.turns; {
 	case !e.isJob():
 		return !e.sentHere && e.isRetired()

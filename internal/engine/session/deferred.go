@@ -111,7 +111,7 @@ func (c *conn) deferPacket(p packet.Packet, raw []byte) (isDeferred bool) {
 			d.add(p, raw)
 			return true
 		}
-		if waitsLong && c.setAside(d, len(raw)) {
+		if waitsLong && c.parkIfLarge(d, len(raw)) {
 			c.releasePartial()
 		}
 		isFull := len(d.data) > 0 && len(d.data)+len(raw) > maxDeferred

@@ -58,7 +58,7 @@ func (c *conn) publishOrDelay(m *message.Message, o *PublishOptions, slot *ackSl
 	}
 	d := c.startDeferring()
 	d.hasOthers, d.hasDelayed = true, true
-	if c.version != packet.V5 && c.setAside(d, slot.size) {
+	if c.version != packet.V5 && c.parkIfLarge(d, slot.size) {
 		slot.size = 0
 	}
 	d.delayed.Store(delayed)
@@ -85,8 +85,8 @@ func (c *conn) tryPark(d *deferredPackets, size int) (hasRoom bool) {
 	return true
 }
 
-// setAside is tryPark for a packet that has been read already. A small one needs no room, and a large one without room ends the wait.
-func (c *conn) setAside(d *deferredPackets, size int) (hasRoom bool) {
+// parkIfLarge is tryPark for a packet that has been read already. A small one needs no room, and a large one without room ends the wait.
+func (c *conn) parkIfLarge(d *deferredPackets, size int) (hasRoom bool) {
 	if size <= maxDeferred || c.tryPark(d, size) {
 		return true
 	}
@@ -121,7 +121,7 @@ func (c *conn) mustReadOn(d *deferredPackets) bool {
 // roomWait is the state that the messages share which wait one behind the other.
 type roomWait struct {
 	reader      atomic.Uint32 // a readerState
-	lacksMemory atomic.Bool   // see setAside
+	lacksMemory atomic.Bool   // see parkIfLarge
 	// fullSince is the time since which none of them has found room. Only the goroutine that publishes them uses it.
 	fullSince time.Time
 }
