@@ -18,7 +18,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/admin/garbage"
+	"github.com/mqadmin/mqadmin/internal/admin/query"
 	"github.com/mqadmin/mqadmin/internal/base/callheader"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 )
@@ -167,7 +167,7 @@ type watchedStream struct {
 	grpc.ServerStream
 	ctx     context.Context //nolint:containedctx // streams keep their context
 	request proto.Message
-	garbage *garbage.Limiter // nil is no limit
+	garbage *query.GarbageLimiter // nil is no limit
 	// onRequest and beforeSend may end the stream with an error. Both are optional.
 	onRequest  func(proto.Message) error
 	beforeSend func() error

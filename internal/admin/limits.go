@@ -7,7 +7,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/admin/garbage"
 	"github.com/mqadmin/mqadmin/internal/admin/query"
 	"github.com/mqadmin/mqadmin/internal/base/callheader"
 )
@@ -19,7 +18,7 @@ func (s *Server) withLimits(ctx context.Context, of class) context.Context {
 	l := query.Limits{MaxRegexpSize: s.cfg.MaxRegexpSize, Exceeded: s.overLimit}
 	l.Preview, _ = strconv.Atoi(incoming(ctx, callheader.Preview)) // 0 unless it is a number
 	if of == viewers {
-		l.MaxBytes, l.MaxMessage, l.Garbage = s.cfg.MaxViewerBytes, s.cfg.MaxViewerMessage, &garbage.Limiter{}
+		l.MaxBytes, l.MaxMessage, l.Garbage = s.cfg.MaxViewerBytes, s.cfg.MaxViewerMessage, &query.GarbageLimiter{}
 	}
 	return context.WithValue(ctx, limitsKey{}, l)
 }

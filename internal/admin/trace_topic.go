@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/admin/similar"
+	"github.com/mqadmin/mqadmin/internal/admin/search"
 	"github.com/mqadmin/mqadmin/internal/admin/trace"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
@@ -75,7 +75,7 @@ func (t topicTrace) addCause(ctx context.Context, m *pb.TracedMessage) {
 	mountpoint := t.options.ID.Mountpoint
 	switch {
 	case m.GetFate() == pb.MessageFate_MESSAGE_FATE_UNMATCHED:
-		found, _ := similar.Find(ctx, t.s.cfg.Routes, mountpoint, []string{m.GetTopic()}, maxTracedRoutes) // it fails only when the trace ends
+		found, _ := search.FindSimilar(ctx, t.s.cfg.Routes, mountpoint, []string{m.GetTopic()}, maxTracedRoutes) // it fails only when the trace ends
 		m.Similar = found[m.GetTopic()]
 	case m.GetReason() == hook.DeniedCause:
 		client := &hook.Client{ID: message.SessionID{Mountpoint: mountpoint, ClientID: m.GetClientId()}, Username: m.GetUser(), HasUsername: m.GetUser() != ""}

@@ -12,7 +12,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/fanout"
-	"github.com/mqadmin/mqadmin/internal/admin/similar"
+	"github.com/mqadmin/mqadmin/internal/admin/search"
 	"github.com/mqadmin/mqadmin/internal/observe/unmatched"
 )
 
@@ -97,7 +97,7 @@ func (v unmatchedService) addSimilar(ctx context.Context, rows []*pb.UnmatchedTo
 		topics[row.GetMountpoint()] = append(topics[row.GetMountpoint()], row.GetTopic())
 	}
 	for mountpoint, names := range topics {
-		found, err := similar.Find(ctx, v.s.cfg.Routes, mountpoint, names, math.MaxInt)
+		found, err := search.FindSimilar(ctx, v.s.cfg.Routes, mountpoint, names, math.MaxInt)
 		if err != nil {
 			return err
 		}

@@ -12,7 +12,6 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/admin/garbage"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
@@ -29,7 +28,7 @@ type Limits struct {
 	// MaxMessage bounds a message that is read from disk; 0 is no limit.
 	MaxMessage int
 	// Garbage bounds the growth of the heap; nil is no limit.
-	Garbage *garbage.Limiter
+	Garbage *GarbageLimiter
 	// Exceeded counts the calls that are refused because of these limits.
 	Exceeded *metrics.Counter
 }

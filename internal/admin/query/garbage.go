@@ -1,9 +1,4 @@
-// Package garbage limits how much one request can make the heap grow.
-//
-// A request that streams its response holds little memory at a time, but it produces garbage. The broker lets
-// garbage accumulate before it collects it, up to several hundred megabytes on a large heap, because that
-// saves CPU time for messages. A Limiter makes the request wait for an earlier collection instead.
-package garbage
+package query
 
 import (
 	"context"
@@ -23,12 +18,16 @@ const (
 	minCollected = 4 << 20
 )
 
-// Limiter limits the growth of the heap during one request. The zero value is ready for use, and a nil
-// Limiter has no limit. It is safe for concurrent use.
+// GarbageLimiter limits how much one request can make the heap grow. The zero value is ready for use, and a nil pointer has no limit. It is
+// safe for concurrent use.
 //
-// The runtime does not attribute allocations to goroutines, so the Limiter watches the whole heap. It does
+// A request that streams its response holds little memory at a time, but it produces garbage. The broker lets garbage accumulate before it
+// collects it, up to several hundred megabytes on a large heap, because that saves CPU time for messages. The limiter makes the request
+// wait for an earlier collection instead.
+//
+// The runtime does not attribute allocations to goroutines, so the limiter watches the whole heap. It does
 // that only while its request processes data, so an idle or small request never causes a collection.
-type Limiter struct {
+type GarbageLimiter struct {
 	mu        sync.Mutex // guards the fields below, and stays locked while waiting for a collection
 	unchecked int        // bytes since the last reading
 	base      uint64     // smallest heap size since the last collection; 0 before the first reading
@@ -36,7 +35,7 @@ type Limiter struct {
 
 // Add reports that the request is about to allocate roughly size bytes. If the heap would exceed its
 // allowance, Add first waits for a collection. It returns the error of ctx if that ends meanwhile.
-func (l *Limiter) Add(ctx context.Context, size int) error {
+func (l *GarbageLimiter) Add(ctx context.Context, size int) error {
 	if l == nil {
 		return nil
 	}

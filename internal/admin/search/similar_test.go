@@ -1,17 +1,15 @@
-package similar
+package search
 
 import (
 	"context"
 	"math"
 	"strings"
 	"testing"
-
-	"github.com/mqadmin/mqadmin/internal/admin/search"
 )
 
-type routeList []search.Route
+type routeList []Route
 
-func (l routeList) EachRoute(_ context.Context, mountpoint, _ string, fn func(search.Route) bool) error {
+func (l routeList) EachRoute(_ context.Context, mountpoint, _ string, fn func(Route) bool) error {
 	for _, r := range l {
 		if r.Mountpoint >= mountpoint && !fn(r) {
 			break
@@ -41,9 +39,9 @@ func TestDifferences(t *testing.T) {
 	} {
 		var routes routeList
 		for filter := range strings.FieldsSeq(c.filters) {
-			routes = append(routes, search.Route{Filter: filter})
+			routes = append(routes, Route{Filter: filter})
 		}
-		found, err := Find(t.Context(), routes, "", []string{c.topic, "other"}, math.MaxInt)
+		found, err := FindSimilar(t.Context(), routes, "", []string{c.topic, "other"}, math.MaxInt)
 		got := ""
 		if s := found[c.topic]; s != nil {
 			got = s.GetFilter() + " " + strings.TrimPrefix(s.GetDifference().String(), "TOPIC_DIFFERENCE_")
@@ -57,7 +55,7 @@ func TestDifferences(t *testing.T) {
 func TestSearchStaysInItsMountpointAndLimit(t *testing.T) {
 	routes := routeList{{Filter: "x"}, {Mountpoint: "m", Filter: "a"}, {Mountpoint: "m", Filter: "b"}, {Mountpoint: "n", Filter: "x"}}
 	for limit, want := range map[int]int{1: 1, 100: 2} {
-		if found, _ := Find(t.Context(), routes, "m", []string{"A", "B", "X"}, limit); len(found) != want || found["X"] != nil {
+		if found, _ := FindSimilar(t.Context(), routes, "m", []string{"A", "B", "X"}, limit); len(found) != want || found["X"] != nil {
 			t.Errorf("limit %d: %v", limit, found)
 		}
 	}

@@ -1,4 +1,4 @@
-package garbage
+package query
 
 import (
 	"runtime"
@@ -7,9 +7,9 @@ import (
 )
 
 func TestHeapStaysWithinTheAllowance(t *testing.T) {
-	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // only the Limiter collects
+	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // only the GarbageLimiter collects
 	const size = 1 << 20
-	var l Limiter
+	var l GarbageLimiter
 	start := heapSize()
 	for i := range 4 * minAllowance / size {
 		if err := l.Add(t.Context(), size); err != nil {

@@ -1,5 +1,4 @@
-// Package similar finds the subscription that a topic has narrowly missed: one that differs only in letter case or a slash.
-package similar
+package search
 
 import (
 	"context"
@@ -7,21 +6,20 @@ import (
 	"strings"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/admin/search"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
 
-// Routes has the topic filters of the cluster. Implemented by search.Finder.
+// Routes has the topic filters of the cluster. Implemented by Finder.
 type Routes interface {
-	EachRoute(ctx context.Context, mountpoint, filter string, fn func(search.Route) bool) error
+	EachRoute(ctx context.Context, mountpoint, filter string, fn func(Route) bool) error
 }
 
-// Find returns the closest subscription for each of the topics that has one. It reads the routes of the mountpoint once, and at
-// most maxRoutes of them.
-func Find(ctx context.Context, routes Routes, mountpoint string, topics []string, maxRoutes int) (map[string]*pb.SimilarSubscription, error) {
-	f := newFinder(topics)
+// FindSimilar returns, for each topic that has one, the subscription that it has narrowly missed: one that differs only in letter case or
+// a slash. It reads the routes of the mountpoint once, and at most maxRoutes of them.
+func FindSimilar(ctx context.Context, routes Routes, mountpoint string, topics []string, maxRoutes int) (map[string]*pb.SimilarSubscription, error) {
+	f := newSimilarFinder(topics)
 	read := 0
-	err := routes.EachRoute(ctx, mountpoint, "", func(r search.Route) bool {
+	err := routes.EachRoute(ctx, mountpoint, "", func(r Route) bool {
 		if r.Mountpoint == mountpoint {
 			f.compareRoute(r)
 		}
@@ -31,16 +29,16 @@ func Find(ctx context.Context, routes Routes, mountpoint string, topics []string
 	return f.found, err
 }
 
-// finder has two indexes of the topics, which lead from a filter to the few topics that it may resemble.
-type finder struct {
+// similarFinder has two indexes of the topics, which lead from a filter to the few topics that it may resemble.
+type similarFinder struct {
 	byLetters map[string][]string    // for filters without wildcards; see appendLetters
 	byLevels  *topic.Store[[]string] // for the others; in lower case, and without empty levels
 	letters   []byte                 // reused for each filter
 	found     map[string]*pb.SimilarSubscription
 }
 
-func newFinder(topics []string) *finder {
-	f := &finder{byLetters: map[string][]string{}, byLevels: topic.NewStore[[]string](), found: map[string]*pb.SimilarSubscription{}}
+func newSimilarFinder(topics []string) *similarFinder {
+	f := &similarFinder{byLetters: map[string][]string{}, byLevels: topic.NewStore[[]string](), found: map[string]*pb.SimilarSubscription{}}
 	for _, name := range topics {
 		letters, levels := string(appendLetters(nil, name)), dropEmptyLevels(strings.ToLower(name))
 		f.byLetters[letters] = append(f.byLetters[letters], name)
@@ -51,7 +49,7 @@ func newFinder(topics []string) *finder {
 	return f
 }
 
-func (f *finder) compareRoute(r search.Route) {
+func (f *similarFinder) compareRoute(r Route) {
 	if !topic.HasWildcard(r.Filter) {
 		f.letters = appendLetters(f.letters[:0], r.Filter)
 		f.compareTopics(r, f.byLetters[string(f.letters)])
@@ -64,7 +62,7 @@ func (f *finder) compareRoute(r search.Route) {
 }
 
 // compareTopics keeps the route for each topic that has no closer one. The API lists the differences in ascending order.
-func (f *finder) compareTopics(r search.Route, topics []string) {
+func (f *similarFinder) compareTopics(r Route, topics []string) {
 	for _, name := range topics {
 		d, isSimilar := findDifference(r.Filter, name)
 		if best := f.found[name]; isSimilar && (best == nil || d < best.GetDifference()) {
