@@ -6,13 +6,187 @@ package admin
 
 import (
 	"context"
+	"log/slog"
+	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/audit"
+	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
+	"github.com/mqadmin/mqadmin/internal/admin/provision"
 	"github.com/mqadmin/mqadmin/internal/admin/query"
+	"github.com/mqadmin/mqadmin/internal/admin/readiness"
+	"github.com/mqadmin/mqadmin/internal/admin/sso"
+	"github.com/mqadmin/mqadmin/internal/base/budget"
+	"github.com/mqadmin/mqadmin/internal/base/steady"
+	"github.com/mqadmin/mqadmin/internal/cluster"
+	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
+	"github.com/mqadmin/mqadmin/internal/cluster/backup"
+	"github.com/mqadmin/mqadmin/internal/cluster/cookie"
+	"github.com/mqadmin/mqadmin/internal/cluster/membership"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
+	"github.com/mqadmin/mqadmin/internal/cluster/router"
+	"github.com/mqadmin/mqadmin/internal/config"
+	"github.com/mqadmin/mqadmin/internal/engine/group"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/observe/event"
+	"github.com/mqadmin/mqadmin/internal/observe/logging"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+	"github.com/mqadmin/mqadmin/internal/observe/unmatched"
+	"github.com/mqadmin/mqadmin/internal/plugin/sink"
+	"github.com/mqadmin/mqadmin/internal/plugin/webhooks"
+	"github.com/mqadmin/mqadmin/internal/plugin/worker"
 )
+
+// Config has the parts of the node that a Server works with, and its limits. The broker sets every part. A test sets those that New
+// checks and those that its calls use.
+type Config struct {
+	// Name is the name of this node. IsWitness is set if it has no clients, bridges or sinks.
+	Name      string
+	IsWitness bool
+
+	// This process.
+	Node    Node
+	Started time.Time
+	// OpenFiles is the number of files that the process may open.
+	OpenFiles int
+	Log       *logging.Logger
+	// Budget is the memory budget of the node; nil means no limit.
+	Budget *budget.Budget
+	// Clock measures expiry; nil stands for the wall clock.
+	Clock  *steady.Clock
+	Cordon Cordon
+	// Stop makes the process end, and returns before it does.
+	Stop func()
+	// CheckRestart returns why this node could not start again with its present files, or could not rejoin its cluster.
+	CheckRestart func(context.Context) readiness.Restart
+	// Verify checks the files of this node, until report returns an error.
+	Verify func(req *pb.VerifyNodeRequest, report func(*pb.VerifyProgress) error) (*pb.VerifyResult, error)
+
+	// The cluster.
+	Peers         Peers
+	PeerProcesses PeerProcesses
+	Meta          *meta.Store
+	Cluster       Cluster
+	Joiner        Joiner
+	Leaver        Leaver
+	Recovery      Recovery
+	Remover       *membership.Leaver
+	Replacer      *membership.Replacer
+	Finalizer     *membership.Finalizer
+	Reserver      *readiness.Reserver
+	Cookie        *cookie.Rotator
+	Backups       *backup.Service
+	// Held has the work on this node that waits for other nodes.
+	Held *cluster.Cluster
+	// ListTakenOver returns the nodes that are down, and whose jobs this node delivers.
+	ListTakenOver func() []string
+
+	// Sessions and their messages.
+	Sessions      query.Sessions
+	Queues        query.Queues
+	Routes        query.Routes
+	Owners        Owners
+	LocalSessions LocalSessions
+	Closer        SessionCloser
+	Retained      Retained
+	Messages      Messages
+	QueueMarks    *queue.Manager
+	QueueImports  *router.Router
+	// HandOver reserves a session for a user, and reports whether that is a change.
+	HandOver func(ctx context.Context, id message.SessionID, user string, dryRun bool) (isChange bool, err error)
+	// BeginFinish, CheckPayloadSize, ResolveTopic and ListTroubles are methods of session.Manager.
+	BeginFinish      func(reason packet.Reason, serverReference string) *session.Finisher
+	CheckPayloadSize func(size int64) error
+	ResolveTopic     func(name string) (string, error)
+	ListTroubles     func() []session.Trouble
+
+	// Shared groups. If Groups is nil, the calls about sessions count no lost jobs.
+	Groups       groupinfo.Engine
+	Delayed      *group.Wheel
+	Declarations *cluster.Declarations
+	GroupMonitor *groupstats.Monitor
+	Sinks        *sink.Set
+	Workers      *worker.Host
+
+	// Settings, ports and plugins.
+	Settings   *config.Live
+	ConfigFile ConfigFile
+	// ApplySharedSettings makes the settings in Meta take effect on this node.
+	ApplySharedSettings func()
+	Listeners           ListenerService
+	Certificates        TLSService
+	Bridges             BridgeService
+	Plugins             Plugins
+	Scripts             Scripts
+	// FindWebhooks returns nil while the plugin is off.
+	FindWebhooks func() *webhooks.Plugin
+
+	// The rights of MQTT clients. If Provision is nil, no entry has an owner, and if Access is nil, an import checks no rules.
+	Provision *provision.Service
+	Access    AccessChecker
+	Bans      Bans
+
+	// Reports.
+	Metrics *metrics.Registry
+	History *metrics.History
+	// MetricsNamespace goes before names in Prometheus' format.
+	MetricsNamespace string
+	Events           *event.Log
+	Losses           *loss.Ledger
+	Unmatched        *unmatched.Tally
+	Traces           Traces
+	// MeasureActivity counts for a period, and returns the busiest clients and topics and the longest queues, at most limit of each.
+	MeasureActivity func(ctx context.Context, period time.Duration, limit int) *pb.ShowActivityResponse
+	ListFullLimits  func() []*pb.FullLimit
+	// CheckCluster runs the checks of package doctor, which is itself a client of this API.
+	CheckCluster func(context.Context) (*pb.CheckClusterResponse, error)
+
+	// The callers of this API.
+	Keys    *apikey.Keyring
+	Console Console
+	// SignOn verifies the tokens of the identity provider. It is nil if there is none.
+	SignOn *sso.Provider
+	// Identify recognises callers on servers that were not started with Serve; see ServerOptions. It may be nil.
+	Identify func(context.Context) (Identity, bool)
+	// Audit gets an entry for each call that changes something or is refused, and with AuditReads for all calls. It is nil if the
+	// audit log is off. Logger gets the same entries as lines.
+	Audit      Audit
+	AuditReads bool
+	Logger     *slog.Logger
+	// Registry counts calls, refusals and failures. It may be nil.
+	Registry *metrics.Registry
+
+	// LeaderTimeout is how long a leader continues without answers from a majority.
+	LeaderTimeout time.Duration
+	// MaxTopicDepth returns the most levels of a topic that a client may use; nil: any number.
+	MaxTopicDepth func() int
+	// MaxUploadBytes limits the files of one call; 0 is no limit.
+	MaxUploadBytes int
+	// CallTimeout ends unary calls that came without a deadline; 60 s when 0.
+	CallTimeout time.Duration
+	// PeerTimeout is how long another member may be silent before the answer
+	// goes out without it; 5 s when nil.
+	PeerTimeout func() time.Duration
+	// MaxCalls bounds the calls of one role, or on the unix socket, that run at once; further ones wait. 100 when 0.
+	MaxCalls int
+	// MaxStreams bounds their streams of events and traces; further ones are refused. 100 when 0.
+	MaxStreams int
+	// MaxRegexpSize bounds the regular expressions of one request, see package query. 100,000 when 0.
+	MaxRegexpSize int
+	// MaxViewerBytes bounds the payloads that a call of a viewer holds at once; 0 is no limit.
+	MaxViewerBytes int
+	// MaxViewerMessage bounds a message that a call of a viewer reads from disk; 0 is no limit.
+	MaxViewerMessage int
+	// MaxListEntries bounds each list in a request that only reads. 2000 when 0.
+	MaxListEntries int
+	// MaxConnections bounds the connections of one listener; 1000 when 0.
+	MaxConnections int
+}
 
 // Cluster describes the members of the cluster. It is implemented by membership.Directory.
 type Cluster interface {

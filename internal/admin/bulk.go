@@ -3,7 +3,6 @@ package admin
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,7 +11,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
@@ -60,10 +58,6 @@ func newSelected(s *session.Info) selected {
 	return selected{id: s.ID, epoch: s.Epoch, isOnline: s.State == queue.Online, isDurable: s.Durable, messages: uint64(s.Pending + s.Inflight)}
 }
 
-func invalidArgument(argument, message string) *apierror.Error {
-	return apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, message, "argument", argument)
-}
-
 // forEachPaced calls fn for at most rate sessions per second. The calls overlap, and the first error stops them.
 func forEachPaced(ctx context.Context, list []selected, rate uint32, fn func(selected) error) error {
 	g, running := errgroup.WithContext(ctx)
@@ -108,39 +102,6 @@ func forEachGroup(ctx context.Context, list []selected, rate uint32, fn func([]s
 	}
 	return nil
 }
-
-// tally sums up the progress of concurrent work, and reports it at intervals.
-type tally struct {
-	report func(*pb.JobProgress)
-
-	mu          sync.Mutex // guards the fields below
-	done, total uint64
-	reported    time.Time
-}
-
-func (t *tally) add(done, total uint64) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.done, t.total = t.done+done, t.total+total
-	if time.Since(t.reported) >= progressInterval || done > 0 && t.done == t.total {
-		t.reported = time.Now()
-		t.report(&pb.JobProgress{Done: t.done, Total: t.total})
-	}
-}
-
-// follow returns a function that adds the successive reports of another node.
-func (t *tally) follow() func(*pb.JobProgress) {
-	var last *pb.JobProgress
-	return func(p *pb.JobProgress) {
-		if p != nil {
-			t.add(p.GetDone()-last.GetDone(), p.GetTotal()-last.GetTotal())
-			last = p
-		}
-	}
-}
-
-// errNoResult is the error for a stream of another node that has ended early.
-var errNoResult = errors.New("the response ended without a result")
 
 type bulkService struct {
 	pb.UnsafeBulkSessionServiceServer // a new method must not compile until written
@@ -196,10 +157,6 @@ func (b bulkService) CloseSessions(req *pb.CloseSessionsRequest, stream grpc.Ser
 		sum.Departures = answers[0].Value.GetDepartures()
 	}
 	return send.end(&pb.CloseSessionsResponse{Event: &pb.CloseSessionsResponse_Result{Result: sum}, Failures: sum.GetFailures()}, ctx.Err())
-}
-
-func newNodeFailure(node string, err error) *pb.NodeFailure {
-	return &pb.NodeFailure{Node: node, Message: status.Convert(toStatus(err)).Message()}
 }
 
 func isDeleting(req *pb.CloseSessionsRequest) bool {

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -18,12 +17,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/remedy"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
-)
-
-// Defaults of a leave, as in vmq-admin.
-const (
-	defaultSummaryInterval = 5 * time.Second
-	defaultLeaveTimeout    = time.Minute
 )
 
 type clusterService struct {
@@ -151,10 +144,6 @@ func timestamp(t time.Time) *timestamppb.Timestamp {
 	return timestamppb.New(t)
 }
 
-func missing(argument, message string) *apierror.Error {
-	return apierror.New(pb.ErrorReason_ERROR_REASON_MISSING_ARGUMENT, message, "argument", argument)
-}
-
 func (c clusterService) JoinCluster(req *pb.JoinClusterRequest, stream grpc.ServerStreamingServer[pb.JoinClusterResponse]) error {
 	if req.GetDiscoveryNode() == "" {
 		return missing("discovery-node", "the discovery node is missing")
@@ -212,83 +201,23 @@ func (c clusterService) memberNames() []string {
 	return names
 }
 
-func (c clusterService) LeaveCluster(req *pb.LeaveClusterRequest, stream grpc.ServerStreamingServer[pb.LeaveClusterResponse]) error {
-	req, err := checkLeave(req)
+func (c clusterService) FinalizeUpgrade(ctx context.Context, req *pb.FinalizeUpgradeRequest) (*pb.FinalizeUpgradeResponse, error) {
+	wasPending, err := c.s.cfg.Finalizer.Finalize(ctx, req.GetDryRun())
 	if err != nil {
-		return err
+		return nil, err
 	}
-	send := newProgress(stream)
-	result, err := c.planLeave(stream.Context(), req)
-	if !req.GetDryRun() && apierror.ReasonOf(err) != pb.ErrorReason_ERROR_REASON_NODE_UNKNOWN {
-		plan := result // Leave is tried even without a plan, because it waits for an election
-		result = &pb.LeaveResult{Effect: plan.GetEffect()}
-		result.Outcome, err = c.s.cfg.Leaver.Leave(stream.Context(), req, func(p *pb.LeaveProgress) {
-			send.progress(&pb.LeaveClusterResponse{Event: &pb.LeaveClusterResponse_Progress{Progress: p}})
-		})
-		result.Members = c.memberNames()
-		if result.GetOutcome() == pb.LeaveOutcome_LEAVE_OUTCOME_FORGOTTEN && plan.GetOutcome() != result.GetOutcome() {
-			result.Effect = newEffect(req, counts{"nodes_removed": 1}) // the node has gone down only just now
-		}
-	}
-	return send.end(&pb.LeaveClusterResponse{Event: &pb.LeaveClusterResponse_Result{Result: result}}, err)
+	return &pb.FinalizeUpgradeResponse{Effect: newEffect(req, counts{"upgrades_finalized": oneIf(wasPending)})}, nil
 }
 
-func (c clusterService) PlanRecovery(ctx context.Context, req *pb.PlanRecoveryRequest) (*pb.PlanRecoveryResponse, error) {
-	if req.GetNode() == "" {
-		return nil, missing("node", "the node name is missing")
-	}
-	return c.s.cfg.Recovery.PlanRecovery(ctx, req.GetNode())
+type cookieService struct {
+	pb.UnsafeCookieServiceServer // a new method must not compile until written
+	s                            *Server
 }
 
-// checkLeave returns a copy of the request with the defaults, as the audit log has the request itself.
-func checkLeave(req *pb.LeaveClusterRequest) (*pb.LeaveClusterRequest, error) {
-	req = proto.CloneOf(req)
-	if req.SummaryInterval == nil {
-		req.SummaryInterval = durationpb.New(defaultSummaryInterval)
-	}
-	if req.Timeout == nil {
-		req.Timeout = durationpb.New(defaultLeaveTimeout)
-	}
-	switch {
-	case req.GetNode() == "":
-		return nil, missing("node", "the node name is missing")
-	case req.GetSummaryInterval().AsDuration() <= 0:
-		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "the summary interval must be positive", "argument", "summary-interval")
-	case req.GetTimeout().AsDuration() <= 0:
-		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "the timeout must be positive", "argument", "timeout")
-	}
-	return req, nil
-}
-
-// progress serializes the messages of a stream. The operation may report from any goroutine, but
-// gRPC allows one sender at a time. Reports after the end are dropped.
-type progress[T any] struct {
-	stream grpc.ServerStreamingServer[T]
-	mu     sync.Mutex // guards stream.Send, ended
-	ended  bool
-}
-
-func newProgress[T any](stream grpc.ServerStreamingServer[T]) *progress[T] {
-	return &progress[T]{stream: stream}
-}
-
-// progress sends a report. That the reader is gone is noticed by the
-// operation through its context.
-func (p *progress[T]) progress(m *T) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if !p.ended {
-		_ = p.stream.Send(m)
-	}
-}
-
-// end sends the result, if there is one, and closes the stream to reports.
-func (p *progress[T]) end(m *T, err error) error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.ended = true
+func (c cookieService) RotateCookie(ctx context.Context, req *pb.RotateCookieRequest) (*pb.RotateCookieResponse, error) {
+	changed, source, err := c.s.cfg.Cookie.Rotate(ctx, req.GetDryRun())
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return p.stream.Send(m)
+	return &pb.RotateCookieResponse{Effect: newEffect(req, counts{"cookies_changed": changed}), Source: source}, nil
 }

@@ -164,3 +164,15 @@ func findReason(err error) *apierror.Error {
 	}
 	return &apierror.Error{Reason: pb.ErrorReason_ERROR_REASON_INTERNAL, Err: err}
 }
+
+func missing(argument, message string) *apierror.Error {
+	return apierror.New(pb.ErrorReason_ERROR_REASON_MISSING_ARGUMENT, message, "argument", argument)
+}
+
+func invalidArgument(argument, message string) *apierror.Error {
+	return apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, message, "argument", argument)
+}
+
+func newNodeFailure(node string, err error) *pb.NodeFailure {
+	return &pb.NodeFailure{Node: node, Message: status.Convert(toStatus(err)).Message()}
+}

@@ -3,17 +3,22 @@ package admin
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"net/netip"
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/fanout"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
 	"github.com/mqadmin/mqadmin/internal/admin/sinkspec"
+	"github.com/mqadmin/mqadmin/internal/base/human"
+	"github.com/mqadmin/mqadmin/internal/base/textfile"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
@@ -177,4 +182,157 @@ func newSampleJob(d *groupinfo.Declaration, sample *pb.SinkSample) (*sink.Job, e
 		ID: fmt.Sprintf("%016x%016x", now.UnixMicro(), 0), ReceivedAt: now, Attempt: 1, Topic: sample.GetTopic(), Payload: sample.GetPayload(), QoS: 1,
 		ClientID: "sample", Sender: message.Sender{Username: "sample", Address: netip.IPv6Loopback()},
 	}, nil
+}
+
+// repeatIfChanged starts a change again if another call has changed the same group, so that neither change is lost.
+func repeatIfChanged(change func() (*pb.Effect, error)) (*pb.Effect, error) {
+	for {
+		if effect, err := change(); !errors.Is(err, state.ErrGroupChanged) {
+			return effect, err
+		}
+	}
+}
+
+func (v sinkService) groups() groupService { return groupService{s: v.s} }
+
+// applySettings asks the target only about new settings, so that a file that this node lacks does not prevent a pause.
+func (v sinkService) applySettings(former groupinfo.Declaration, changes *pb.SinkSettings, group *pb.GroupSettings) (groupinfo.Declaration, error) {
+	d, err := sinkspec.Apply(former, changes, group)
+	if err == nil && d.Sink != former.Sink {
+		err = v.s.cfg.Sinks.Check(&d)
+	}
+	return d, explainFieldError(err)
+}
+
+func (v sinkService) AddSink(ctx context.Context, req *pb.AddSinkRequest) (*pb.AddSinkResponse, error) {
+	effect, err := repeatIfChanged(func() (*pb.Effect, error) { return v.addSink(ctx, req) })
+	return &pb.AddSinkResponse{Effect: effect}, err
+}
+
+func (v sinkService) addSink(ctx context.Context, req *pb.AddSinkRequest) (*pb.Effect, error) {
+	key := groupspec.KeyOf(req)
+	d, err := v.applySettings(sinkspec.NewDeclaration(key), req.GetSettings(), req.GetGroup())
+	if err != nil {
+		return nil, err
+	}
+	all, err := v.s.cfg.Declarations.List(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var former *groupinfo.Declaration
+	if i := slices.IndexFunc(all, func(o *groupinfo.Declaration) bool { return o.Key == key }); i >= 0 {
+		former = all[i]
+	}
+	if former.IsSink() {
+		if repeated, err := sinkspec.Apply(*former, req.GetSettings(), req.GetGroup()); err != nil || repeated != *former {
+			return nil, apierror.New(pb.ErrorReason_ERROR_REASON_SINK_EXISTS, fmt.Sprintf("the sink %.200q already exists with other settings", key.Name))
+		}
+		return newEffect(req, nil), nil
+	}
+	for _, other := range all {
+		if other.IsSink() && other.Name == key.Name && other.Mountpoint == key.Mountpoint {
+			return nil, apierror.New(pb.ErrorReason_ERROR_REASON_SINK_EXISTS,
+				fmt.Sprintf("the sink %.200q already exists with the topic %.200q, so choose another name, or use \"group set\" with new-topic", key.Name, other.Filter))
+		}
+	}
+	if err := d.ValidateNew(v.s.cfg.MaxTopicDepth()); err != nil {
+		return nil, explainFieldError(err)
+	}
+	effect := newEffect(req, counts{"sinks_added": 1})
+	if effect.Warnings, err = v.checkAdoption(ctx, key, former); err != nil {
+		return nil, err
+	}
+	addJobLoss(effect, v.groups().PreviewChange(ctx, former, &d))
+	warnOfFilters(effect, append(textfile.SplitList(d.Sink.Skip), d.Filter)...)
+	return v.s.warnInEffect(effect), explainFieldError(v.s.cfg.Declarations.Put(ctx, former, &d, req.GetDryRun()))
+}
+
+// checkAdoption refuses to take a group from its workers. former is nil unless the group is declared.
+func (v sinkService) checkAdoption(ctx context.Context, k groupinfo.Key, former *groupinfo.Declaration) (warnings []string, _ error) {
+	resp, err := v.groups().InspectGroup(ctx, &pb.InspectGroupRequest{Name: k.Name, Topic: k.Filter, Mountpoint: k.Mountpoint})
+	if err != nil && !isGroupUnknown(err) && apierror.ReasonOf(err) != pb.ErrorReason_ERROR_REASON_NODE_DOWN {
+		return nil, err
+	}
+	for _, m := range resp.GetMembers() {
+		if !sink.IsMember(m.GetClientId()) { // those of a deleted sink are about to leave
+			return nil, invalidArgument("name", fmt.Sprintf("the group %.200q has members, such as %.200q, which would get no more jobs; "+
+				"choose another name for the sink, or end their subscriptions", k, m.GetClientId()))
+		}
+	}
+	if former != nil {
+		warnings = []string{fmt.Sprintf("the sink takes over the declared group %.200q with its %s, and replaces the settings of that group",
+			k, human.Count(groupstats.CountBacklog(resp.GetGroup()), "job"))}
+	}
+	return warnings, nil
+}
+
+func (v sinkService) SetSink(ctx context.Context, req *pb.SetSinkRequest) (*pb.SetSinkResponse, error) {
+	if proto.Size(req.GetSettings())+proto.Size(req.GetGroup()) == 0 {
+		return nil, missing("settings", "specify at least one setting")
+	}
+	effect, err := repeatIfChanged(func() (*pb.Effect, error) {
+		former, err := v.findSink(ctx, req)
+		if err != nil {
+			return nil, err
+		}
+		d, err := v.applySettings(*former, req.GetSettings(), req.GetGroup())
+		if err != nil {
+			return nil, err
+		}
+		effect := addJobLoss(newEffect(req, counts{"sinks_changed": oneIf(d != *former)}), v.groups().PreviewChange(ctx, former, &d))
+		if d.Sink.Skip != former.Sink.Skip {
+			warnOfFilters(effect, textfile.SplitList(d.Sink.Skip)...)
+		}
+		// An equal declaration is stored too. It must prevail over an earlier change on a node that is cut off.
+		return v.s.warnInEffect(effect), v.s.cfg.Declarations.Put(ctx, former, &d, req.GetDryRun())
+	})
+	return &pb.SetSinkResponse{Effect: effect}, err
+}
+
+func (v sinkService) DeleteSink(ctx context.Context, req *pb.DeleteSinkRequest) (*pb.DeleteSinkResponse, error) {
+	if req.GetKeepJobs() && req.GetDiscardJobs() {
+		return nil, invalidArgument("discard_jobs", "the jobs can be either kept or discarded, not both")
+	}
+	effect, err := repeatIfChanged(func() (*pb.Effect, error) {
+		d, err := v.findSink(ctx, req)
+		switch {
+		case apierror.ReasonOf(err) == pb.ErrorReason_ERROR_REASON_SINK_UNKNOWN:
+			return nil, newUnknownSinkError(req).MarkGoalReached()
+		case err != nil:
+			return nil, err
+		case req.GetKeepJobs():
+			return v.detachSink(ctx, req, d)
+		}
+		return v.deleteWithGroup(ctx, req, d)
+	})
+	return &pb.DeleteSinkResponse{Effect: effect}, err
+}
+
+func (v sinkService) detachSink(ctx context.Context, req *pb.DeleteSinkRequest, former *groupinfo.Declaration) (*pb.Effect, error) {
+	d := *former
+	d.Sink = groupinfo.Sink{}
+	effect := newEffect(req, counts{"sinks_deleted": 1})
+	effect.Warnings = []string{fmt.Sprintf(`the group %.200q keeps its jobs and collects new ones until "group delete"`, d.Key)}
+	return v.s.warnInEffect(effect), v.s.cfg.Declarations.Put(ctx, former, &d, req.GetDryRun())
+}
+
+func (v sinkService) deleteWithGroup(ctx context.Context, req *pb.DeleteSinkRequest, d *groupinfo.Declaration) (*pb.Effect, error) {
+	const isDryRun = true // without a majority, the advice to discard the jobs would not help
+	if err := v.s.cfg.Declarations.Delete(ctx, d.Key, isDryRun); err != nil {
+		return nil, err
+	}
+	loss := v.groups().PreviewDeletion(ctx, d)
+	switch {
+	case req.GetDiscardJobs():
+	case loss.Jobs+loss.DeadLetters > 0:
+		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_SINK_HAS_JOBS,
+			fmt.Sprintf("the sink %.200q still has %s and %s", d.Name, human.Count(loss.Jobs, "job"), human.Count(loss.DeadLetters, "dead letter")))
+	case len(loss.Warnings) > 0:
+		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_SINK_HAS_JOBS, fmt.Sprintf("the sink %.200q may still have jobs: %s", d.Name, loss.Warnings[0]))
+	}
+	return addJobLoss(newEffect(req, counts{"sinks_deleted": 1}), loss), v.s.cfg.Declarations.Delete(ctx, d.Key, req.GetDryRun())
+}
+
+func newSinkGroupError(k groupinfo.Key) error {
+	return apierror.New(pb.ErrorReason_ERROR_REASON_GROUP_IS_SINK, fmt.Sprintf("the group %.200q belongs to a sink", k))
 }

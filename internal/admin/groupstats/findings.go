@@ -4,12 +4,15 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
 	"github.com/mqadmin/mqadmin/internal/admin/remedy"
+	"github.com/mqadmin/mqadmin/internal/admin/waitreport"
 	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/engine/waits"
 )
 
 // This file has the findings about single members, and about jobs that wait for something other than a free member.
@@ -221,4 +224,118 @@ func adviseOnUnconfirmed(g *pb.Group) string {
 		return subscribeAdvice
 	}
 	return "Let each worker finish its jobs before it stops."
+}
+
+// getsSingleJobs reports whether a member is a QoS 2 worker with a window of 1.
+func getsSingleJobs(m groupinfo.MemberReport) bool { return m.Online && m.QoS == 2 && m.Window == 1 }
+
+// judgeWindow names the limit that keeps a member below the fixed window of its group.
+func judgeWindow(g *pb.Group) *pb.GroupFinding {
+	if len(g.GetLimitedMembers()) == 0 {
+		return nil
+	}
+	m := g.GetLimitedMembers()[0]
+	cause, help, held := "the setting "+m.GetWindowLimit(), "Raise that setting, and reconnect the worker.", m.GetWindow()
+	switch groupinfo.WindowLimit(m.GetWindowLimit()) {
+	case groupinfo.LimitBytes:
+		cause, held = "the setting max_inflight_bytes or max_online_bytes", m.GetInFlight()
+	case groupinfo.LimitReceiveMaximum:
+		cause, help = "its Receive Maximum", "Raise the Receive Maximum in the worker's program."
+	case groupinfo.LimitPlugin:
+		cause, help = "the max_inflight_messages that a plugin has set for it", "Raise that value in the plugin, and reconnect the worker."
+	case groupinfo.LimitConcurrency:
+		cause, help = "its concurrency", "Raise the concurrency in the worker's program."
+	case groupinfo.LimitInflightMessages, groupinfo.LimitReceiveMaxClient:
+	}
+	return &pb.GroupFinding{
+		Kind: "window_limited", Help: help,
+		Text: fmt.Sprintf("The group has window=%d, but the member %.200q gets only %s at a time, because of %s.",
+			g.GetSettings().GetWindow(), m.GetClientId(), human.Count(held, "job"), cause),
+	}
+}
+
+// addCapacityAdvice extends the advice for a backlog that workers do not keep up with. The broker cannot tell whether a QoS 2 worker
+// with a window of 1 is slow, or is waiting for more jobs.
+func addCapacityAdvice(f *pb.GroupFinding, g *pb.Group) *pb.GroupFinding {
+	switch {
+	case isSink(g) && f.GetHelp() != "":
+		f.Steps = []*pb.Step{newStep(remedy.SetSink, g, "parallel", "")}
+	case g.GetSingleJobMembers() > 0 && isServed(g) && !isSink(g) && !failsEveryAttempt(g):
+		f.Help = strings.TrimSpace(f.GetHelp() + fmt.Sprintf(" The group sends one job at a time to %s. If workers acknowledge in batches or work in "+
+			"parallel, set window=N, where N is the number of jobs that each should hold.",
+			human.Count(g.GetSingleJobMembers(), "QoS 2 worker")))
+		f.Steps = []*pb.Step{newStep(chooseChange(g), g, "window", "")}
+	}
+	return f
+}
+
+// This file has the findings about jobs that wait for another node.
+
+// KindWaitsForNode is the kind of all those findings except KindHeld.
+const KindWaitsForNode = "waits_for_node"
+
+// addWaits gives each group its part of this node's waits.
+func (m *Monitor) addWaits(groups []*group) {
+	if m.cfg.ListWaits == nil {
+		return
+	}
+	list := m.cfg.ListWaits()
+	for _, g := range groups {
+		g.waits = waitreport.DescribeForGroup(m.cfg.Node, list, g.Key)
+	}
+}
+
+// judgeWaits returns a finding for each wait of a group.
+func judgeWaits(g *pb.Group) (problems, remarks []*pb.GroupFinding) {
+	for _, p := range g.GetPartitions() {
+		for _, w := range slices.Concat(deriveHeldWait(g, p), p.GetWaits()) {
+			f := &pb.GroupFinding{Kind: KindWaitsForNode, IsProblem: w.GetIsProblem(), Text: w.GetText(), Help: w.GetHelp(), Command: w.GetCommand()}
+			f.Steps = waitreport.ListSteps(p.GetNode(), w)
+			if isHeldWork(w) {
+				f.Kind = KindHeld
+			}
+			if f.GetIsProblem() {
+				problems = append(problems, f)
+			} else {
+				remarks = append(remarks, f)
+			}
+		}
+	}
+	return problems, remarks
+}
+
+// waitsForNode reports whether a partition has stopped some jobs because of another node.
+func waitsForNode(p *pb.GroupPartition) bool {
+	return p.GetHeld() > 0 || slices.ContainsFunc(p.GetWaits(), (*pb.Wait).GetIsProblem)
+}
+
+// CountHeldBeyondBacklog returns the number of jobs that wait for another node if that exceeds the backlog, and otherwise 0. The backlog lacks the jobs
+// of a node that does not answer.
+func CountHeldBeyondBacklog(g *pb.Group) (held int64) {
+	for _, p := range g.GetPartitions() {
+		for _, w := range p.GetWaits() {
+			if w.GetIsProblem() && (isHeldWork(w) || w.GetKind() == string(waits.Takeover)) {
+				held += w.GetCount()
+			}
+		}
+	}
+	if held <= CountBacklog(g) {
+		return 0
+	}
+	return held
+}
+
+func isHeldWork(w *pb.Wait) bool { return w.GetKind() == string(waits.HeldWork) }
+
+// deriveHeldWait describes the held jobs of a node that reports no wait for them, because it is still starting.
+func deriveHeldWait(g *pb.Group, p *pb.GroupPartition) []*pb.Wait {
+	if p.GetHeld() == 0 || slices.ContainsFunc(p.GetWaits(), isHeldWork) {
+		return nil
+	}
+	w := waits.Wait{Kind: waits.HeldWork, Name: p.GetHeldFor(), Obstacle: waits.NodeIsNeeded}
+	if p.HeldSeconds != nil {
+		w.Until, w.Obstacle = time.Now().Add(time.Duration(p.GetHeldSeconds()*float64(time.Second))), waits.NoObstacle
+	}
+	w.AddGroup(groupspec.KeyOf(g), p.GetHeld())
+	return waitreport.DescribeForGroup(p.GetNode(), waits.List{w}, groupspec.KeyOf(g))
 }

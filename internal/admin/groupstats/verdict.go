@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
@@ -271,4 +272,79 @@ func describeState(g *pb.Group) string {
 		return forecast
 	}
 	return kind + ", " + forecast
+}
+
+// pauseSeconds is the time for which the backlog of a paused group may grow before that is a problem. The alert GroupStaysPaused has it too.
+const pauseSeconds = 15 * 60
+
+// pause describes the backlog of a paused group on this node. It is zero for another group.
+type pause struct {
+	// growth is the number of jobs that have arrived during the pause and are still there.
+	growth int64
+	// growsSince is zero while growth is 0.
+	growsSince time.Time
+}
+
+// followPause continues the pause of the last sample. The jobs in the first sample after the start were loaded from disk, and those of a
+// takeover were not accepted here, so neither are growth. The caller has locked m.mu.
+func (m *Monitor) followPause(g *group, now time.Time) pause {
+	if g.declaration == nil || !g.declaration.Paused || m.samples == 0 {
+		return pause{}
+	}
+	last := m.findLastSample(g)
+	change := min(g.countBacklog()-last.backlog, int64(increase(last.Accepted, g.Own.Accepted)))
+	p := pause{growth: last.pause.growth + change, growsSince: last.pause.growsSince}
+	if p.growth <= 0 {
+		return pause{}
+	}
+	if p.growsSince.IsZero() {
+		p.growsSince = now
+	}
+	return p
+}
+
+func judgePause(g *pb.Group) *pb.GroupFinding {
+	if !g.GetSettings().GetPaused() {
+		return nil
+	}
+	f := &pb.GroupFinding{Kind: "paused", Text: "The group is paused.", Help: "It accepts jobs, but sends none until you resume it."}
+	if g.GetPausedGrowthSeconds() >= pauseSeconds {
+		f.IsProblem = true
+		f.Text = fmt.Sprintf("The group is still paused, and its backlog has grown by %s in the last %s.",
+			human.Count(g.GetPausedGrowth(), "job"), FormatSeconds(g.GetPausedGrowthSeconds()))
+	}
+	return recommend(f, newStep(remedy.ResumeGroup, g))
+}
+
+// IsFinished reports whether a group is retired and has nothing left. g must be a result of Sum.
+func IsFinished(g *pb.Group) bool {
+	return g.GetRetired() && g.GetUnfinished()+g.GetDeadLetters()+g.GetMembers() == 0
+}
+
+func judgeRetirement(g *pb.Group) *pb.GroupFinding {
+	if !g.GetRetired() {
+		return nil
+	}
+	cause := "The group was pruned"
+	if g.GetNewTopic() != "" {
+		cause = fmt.Sprintf("The group now has the topic %.200q", g.GetNewTopic())
+	}
+	f := &pb.GroupFinding{Kind: KindRetired, IsProblem: true}
+	switch {
+	case CountBacklog(g) > 0:
+		f.Text = cause + ", and has left a backlog of " + human.Count(CountBacklog(g), "job") + "."
+		f.Help = "Give the jobs to another group, or delete them."
+		f.Steps = []*pb.Step{newStep(remedy.MoveJobs, g, "to", ""), newStep(remedy.PurgeGroup, g)}
+	case g.GetDeadLetters() > 0:
+		f.Text = cause + ", and has left " + human.Count(g.GetDeadLetters(), "dead letter") + "."
+		f.Help = "Delete them, or replay them, so that they can move to another group. " + outcomeAdvice
+		return recommendReplay(f, g, remedy.DeleteDeadLetters)
+	case g.GetMembers() > 0 && g.GetNewTopic() != "":
+		successor := groupinfo.Key{Name: g.GetName(), Filter: g.GetNewTopic()}
+		f.Text = cause + ", but the former topic still has " + human.Count(g.GetMembers(), "member") + "."
+		f.Help = fmt.Sprintf("Make the workers subscribe to %.200q, and end their former subscriptions.", successor.Subscription())
+	default:
+		f.Text, f.IsProblem = cause+", and ends when it has no jobs and no members.", false
+	}
+	return f
 }

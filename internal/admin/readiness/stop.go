@@ -7,8 +7,11 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/finding"
+	"github.com/mqadmin/mqadmin/internal/admin/remedy"
 )
 
 // catchUpTime is how long CheckSafeToStop gives the other nodes to apply the changes that exist when it starts.
@@ -181,4 +184,144 @@ func describeCatchUp(m *pb.Member, required uint64, voters int) string {
 		return fmt.Sprintf("has not received %d bytes of spooled messages yet", m.GetSpooledBytes())
 	}
 	return ""
+}
+
+// Standing says whether a node still has a cluster to protect.
+type Standing int
+
+const (
+	// InService is the standing of a member, and of a node that searches for its cluster.
+	InService Standing = iota
+	// Removed means that the node was removed from its cluster, and has not joined one since. It has no clients and no vote.
+	Removed
+	// Dismantled means that the host names of all members were deleted, so no member that stops can return.
+	Dismantled
+)
+
+// Restart is the result of a node's check of its own next start.
+type Restart struct {
+	Standing Standing
+	// Lasting problems end only if an operator changes something. Passing problems can end by themselves.
+	Lasting, Passing []string
+}
+
+// CheckSafeToStop adds the problems of the next start to those of the cluster.
+func (r Restart) CheckSafeToStop(ctx context.Context, fetch Fetch, req *pb.CheckSafeToStopRequest) (*pb.CheckSafeToStopResponse, error) {
+	if r.Standing != InService {
+		req = &pb.CheckSafeToStopRequest{}
+	}
+	resp, err := CheckSafeToStop(ctx, fetch, req)
+	if err != nil {
+		return nil, err
+	}
+	if r.Standing == Removed {
+		return &pb.CheckSafeToStopResponse{SafeToStop: true, Node: resp.GetNode()}, nil
+	}
+	problems, canImprove := slices.Concat(r.Lasting, r.Passing), len(r.Passing) > 0
+	if !resp.GetSafeToStop() {
+		problems, canImprove = append(problems, resp.GetProblem()), canImprove || !resp.GetLasting()
+	}
+	if len(problems) > 0 {
+		resp.SafeToStop, resp.Problem, resp.Lasting = false, strings.Join(problems, "; "), r.Standing == Dismantled || !canImprove
+	}
+	return resp, nil
+}
+
+// isLasting reports whether the problems of the last state come only from settings, or from the lack of a second member.
+func (c *stopCheck) isLasting(view *pb.ShowClusterResponse) bool {
+	if members := view.GetMembers(); len(members) == 1 {
+		return !HasReason(members[0], Seeking)
+	}
+	corrected := proto.CloneOf(view)
+	for _, m := range corrected.GetMembers() {
+		if m.GetAutonomy() != nil {
+			m.Autonomy.Obstacles = nil
+		}
+	}
+	return (&stopCheck{previous: c.required}).findProblems(corrected) == ""
+}
+
+// ExplainStaleCopy says why the holder does not use the second copy of a member that is down, and when it will. The text has
+// no final period.
+func ExplainStaleCopy(m *pb.Member) string {
+	holder := m.GetCopyHolder()
+	reason := fmt.Sprintf("Their second copy on %s is not in use, because %s may have continued while %s was not running", holder, m.GetNode(), holder)
+	if at := m.GetCopyUsableAt(); at != nil {
+		return fmt.Sprintf("%s; %s takes over at %s (message_store.reassign_after), except for work that is held without a time limit",
+			reason, holder, at.AsTime().UTC().Format(time.RFC3339))
+	}
+	return reason + "; start or remove that node"
+}
+
+// HasWitness reports whether a member is a witness. The netsplit settings have no effect then.
+func HasWitness(view *pb.ShowClusterResponse) bool {
+	return slices.ContainsFunc(view.GetMembers(), (*pb.Member).GetWitness)
+}
+
+// ListDataNodes returns the members that are not witnesses.
+func ListDataNodes(view *pb.ShowClusterResponse) []*pb.Member {
+	return slices.DeleteFunc(slices.Clone(view.GetMembers()), (*pb.Member).GetWitness)
+}
+
+// AcceptsClients reports whether a new client can connect to a member.
+func AcceptsClients(m *pb.Member) bool {
+	return m.GetRunning() && m.GetReady() && !m.GetCordoned() && !m.GetWitness()
+}
+
+// describeWitnessLinks names the running witnesses that a member cannot reach.
+func describeWitnessLinks(m *pb.Member) string {
+	return m.GetNode() + " cannot reach the witness " + strings.Join(m.GetUnreachableWitnesses(), ", ")
+}
+
+// findWitnessProblems returns why the remaining nodes would serve no clients after the stop of the node that sent view, although
+// they are a majority together with a witness.
+func findWitnessProblems(view *pb.ShowClusterResponse) (problems []string) {
+	dataNodes := ListDataNodes(view)
+	self := slices.IndexFunc(dataNodes, func(m *pb.Member) bool { return m.GetNode() == view.GetNode() })
+	if self < 0 {
+		return nil
+	}
+	others := slices.Delete(dataNodes, self, self+1)
+	if !slices.ContainsFunc(others, AcceptsClients) {
+		problems = append(problems, "no other data node accepts clients")
+	}
+	if len(others) == 1 && slices.Contains(others[0].GetAutonomy().GetObstacles(), RefusesWithoutCopy) {
+		problems = append(problems, others[0].GetNode()+" would refuse messages, because a witness holds no second copy ("+RefusesWithoutCopy+")")
+	}
+	return problems
+}
+
+// RefusesWithoutCopy is the obstacle to serving alone that a witness does not remove.
+const RefusesWithoutCopy = "message_store.without_copy = refuse"
+
+func isDown(m *pb.Member) bool { return !m.GetRunning() || m.GetDiverged() }
+
+func isDownWitness(m *pb.Member) bool { return m.GetWitness() && !m.GetRunning() }
+
+// FindWitnessOfPair returns the witness if the other members are two running data nodes, or nil. These can still remove it.
+func FindWitnessOfPair(view *pb.ShowClusterResponse) *pb.Member {
+	members, dataNodes := view.GetMembers(), ListDataNodes(view)
+	if len(members) != 3 || len(dataNodes) != 2 || !view.GetHasQuorum() || slices.ContainsFunc(dataNodes, isDown) {
+		return nil
+	}
+	return members[slices.IndexFunc(members, (*pb.Member).GetWitness)]
+}
+
+// offerPlainPair returns the end of a refusal if the witness of a pair is among the nodes that prevent a stop, or "".
+func offerPlainPair(view *pb.ShowClusterResponse, obstacles []string) string {
+	witness := FindWitnessOfPair(view)
+	if witness == nil || !slices.Contains(obstacles, witness.GetNode()) {
+		return ""
+	}
+	return "; before you stop a node, repair the witness, or return to a plain pair and join the witness again later: " +
+		remedy.FormatCommand(remedy.RemoveNode.With("node", witness.GetNode()))
+}
+
+// WarnOfStop returns a warning if the stop of the node that sent view ends the service of a cluster with a witness. Its operator
+// may still rely on the netsplit settings. The view needs no figures of other members.
+func WarnOfStop(view *pb.ShowClusterResponse) []string {
+	if problem := describeMinority(view); problem != "" && HasWitness(view) && view.GetHasQuorum() && len(view.GetMembers()) > 1 {
+		return []string{"no node serves clients after this stop: " + problem}
+	}
+	return nil
 }

@@ -1,14 +1,19 @@
 package readiness
 
 import (
+	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/finding"
 	"github.com/mqadmin/mqadmin/internal/admin/remedy"
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
 // This file has the one judgement of whether a cluster would survive the next failure. doctor, the console, safe-to-stop,
@@ -194,4 +199,140 @@ func judgeWitnessMemory(view *pb.ShowClusterResponse, witness *pb.Member) []Weak
 		// These are the shares that the witness would allow itself.
 		Step: remedy.ChangeSettings.With("max_session_memory", fmt.Sprint(budget/4, "MB"), "max_retained_memory", fmt.Sprint(budget/8, "MB"), "--persist", ""),
 	}}
+}
+
+// judgeZones names each zone without which the other voters are not a majority. It leaves a pair to AdviseNetsplit.
+func judgeZones(view *pb.ShowClusterResponse) (found []Weakness) {
+	if len(view.GetMembers()) <= 2 {
+		return nil
+	}
+	voters, votes := listVoters(view), map[string]int{}
+	for _, m := range voters {
+		votes[m.GetZone()]++
+	}
+	for _, zone := range slices.Sorted(maps.Keys(votes)) {
+		if zone == "" || len(voters)-votes[zone] > len(voters)/2 {
+			continue
+		}
+		w := Weakness{
+			Kind: finding.ZoneIndispensable, Weight: Risk,
+			Text: fmt.Sprintf("The cluster cannot lose the zone %.100q, which has %d of the %d votes", zone, votes[zone], len(voters)),
+			Help: "If that zone fails, the other nodes have no majority. Add or start nodes or witnesses in other zones, and set their cluster.zone. " +
+				"Three nodes in three zones are enough, and so are five or more if they include two in one zone, two in another and one in a third.",
+		}
+		if isElsewhere := func(m *pb.Member) bool { return m.GetZone() != zone }; !slices.ContainsFunc(ListDataNodes(view), isElsewhere) {
+			w.Weight = Remark // the cluster was not built to survive that
+		}
+		found = append(found, w)
+	}
+	return found
+}
+
+// netsplitSettings let a node serve clients without a majority. A pair needs them, and a larger cluster is safer without them.
+func netsplitSettings() []string {
+	return []string{"allow_register_during_netsplit", "allow_publish_during_netsplit", "allow_subscribe_during_netsplit", "allow_unsubscribe_during_netsplit"}
+}
+
+// AdviseNetsplit returns nil if the settings suit the cluster, or if there is no quorum, which the command needs. In a larger
+// cluster it reports only all four settings together, which are left over from a pair. Fewer are a deliberate choice.
+func AdviseNetsplit(view *pb.ShowClusterResponse) *Weakness {
+	allOn, notAllOn := SortByNetsplitSettings(view)
+	switch size := len(view.GetMembers()); {
+	case !view.GetHasQuorum() || HasWitness(view):
+	case size == 2 && notAllOn != nil:
+		return &Weakness{
+			Kind: finding.PairWithoutFailover, Weight: Risk, Step: newNetsplitStep("on"),
+			Text: "This cluster of two cannot survive the failure of a node, because netsplit settings are off on " + strings.Join(notAllOn, " and "),
+			Help: "Add a third node or a witness, or let each node serve clients alone. A network cut can then repeat messages. To turn the settings on:",
+		}
+	case size > 2 && allOn != nil:
+		return &Weakness{
+			Kind: finding.NetsplitSettingsOn, Weight: Risk, Step: newNetsplitStep("off"),
+			Text: "The cluster has more than two nodes, but the netsplit settings are still on for " + strings.Join(allOn, ", "),
+			Help: "A node that is cut off keeps serving clients, which can repeat messages. The cluster survives a failure without them. To turn them off:",
+		}
+	}
+	return nil
+}
+
+// SortByNetsplitSettings returns the members that have all four settings on, and those that do not. It omits members that have not answered.
+func SortByNetsplitSettings(view *pb.ShowClusterResponse) (allOn, notAllOn []string) {
+	for _, m := range view.GetMembers() {
+		isOff := func(key string) bool { return slices.Contains(m.GetAutonomy().GetObstacles(), key+" = off") }
+		switch {
+		case m.GetAutonomy() == nil:
+		case slices.ContainsFunc(netsplitSettings(), isOff):
+			notAllOn = append(notAllOn, m.GetNode())
+		default:
+			allOn = append(allOn, m.GetNode())
+		}
+	}
+	return allOn, notAllOn
+}
+
+func newNetsplitStep(value string) *pb.Step {
+	var arguments []string
+	for _, key := range netsplitSettings() {
+		arguments = append(arguments, key, value)
+	}
+	return remedy.ChangeSettings.With(append(arguments, "--persist", "")...)
+}
+
+// monitorInterval is the usual time between two scrapes of the metrics.
+const monitorInterval = 15 * time.Second
+
+// Monitor turns FindWeaknesses into metrics. It asks the other nodes in the background, because a scrape must not wait for them.
+type Monitor struct {
+	fetch      Fetch
+	isInCharge func() bool
+	latest     atomic.Pointer[pb.ShowClusterResponse]
+}
+
+// NewMonitor registers the metrics. They are 0 while isInCharge returns false, so that only one node raises an alert.
+func NewMonitor(r *metrics.Registry, fetch Fetch, isInCharge func() bool) *Monitor {
+	m := &Monitor{fetch: fetch, isInCharge: isInCharge}
+	for _, kind := range listWeaknessKinds() {
+		isOfKind := func(w Weakness) bool { return w.Kind == kind && w.Weight > Remark }
+		r.Gauge("cluster_weakness", "The value is 1 on the leader while the cluster may not survive the next failure for the given reason.",
+			oneWhile(func() bool { return slices.ContainsFunc(FindWeaknesses(m.readView()), isOfKind) }),
+			metrics.Label{Name: "reason", Value: string(kind)})
+	}
+	r.Gauge("cluster_voter_lag_seconds", "How far the slowest running voter is behind the leader, in seconds. "+
+		"Only the leader reports it, and not in a plain pair.", m.measureLag)
+	return m
+}
+
+// Run keeps the metrics current until ctx ends.
+func (m *Monitor) Run(ctx context.Context) {
+	for cadence.Sleep(ctx, monitorInterval) {
+		m.Refresh(ctx)
+	}
+}
+
+// Refresh judges the cluster once. After an error, the previous judgement stands.
+func (m *Monitor) Refresh(ctx context.Context) {
+	if !m.isInCharge() {
+		m.latest.Store(nil)
+		return
+	}
+	if view, err := m.fetch(ctx); err == nil {
+		m.latest.Store(view)
+	}
+}
+
+// readView returns nil, which has no members, if there is no judgement.
+func (m *Monitor) readView() *pb.ShowClusterResponse {
+	if view := m.latest.Load(); view != nil && m.isInCharge() {
+		return view
+	}
+	return nil
+}
+
+func (m *Monitor) measureLag() (seconds int64) {
+	for _, voter := range listVoters(m.readView()) {
+		if voter.GetRunning() {
+			seconds = max(seconds, voter.GetLagTime().GetSeconds())
+		}
+	}
+	return seconds
 }

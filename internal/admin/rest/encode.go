@@ -2,6 +2,7 @@ package rest
 
 import (
 	"bufio"
+	"bytes"
 	"cmp"
 	"encoding/base64"
 	"encoding/json"
@@ -10,6 +11,7 @@ import (
 	"strings"
 
 	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
@@ -128,4 +130,13 @@ func (e *encoder) writeBase64(b []byte) {
 	_, err := w.Write(b)
 	e.err = cmp.Or(e.err, err, w.Close())
 	e.writeText(`"`)
+}
+
+// Marshal returns the JSON that the REST API sends for a message.
+func Marshal(m proto.Message) ([]byte, error) {
+	var b bytes.Buffer
+	e := newEncoder(&b)
+	e.writeMessage(m.ProtoReflect())
+	err := e.flush()
+	return b.Bytes(), err
 }

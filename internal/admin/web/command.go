@@ -149,3 +149,16 @@ func (h *handler) alert(w http.ResponseWriter, status int, texts ...string) {
 	}
 	h.write(w, status, e)
 }
+
+// restPath begins the paths of the REST API.
+const restPath = rest.Prefix + "/"
+
+func (h *handler) restRoutes() (map[string]http.Handler, error) {
+	if h.Connect == nil {
+		return nil, nil
+	}
+	return rest.Handlers(func(r *http.Request) grpc.ClientConnInterface { return h.Connect(callerOf(r), r.RemoteAddr) })
+}
+
+// fail answers with an error of the admin API.
+func (h *handler) fail(w http.ResponseWriter, err error) { rest.WriteError(w, err) }

@@ -6,10 +6,12 @@ package web
 
 import (
 	"context"
+	"embed"
 	"encoding/json"
 	"fmt"
 	"log/slog"
 	"net/http"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -379,4 +381,22 @@ type promLog struct{ log *slog.Logger }
 // Println logs an error of a scrape.
 func (p promLog) Println(v ...any) {
 	p.log.Error("cannot export metrics", "error", strings.TrimSpace(fmt.Sprintln(v...)))
+}
+
+// page is the status page. It draws the data of /status.json.
+//
+//go:embed page
+var page embed.FS
+
+// pageRoutes serves the status page.
+func pageRoutes() map[string]http.Handler {
+	out := map[string]http.Handler{}
+	for url, file := range map[string]string{
+		"/status": "status.html", "/status/status.js": "status.js", "/status/status.css": "status.css",
+	} {
+		out[url] = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			http.ServeFileFS(w, r, page, path.Join("page", file))
+		})
+	}
+	return out
 }
