@@ -5,18 +5,29 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin"
+	"github.com/mqadmin/mqadmin/internal/admin/console/consoleurl"
+	"github.com/mqadmin/mqadmin/internal/admin/doctor"
+	"github.com/mqadmin/mqadmin/internal/admin/finding"
+	"github.com/mqadmin/mqadmin/internal/admin/remedy"
 	"github.com/mqadmin/mqadmin/internal/admin/search"
+	"github.com/mqadmin/mqadmin/internal/admin/sso"
+	"github.com/mqadmin/mqadmin/internal/base/platform"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
+	"github.com/mqadmin/mqadmin/internal/cluster/quota"
 	"github.com/mqadmin/mqadmin/internal/cluster/router"
 	"github.com/mqadmin/mqadmin/internal/config"
+	"github.com/mqadmin/mqadmin/internal/engine/diskshare"
+	"github.com/mqadmin/mqadmin/internal/engine/listener"
+	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/plugin/webhooks"
 )
@@ -168,4 +179,138 @@ func (r retainedMessages) DeleteExpired(ctx context.Context, mountpoint, topic s
 func (r retainedMessages) Import(ctx context.Context, m *message.Message, try bool) (message.Import, error) {
 	m.ID = r.nextIDs(1)
 	return r.router.ImportRetained(ctx, m, try)
+}
+
+// This file has the evidence from which a repeated "node stop" concludes that the node has already stopped.
+
+// portProbeTimeout is how long IsPortClosed waits for the answer of a host.
+const portProbeTimeout = 2 * time.Second
+
+// peerProcesses implements admin.PeerProcesses.
+type peerProcesses struct {
+	sys  *System
+	port *peer.Port
+	meta *meta.Store
+}
+
+func (p peerProcesses) findMember(name string) state.Member {
+	for _, m := range p.meta.Members() {
+		if m.Name == name {
+			return *m
+		}
+	}
+	return state.Member{}
+}
+
+// Incarnation implements admin.PeerProcesses.
+func (p peerProcesses) Incarnation(name string) uint32 { return p.findMember(name).Incarnation }
+
+// IsPortClosed implements admin.PeerProcesses.
+func (p peerProcesses) IsPortClosed(ctx context.Context, name string) bool {
+	address, ok := p.port.Address(p.findMember(name).ID)
+	if !ok {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, portProbeTimeout)
+	defer cancel()
+	conn, err := p.sys.Dial(ctx, "tcp", address)
+	if err == nil {
+		_ = conn.Close()
+	}
+	return errors.Is(err, platform.ErrRefused)
+}
+
+// signOnCheckTimeout lets doctor report a provider that hangs within the default timeout of mqadmin.
+const signOnCheckTimeout = 3 * time.Second
+
+// checkup runs the doctor on this node.
+type checkup struct {
+	signOn       *sso.Provider
+	adminServers *adminServers
+	consoleLinks consoleLinks
+}
+
+// checkCluster runs the doctor as a caller of its own, because the call may have come from another node, whose calls are never forwarded.
+func (c checkup) checkCluster(ctx context.Context) (*pb.CheckClusterResponse, error) {
+	return doctor.Check(ctx, c.adminServers.http.Connect(admin.Identity{Name: admin.Doctor, Role: pb.Role_ROLE_OPERATOR}, nil), c.checkSignOn)
+}
+
+// checkSignOn returns the problems of single sign-on on this node, for doctor.
+func (c checkup) checkSignOn(ctx context.Context) (problems []*pb.Problem) {
+	if c.signOn == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, signOnCheckTimeout)
+	defer cancel()
+	redirectURL := c.consoleLinks.findURL()
+	if redirectURL != "" {
+		redirectURL += consoleurl.CallbackPath
+	}
+	for _, f := range c.signOn.Diagnose(ctx, redirectURL) {
+		problems = append(problems, &pb.Problem{Kind: string(finding.SignOn), Check: "sign-on", Manual: remedy.SignOn, Text: f.Text, Help: f.Help})
+	}
+	return problems
+}
+
+// limitReport finds the limits that are nearly reached, for doctor.
+type limitReport struct {
+	quotas      *quota.Keeper
+	meta        *meta.Store
+	router      *router.Router
+	sessions    *session.Manager
+	listeners   *listener.Manager
+	diskMonitor *diskshare.Monitor
+	settings    *liveSettings
+}
+
+// listFull returns the limits of which less than a tenth is left, and the quotas that have recently applied.
+func (r limitReport) listFull() []*pb.FullLimit {
+	list := r.quotas.ListExceeded()
+	check := func(kind pb.FullLimit_Kind, setting string, used, limit int64, findLargest func() quota.Consumer) {
+		if limit <= 0 || used < limit-limit/10 {
+			return
+		}
+		c := findLargest()
+		list = append(list, &pb.FullLimit{
+			Kind: kind, Name: setting, Used: used, Limit: limit, Consumer: strings.ToValidUTF8(c.Name, "?"), Mountpoint: c.Mountpoint, Consumed: c.Amount,
+		})
+	}
+	v, routing := r.meta.View(), r.settings.routing.Load()
+	bytes, memory := r.router.MeasureRetained()
+	check(pb.FullLimit_KIND_RETAINED, "max_retained_bytes", bytes, routing.MaxRetainedBytes, func() quota.Consumer {
+		return quota.FindLargestPrefix(v, (*message.Packed).Size)
+	})
+	check(pb.FullLimit_KIND_RETAINED, "max_retained_memory", memory, routing.MaxRetainedMemory, func() quota.Consumer {
+		return quota.FindLargestPrefix(v, (*message.Packed).EstimateMemory)
+	})
+	check(pb.FullLimit_KIND_SESSIONS, "max_session_memory", v.SessionMemory(), r.quotas.Settings().SessionMemory, func() quota.Consumer {
+		return quota.FindLargestUser(quota.MeasureSessions(v))
+	})
+	for _, l := range r.listeners.List() {
+		key := l.Config.Key
+		if !key.Type.MQTT() {
+			continue
+		}
+		setting := fmt.Sprintf("listener.%s.%s.max_connections", key.Type, key.Name)
+		check(pb.FullLimit_KIND_LISTENER, setting, l.Active, int64(l.Config.MaxConnections), func() quota.Consumer {
+			return quota.FindLargestUser(r.sessions.CountByUser(string(key.Type), key.Name))
+		})
+	}
+	return append(list, r.listLargeBacklogs()...)
+}
+
+// listLargeBacklogs returns the largest backlog, if the disks will soon have no room for it.
+func (r limitReport) listLargeBacklogs() []*pb.FullLimit {
+	s := r.diskMonitor.Status()
+	if s.Largest.Bytes == 0 {
+		return nil
+	}
+	kind := pb.FullLimit_KIND_SESSION_BACKLOG
+	if s.Largest.Kind == diskshare.Group {
+		kind = pb.FullLimit_KIND_GROUP_BACKLOG
+	}
+	return []*pb.FullLimit{{
+		Kind: kind, Name: config.ReservedSpace, Used: s.Used, Limit: s.Total(),
+		Consumer: strings.ToValidUTF8(s.Largest.Name, "?"), Mountpoint: s.Largest.Mountpoint, Consumed: s.Largest.Bytes,
+	}}
 }

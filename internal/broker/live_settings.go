@@ -1,11 +1,18 @@
 package broker
 
 import (
+	"context"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/budget"
+	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/base/textfile"
 	"github.com/mqadmin/mqadmin/internal/cluster/account"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/quota"
 	"github.com/mqadmin/mqadmin/internal/cluster/reach"
 	"github.com/mqadmin/mqadmin/internal/cluster/replica"
@@ -16,7 +23,9 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 	"github.com/mqadmin/mqadmin/internal/observe/exporter"
+	"github.com/mqadmin/mqadmin/internal/observe/logging"
 )
 
 // liveSettings has the current settings in the form in which each part wants them. It implements cluster.Settings, and the
@@ -168,4 +177,103 @@ func (s *liveSettings) sizeWitness() int64 {
 		return own
 	}
 	return min(budget.SizeFor(sessions+retained), own)
+}
+
+// followSettings passes changed settings to the running parts of the broker. Parts that read b.live
+// at each use are not listed here.
+func (b *Broker) followSettings() {
+	b.live.Check = b.plugins.checkChange
+	b.live.Follow(func(before, after *config.Config) {
+		b.settings.derive(after)
+		b.quotas.SetSettings(b.settings.quotaSettings(after))
+		b.plugins.reconfigure(before, after)
+		setLogLevel(b.log, after)
+		b.cluster.Failover.OnSettingsChanged()
+	})
+}
+
+// topicFilters is a setting with topic filters that is asked for single messages.
+type topicFilters struct {
+	p atomic.Pointer[[]string]
+}
+
+// store replaces the filters by those of a comma-separated list.
+func (f *topicFilters) store(list string) {
+	filters := textfile.SplitList(list)
+	f.p.Store(&filters)
+}
+
+// match reports whether a filter matches the topic.
+func (f *topicFilters) match(name string) bool {
+	return slices.ContainsFunc(*f.p.Load(), func(filter string) bool { return topic.Match(filter, name) })
+}
+
+// hasRaisedInflightLimit ignores a setting with the default value, because the files of VerneMQ and of the packages contain it.
+func hasRaisedInflightLimit(c *config.Config) bool {
+	limit := c.Int("max_inflight_messages")
+	return limit == 0 || limit > config.DefaultMaxInflight
+}
+
+// findInflightSource ignores a setting with the default value too.
+func findInflightSource(c *config.Config) queue.LimitSource {
+	if c.Int("max_inflight_messages") == config.DefaultMaxInflight {
+		return queue.LimitDefault
+	}
+	return queue.LimitSetting
+}
+
+// setLogLevel is log.console.level and log.syslog.level, bounded by log.level.
+func setLogLevel(log *logging.Logger, c *config.Config) {
+	o, err := c.Logging()
+	if err != nil || log.Level == nil { // levels were checked as words of the table
+		return
+	}
+	log.Level.Set(o.Level)
+	_ = log.SetLevel("syslog", o.Syslog.Level) // there may be none
+}
+
+// settingsSync applies the cluster-wide settings from the metadata to this node. They include those that were set while
+// the node was down, or before it joined.
+type settingsSync struct {
+	live    *config.Live
+	log     *logging.Logger
+	meta    *meta.Store
+	changed chan struct{} // capacity 1
+	turn    *sync.Mutex   // keeps an older view from being applied after a newer one
+}
+
+// Apply implements meta.Observer. Changing a setting may take longer than an
+// observer may, so run does that.
+func (e settingsSync) Apply(_ uint64, events []state.Event) {
+	for _, ev := range events {
+		if _, ok := ev.(state.SettingsChanged); ok {
+			latch.Signal(e.changed)
+		}
+	}
+}
+
+// Reset implements meta.Observer.
+func (e settingsSync) Reset(uint64, *state.View) { latch.Signal(e.changed) }
+
+// Quorum implements meta.Observer.
+func (e settingsSync) Quorum(bool) {}
+
+func (e settingsSync) run(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-e.changed:
+			e.applySettings()
+		}
+	}
+}
+
+// applySettings makes the cluster-wide settings take effect on this node.
+func (e settingsSync) applySettings() {
+	e.turn.Lock()
+	defer e.turn.Unlock()
+	if err := e.live.Share(e.meta.View().Settings()); err != nil {
+		e.log.Error("cannot apply a cluster-wide setting on this node", "error", err)
+	}
 }

@@ -7,7 +7,10 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sync"
 	"sync/atomic"
+
+	"golang.org/x/sync/errgroup"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/cluster"
@@ -271,4 +274,99 @@ func (h *pluginHost) openChains() {
 		}
 	}
 	h.hasChains.Store(true)
+}
+
+// pluginSet holds the enabled plugins. Each runs in a goroutine, which ends when the plugin is disabled or the broker stops.
+type pluginSet struct {
+	mu   sync.Mutex // guards the fields below
+	list []runningPlugin
+	run  func(plugin.Instance) (stop func()) // nil until start
+}
+
+// runningPlugin is an enabled plugin.
+type runningPlugin struct {
+	plugin.Instance
+	name string
+	stop func() // ends its goroutine; nil before it runs
+}
+
+// all returns the plugins in the order in which they were enabled.
+func (s *pluginSet) all() []plugin.Instance {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	out := make([]plugin.Instance, len(s.list))
+	for i, p := range s.list {
+		out[i] = p.Instance
+	}
+	return out
+}
+
+func (s *pluginSet) add(name string, p plugin.Instance) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r := runningPlugin{Instance: p, name: name}
+	if s.run != nil {
+		r.stop = s.run(p)
+	}
+	s.list = append(s.list, r)
+}
+
+func (s *pluginSet) has(name string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.ContainsFunc(s.list, func(p runningPlugin) bool { return p.name == name })
+}
+
+// remove stops a plugin and reports whether it was enabled.
+func (s *pluginSet) remove(name string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	before := len(s.list)
+	s.list = slices.DeleteFunc(slices.Clone(s.list), func(p runningPlugin) bool {
+		if p.name == name && p.stop != nil {
+			p.stop()
+		}
+		return p.name == name
+	})
+	return len(s.list) < before
+}
+
+// start runs all plugins, including those that are added later, until ctx ends.
+func (s *pluginSet) start(ctx context.Context, group *errgroup.Group) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.run = func(p plugin.Instance) func() {
+		ctx, stop := context.WithCancel(ctx)
+		group.Go(func() error { p.Run(ctx); return nil })
+		return stop
+	}
+	for i, p := range s.list {
+		s.list[i].stop = s.run(p.Instance)
+	}
+}
+
+// localOnly allows publish and subscribe on a broker without a configuration file whose listeners
+// are all on loopback, so that a first trial needs no ACL. Stored users need rules there too.
+type localOnly struct{ clients fileClients }
+
+const localOnlyName = "local_only"
+
+// Prompt implements hook.Prompt: these hooks never block.
+func (localOnly) Prompt() {}
+
+// AuthOnPublish allows every topic.
+func (l localOnly) AuthOnPublish(_ context.Context, p *hook.Publish) (*hook.PublishModifiers, hook.Result) {
+	return nil, l.decide(&p.Client)
+}
+
+// AuthOnSubscribe allows every filter.
+func (l localOnly) AuthOnSubscribe(_ context.Context, s *hook.Subscribe) (*hook.SubscribeModifiers, hook.Result) {
+	return nil, l.decide(&s.Client)
+}
+
+func (l localOnly) decide(c *hook.Client) hook.Result {
+	if l.clients.StoresUser(c) {
+		return hook.Pass().Because("a stored user needs an ACL rule for the topic")
+	}
+	return hook.Allow()
 }

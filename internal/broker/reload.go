@@ -1,9 +1,14 @@
 package broker
 
 import (
+	"context"
 	"errors"
+	"log/slog"
 	"slices"
 	"strings"
+	"sync/atomic"
+
+	"golang.org/x/sync/errgroup"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/audit"
@@ -162,4 +167,25 @@ func (r reloader) watchedFiles() []watch.Source {
 		}
 	}
 	return append(out, watch.Source{Files: r.secrets.listFiles(), Reload: func() { _ = r.secrets.reload() }}) // as above
+}
+
+// fileWatch reloads files when they change.
+type fileWatch struct {
+	watcher atomic.Pointer[watch.Watcher] // nil until start
+}
+
+// start watches the files of list until ctx ends.
+func (f *fileWatch) start(ctx context.Context, group *errgroup.Group, list func() []watch.Source, log *slog.Logger) {
+	f.watcher.Store(watch.New(list, log))
+	for _, s := range list() { // changed after they were read and before they were watched
+		s.Reload()
+	}
+	group.Go(func() error { f.watcher.Load().Run(ctx); return nil })
+}
+
+// refresh updates the watched files after plugins or listeners have changed.
+func (f *fileWatch) refresh() {
+	if w := f.watcher.Load(); w != nil {
+		w.Refresh()
+	}
 }

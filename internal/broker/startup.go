@@ -3,17 +3,26 @@ package broker
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/base/human"
+	"github.com/mqadmin/mqadmin/internal/broker/setup"
 	"github.com/mqadmin/mqadmin/internal/cluster"
 	"github.com/mqadmin/mqadmin/internal/cluster/membership"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/cluster/replica"
 	"github.com/mqadmin/mqadmin/internal/cluster/router"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/engine/listener"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/logging"
 )
 
@@ -147,3 +156,151 @@ func (s *startup) announceServing(serving func(string)) error {
 	serving(s.health.servingText())
 	return nil
 }
+
+// seekPatience is the time that a start waits silently for the node to find its cluster. It is
+// below the timeouts of service managers.
+const seekPatience = 15 * time.Second
+
+// seeds are the nodes of cluster.seeds.
+func seeds(cfg *config.Config) []string {
+	return strings.FieldsFunc(cfg.String("cluster.seeds"), func(r rune) bool { return r == ',' || r == ' ' })
+}
+
+// seek opens the node to clients when it has found its cluster. Otherwise their messages and
+// subscriptions would be unknown to the other nodes.
+func (s *startup) seek(ctx context.Context, serving func(string)) error {
+	list := seeds(s.cfg)
+	found := make(chan error, 1)
+	waiting := func(reason string) { s.waiting("waiting for the nodes of cluster.seeds: " + reason) }
+	go func() { found <- s.members.Seeker.Seek(ctx, s.id.markClusterFound, waiting) }()
+	var err error
+	select {
+	case err = <-found:
+	case <-time.After(seekPatience):
+		serving(fmt.Sprintf("broker waits: node %s accepts no clients until it has found its cluster at %s; see the log for details", s.name,
+			strings.Join(list, ", ")))
+		err = <-found
+	}
+	if ctx.Err() != nil {
+		return nil //nolint:nilerr // it is being stopped
+	}
+	if err != nil {
+		return err
+	}
+	return s.openAfterWait(ctx, serving)
+}
+
+// markIfUnused lets a stopping node that has nothing to lose search for a cluster, should its next start have seeds.
+func markIfUnused(id *identity, cfg *config.Config, metadata *meta.Store, log *logging.Logger) {
+	st := metadata.Status()
+	hasCurrentView := st.IsConfirmed()
+	if len(seeds(cfg)) > 0 || !hasCurrentView || !isUnused(metadata.View()) {
+		return
+	}
+	if err := id.write(unusedFile, "cluster.seeds applies at the next start"); err != nil {
+		log.Warn("could not record that this node is unused; if you give it cluster.seeds, also run mqadmin cluster join", "error", err)
+	}
+}
+
+// isUnused reports whether a cluster has one member and holds nothing that clients or operators have stored.
+func isUnused(v *state.View) bool {
+	hasRetained := false
+	v.AllRetained(func(*message.Packed) bool { hasRetained = true; return false })
+	return len(v.Members()) == 1 && v.SessionCount() == 0 && v.CountObjects() == 0 && !hasRetained
+}
+
+const levelPoll = 100 * time.Millisecond
+
+// levelWait is the part of a start during which meta.Store.AwaitsLevel is true.
+type levelWait struct {
+	id   *identity
+	port *peer.Port
+	meta *meta.Store
+}
+
+// listAwaited returns the names of the members that have not yet run the previous release or a later one. If all have, only a majority is
+// missing, and it returns the members that are down.
+func (w levelWait) listAwaited() []string {
+	var lagging, down []string
+	for _, m := range w.meta.Members() {
+		switch {
+		case m.ID == w.id.node || w.port.IsUp(m.ID): // a member that is too old cannot connect
+		case m.Level < state.LevelOfPreviousRelease:
+			lagging = append(lagging, m.Name)
+		default:
+			down = append(down, m.Name)
+		}
+	}
+	if lagging == nil {
+		return slices.Sorted(slices.Values(down))
+	}
+	return slices.Sorted(slices.Values(lagging))
+}
+
+// describe returns the text and the help of a readiness.Check.
+func (w levelWait) describe() (text, help string) {
+	const subject = "The upgrade from a release before " + peer.PreviousRelease
+	awaited := w.listAwaited()
+	if len(awaited) == 0 {
+		return subject + " is being recorded", "Wait until the members have elected a leader."
+	}
+	names := strings.Join(awaited, " and ")
+	return subject + " waits for " + names, "Upgrade and start " + names + ". To remove a member that is lost for good, run: " +
+		"mqadmin cluster leave node=" + human.ShellQuote(awaited[0])
+}
+
+// awaitLevel reports the wait and each change of the awaited members. Then it opens the node to clients.
+func (s *startup) awaitLevel(ctx context.Context, serving func(string)) error {
+	for last := ""; s.meta.AwaitsLevel(); {
+		if text, help := s.health.level.describe(); text != last {
+			s.log.Warn("this node does not accept clients yet", "reason", text, "help", help)
+			serving("broker waits: node " + s.name + " accepts no clients. " + text + ". " + help)
+			last = text
+		}
+		if !cadence.Sleep(ctx, levelPoll) {
+			return nil
+		}
+	}
+	s.replica.ExpectClients()
+	return s.openAfterWait(ctx, serving)
+}
+
+const emptyPoll = 20 * time.Millisecond
+
+// mayHaveLostDisk reports whether the node has neither data nor seeds, but is meant for a cluster. It may be a member that has lost its
+// disk. As a cluster of one it would know no subscription, and so would acknowledge and discard every message.
+func (s *startup) mayHaveLostDisk() bool {
+	cfg := s.cfg
+	isForCluster := cfg.IsSet(config.CookieKey) && s.hasClusterPort
+	return isForCluster && len(seeds(cfg)) == 0 && !cfg.IsWitness() && s.isUndecided()
+}
+
+// isUndecided is false once the node has a cluster or data, or has learned that it was a member.
+func (s *startup) isUndecided() bool {
+	return isUnused(s.meta.View()) && !s.members.NewDisk.RefusesClients()
+}
+
+// awaitFormerCluster gives the members of such a cluster time to dial this node. A certificate of "broker init" shows that the cluster
+// exists, so the node then waits until it has joined.
+func (s *startup) awaitFormerCluster(ctx context.Context, serving func(string)) error {
+	waiting := ctx
+	if setup.HasOwnCertificate(s.cfg.String("admin.certfile")) {
+		s.log.Warn("this node does not accept clients yet", "reason", emptyReason, "help", emptyHelp)
+		serving("broker waits: node " + s.name + " accepts no clients. " + emptyReason + ". " + emptyHelp)
+	} else {
+		var cancel context.CancelFunc
+		waiting, cancel = context.WithDeadline(ctx, s.started.Add(s.cfg.Duration("cluster.startup_wait")))
+		defer cancel()
+	}
+	cadence.Await(waiting, emptyPoll, func() bool { return !s.isUndecided() })
+	if ctx.Err() != nil {
+		return nil //nolint:nilerr // it is being stopped
+	}
+	s.replica.ExpectClients()
+	return s.openAfterWait(ctx, serving)
+}
+
+const (
+	emptyReason = "It has a certificate from broker init, but neither data nor cluster.seeds"
+	emptyHelp   = "Put all nodes into cluster.seeds and restart it, or run: mqadmin cluster join discovery-node=<node>"
+)

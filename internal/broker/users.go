@@ -3,16 +3,22 @@ package broker
 import (
 	"context"
 	"fmt"
+	"net/netip"
 	"slices"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin"
 	"github.com/mqadmin/mqadmin/internal/admin/provision"
+	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/cluster/account"
+	"github.com/mqadmin/mqadmin/internal/cluster/ban"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 	"github.com/mqadmin/mqadmin/internal/observe/logging"
 	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
@@ -213,4 +219,149 @@ func (f fileClients) ReauthorizeConnected(ctx context.Context, isRevoked func(*h
 // StoresUser implements authfile.Clients.
 func (f fileClients) StoresUser(c *hook.Client) bool {
 	return f.users.StoresUser(c)
+}
+
+// allowsStale reports whether the users and rules on this node apply while no leader confirms them. A cluster of two
+// commits nothing without this node, so there they apply unless the operator has decided otherwise.
+func (u *clusterUsers) allowsStale() bool {
+	const key = "vmq_users.allow_stale"
+	if cfg := u.live.Config(); cfg.IsSet(key) {
+		return cfg.Flag(key)
+	}
+	return u.settings.load().AllowRegister && len(u.meta.Members()) == 2
+}
+
+// checksLogins reports whether all logins on this node depend on the users of the cluster.
+func (u *clusterUsers) checksLogins() bool {
+	return u.plugin.Uses(hook.PointAuthOnRegister) && !u.settings.load().AllowAnonymous && u.plugins.has(users.Name)
+}
+
+// isRefusingAsStale reports whether clients are refused because the users or rules may be out of date.
+func (u *clusterUsers) isRefusingAsStale() bool {
+	return u.plugin.IsRefusingLogins() && u.checksLogins() || u.plugin.IsIgnoringRules() && u.plugins.has(users.Name)
+}
+
+// clientIDCheck gives the hooks the users, which are created after them.
+type clientIDCheck struct{ b *Broker }
+
+// CheckClientID implements hook.ClientIDChecker.
+func (k *clientIDCheck) CheckClientID(c *hook.Client) hook.Result { return k.b.users.checkClientID(c) }
+
+// checkClientID applies client_id_pattern.
+func (u *clusterUsers) checkClientID(c *hook.Client) hook.Result {
+	pattern := account.CommonIDPattern(u.live.Config().String(config.ClientIDPattern))
+	if pattern == "" {
+		return hook.Pass()
+	}
+	switch own := u.plugin; {
+	case own.HasIDPattern(c.Username) && u.plugins.has(users.Name):
+		return own.CheckClientID(c) // the listener may not ask that plugin
+	case pattern.Matches(c.ID.ClientID, c.Username):
+		return hook.Pass()
+	}
+	return hook.Deny(packet.ClientIdentifierNotValid, "").Because(fmt.Sprintf("the client id does not match client_id_pattern = %.100s", pattern))
+}
+
+// offlineSource implements session.OfflineSource. It knows no session until openChains has run.
+type offlineSource struct{ b *Broker }
+
+// FindLogin implements session.OfflineSource.
+func (o offlineSource) FindLogin(id message.SessionID) (user *message.User, isNarrowed bool) {
+	if !o.b.plugins.hasChains.Load() {
+		return nil, false
+	}
+	s, ok := o.b.meta.Session(id)
+	if !ok {
+		return nil, false
+	}
+	return s.Login(), s.SubscriptionsRemoved
+}
+
+// Subscriptions implements session.OfflineSource.
+func (o offlineSource) Subscriptions(id message.SessionID) []message.Subscription {
+	return o.b.router.Subscriptions(id)
+}
+
+// HasCurrentRules implements session.OfflineSource.
+func (o offlineSource) HasCurrentRules() bool {
+	_, isCurrent := o.b.meta.Accounts()
+	return isCurrent
+}
+
+// RulesEdition implements session.OfflineSource.
+func (o offlineSource) RulesEdition() uint64 {
+	if !o.b.plugins.hasChains.Load() {
+		return 0
+	}
+	return 1 + o.b.users.plugin.Edition()
+}
+
+// ReauthorizesOnResume implements session.OfflineSource.
+func (o offlineSource) ReauthorizesOnResume() bool { return o.b.settings.load().ReauthorizeOnResume }
+
+// AcceptsWideFilters implements session.OfflineSource.
+func (o offlineSource) AcceptsWideFilters() bool {
+	return acceptsWideFilters(o.b.settings, o.b.plugins)
+}
+
+func (o offlineSource) isNarrowed(id message.SessionID) bool {
+	s, ok := o.b.meta.Session(id)
+	return ok && s.SubscriptionsRemoved
+}
+
+// banned has the bans of the cluster for the sessions. It follows them as a meta.Observer.
+type banned struct {
+	ban.List
+	// added has an element while clients may be connected that are banned now.
+	added chan struct{}
+}
+
+func newBanned() *banned { return &banned{added: make(chan struct{}, 1)} }
+
+// Apply implements meta.Observer.
+func (d *banned) Apply(_ uint64, events []state.Event) {
+	for _, e := range events {
+		e, ok := e.(state.BanChanged)
+		switch {
+		case !ok:
+		case e.New == nil:
+			d.Delete(e.Old.Target)
+		default:
+			d.Set(e.New)
+			latch.Signal(d.added)
+		}
+	}
+}
+
+// Reset implements meta.Observer.
+func (d *banned) Reset(_ uint64, v *state.View) {
+	d.Replace(v.Bans())
+	latch.Signal(d.added)
+}
+
+// Quorum implements meta.Observer.
+func (d *banned) Quorum(bool) {}
+
+// run disconnects clients that are banned.
+func (d *banned) run(ctx context.Context, sessions *session.Manager) {
+	for {
+		select {
+		case <-d.added:
+			sessions.CloseBanned()
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// findReason returns why a client is banned, for the log, or "" if it is not.
+func (d *banned) findReason(id message.SessionID, user string, address netip.Addr) string {
+	b := d.Find(id, user, address)
+	if b == nil {
+		return ""
+	}
+	if b.Reason == "" {
+		return "banned: " + b.Target.String()
+	}
+	return "banned: " + b.Target.String() + ": " + b.Reason
 }

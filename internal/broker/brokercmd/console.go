@@ -1,9 +1,12 @@
 package brokercmd
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -12,7 +15,10 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc/status"
 
+	"github.com/mqadmin/mqadmin/api/client"
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/base/platform"
 	"github.com/mqadmin/mqadmin/internal/base/version"
 	"github.com/mqadmin/mqadmin/internal/broker"
@@ -219,4 +225,114 @@ func raiseFileLimit(cfg *config.Config, log *logging.Logger) {
 		log.Warn("the open file limit is lower than erlang.max_ports, which reduces the number of clients that can connect", "asked", want, "limit", got,
 			"error", err)
 	}
+}
+
+// reloadTimeout bounds how long `reload` waits for the broker.
+const reloadTimeout = time.Minute
+
+// reloadOnSignal reloads the broker's files at each signal, until ctx ends.
+func reloadOnSignal(ctx context.Context, signals <-chan os.Signal, b *broker.Broker, notify *daemon.Notifier) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-signals:
+			done := notify.Reloading()
+			b.Reload()
+			done()
+		}
+	}
+}
+
+// reload makes the running broker reload its files, and fails if it cannot use one of them. Unlike mqadmin, it finds the
+// admin socket in the configuration, so a service manager can run it wherever the socket is.
+func (c *command) reload(cmd *cobra.Command) error {
+	cfg, err := c.load()
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(cmd.Context(), reloadTimeout)
+	defer cancel()
+	conn, err := client.Dial(ctx, client.Config{Socket: cfg.String("admin.socket")})
+	if err != nil {
+		return fmt.Errorf("connecting to the broker: %w", err)
+	}
+	defer func() { _ = conn.Close() }()
+	resp, err := pb.NewConfigServiceClient(conn).ReloadConfig(ctx, &pb.ReloadConfigRequest{})
+	if err != nil {
+		return errors.New("reloading the configuration: " + status.Convert(err).Message())
+	}
+	for _, d := range resp.GetPending() {
+		switch d.GetNeeds() {
+		case "restart":
+			fmt.Fprintf(cmd.ErrOrStderr(), "warning: the broker must be restarted to apply %s\n", d.GetKey())
+		case "cookie rotate":
+			fmt.Fprintf(cmd.ErrOrStderr(), "warning: to apply %s, change it on all nodes and run: mqadmin cookie rotate\n", d.GetKey())
+		}
+	}
+	if resp.GetFileError() != "" {
+		return errors.New("some files could not be reloaded, so their previous contents stay in use: " + resp.GetFileError())
+	}
+	_, err = fmt.Fprintln(cmd.OutOrStdout(), "ok")
+	return err
+}
+
+// This file runs a node for the tests of other programs: console --temporary.
+
+// The listeners of a temporary node.
+const (
+	mqttListener    = "listener.tcp.default"
+	httpListener    = "listener.http.default"
+	clusterListener = "listener.vmq.clustering"
+)
+
+func (c *command) consoleCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "console", Short: "Run the broker in the foreground", Args: noArgs,
+		Long: "Run the broker in the foreground, until it gets SIGINT or SIGTERM.\n\n" +
+			"With --temporary, the broker listens on free ports of 127.0.0.1, reads no configuration file, and\n" +
+			"deletes its data when it stops. When it is ready, it prints its addresses as one line of JSON.\n" +
+			"Several such brokers can run at once.",
+		Example: "  " + c.name + " console --config broker.conf\n  " + c.name + " console --temporary",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if c.isTemporary {
+				return c.runTemporary(cmd)
+			}
+			return c.console(cmd)
+		},
+	}
+	cmd.Flags().BoolVar(&c.isTemporary, "temporary", false, "run a node for a test, and print its addresses as JSON")
+	return cmd
+}
+
+func (c *command) runTemporary(cmd *cobra.Command) (err error) {
+	// A file could name the seeds of a real cluster, and a directory could hold data that is still needed.
+	if cmp.Or(c.config, c.dataDir, c.runDir, c.logDir) != "" {
+		return &usageError{errors.New("--temporary cannot be combined with --config, --data-dir, --run-dir or --log-dir; " +
+			"give settings as environment variables, such as BROKER_MAX_INFLIGHT_MESSAGES=100")}
+	}
+	dir, err := os.MkdirTemp("", "broker-")
+	if err != nil {
+		return fmt.Errorf("creating the directory of the temporary node: %w", err)
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	c.dataDir, c.runDir, c.logDir = dir, dir, dir
+	return c.console(cmd)
+}
+
+// chooseFreePorts adds the listeners of a temporary node to the settings of the command line.
+func chooseFreePorts(flags map[string]string) {
+	for _, key := range []string{mqttListener, httpListener, clusterListener} {
+		flags[key] = "127.0.0.1:0"
+	}
+}
+
+// printAddresses writes the line from which a test learns where its node is. A reader that has gone does not need it.
+func printAddresses(w io.Writer, cfg *config.Config, b *broker.Broker) {
+	_ = json.NewEncoder(w).Encode(struct {
+		MQTT    string `json:"mqtt"`
+		HTTP    string `json:"http"`
+		Socket  string `json:"socket"`
+		DataDir string `json:"data_dir"`
+	}{b.Listeners().FindAddress(mqttListener), b.Listeners().FindAddress(httpListener), cfg.String("admin.socket"), cfg.String("data_dir")})
 }

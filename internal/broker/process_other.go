@@ -1,5 +1,0 @@
-//go:build !unix
-
-package broker
-
-func usage() (processUsage, bool) { return processUsage{}, false }
