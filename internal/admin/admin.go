@@ -1,7 +1,6 @@
-// Package admin implements the admin API: the gRPC services of api/mqadmin/v1. One chain of interceptors
-// authenticates the caller, checks its role, writes the audit log and measures the call. The package contains
-// no cluster or session logic; it reaches that through the small interfaces below, which the lower layers
-// implement.
+// Package admin implements the admin API: the gRPC services of api/mqadmin/v1. One chain of interceptors authenticates the caller, checks its
+// role, writes the audit log and measures the call. The services then use the parts of the node that Config lists. They check the
+// arguments, ask the other nodes and add up the answers; the rules of sessions and of the cluster are in the lower layers.
 package admin
 
 import (
@@ -187,6 +186,8 @@ type Config struct {
 	// MaxConnections bounds the connections of one listener; 1000 when 0.
 	MaxConnections int
 }
+
+// A part has an interface only if a test replaces it, or if package broker implements it.
 
 // Cluster describes the members of the cluster. It is implemented by membership.Directory.
 type Cluster interface {

@@ -19,7 +19,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// This file has the calls that list dead letters.
+// This file has the calls that list, replay and delete dead letters.
 
 // maxListedProperties is the size in bytes up to which a list has the properties of a dead letter.
 const maxListedProperties = 4096
@@ -199,8 +199,6 @@ func (v groupService) eachGroupWithDeadLetters(ctx context.Context, req *pb.Sear
 		}
 	}
 }
-
-// This file has the calls that replay and delete dead letters.
 
 // readSelection checks the selectors of a request.
 func (v groupService) readSelection(selector groupspec.Selector) (groupinfo.Selection, error) {

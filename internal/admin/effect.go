@@ -45,7 +45,7 @@ func choose[F any](dryRun bool, check, change F) F {
 	return change
 }
 
-// This file keeps a call from doing more than its caller has announced to a person.
+// Ceilings keep a call from doing more than its caller has announced to a person.
 
 // ceilingKey is the metadata key of WithCeilings.
 const ceilingKey = "mqadmin-at-most"

@@ -261,7 +261,7 @@ func (c historyCopy) runOn(ctx context.Context, node string) (result *pb.CopyHis
 	return result, copied, err
 }
 
-// This file copies a history to a group that keeps the order of its topics. The values of one topic can be on several nodes, so this
+// The code below copies a history to a group that keeps the order of its topics. The values of one topic can be on several nodes, so this
 // node merges the parts of all, and adds every job itself.
 
 func (v groupService) ordersTopics(g *pb.Group) bool {

@@ -20,7 +20,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
 
-// This file imports data of another broker: sessions and retained messages.
+// This file imports data of another broker: sessions, their queued messages, and retained messages.
 
 // importOutcomes are the words of the API for those of an import.
 var importOutcomes = map[message.Import]pb.ImportOutcome{

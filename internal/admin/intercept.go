@@ -284,7 +284,7 @@ func origin(ctx context.Context, key string) string {
 	return ""
 }
 
-// This file keeps a node from carrying out a request of which it would ignore a part.
+// The code below keeps a node from carrying out a request of which it would ignore a part.
 
 // refuseUnknownFields returns an error if a request, or a message in it, has a field of a later release.
 func refuseUnknownFields(m protoreflect.Message) error {

@@ -19,7 +19,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// This file has ShowJobs, and the parts that it shares with the calls that change single jobs.
+// This file has the calls that list, find, cancel and retry single jobs.
 
 type jobService struct {
 	pb.UnsafeJobServiceServer // a new method must not compile until written
@@ -184,8 +184,6 @@ func (v groupService) findOwnJob(ctx context.Context, id message.JobID, name str
 	}
 	return resp
 }
-
-// This file has the calls that cancel and retry single jobs.
 
 func (v jobService) CancelJobs(ctx context.Context, req *pb.CancelJobsRequest) (*pb.CancelJobsResponse, error) {
 	s, err := groupspec.JobSelector{

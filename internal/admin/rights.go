@@ -17,6 +17,9 @@ import (
 	"github.com/mqadmin/mqadmin/internal/plugin/sink"
 )
 
+// This file has the rights that depend on the request, and not only on the method. A key with the role worker may use only its own groups and
+// topics, and only an administrator may change a sink.
+
 // mayWorkerCall reports whether an API key with the role worker may call a method.
 func mayWorkerCall(method string) bool {
 	return slices.Contains([]string{
@@ -60,8 +63,6 @@ func (s *Server) guardProducerKey(c *call) error {
 	}
 	return s.refuseWorkerKey(c.id, "may publish jobs only to the topics of its key, which are %.200q, and only on the node that it calls", c.id.Key.Topics)
 }
-
-// This file limits the single jobs that a key with the role worker can publish, see and cancel.
 
 // jobRights are the rights of a caller in one group. The zero value has no limits.
 type jobRights struct {

@@ -262,7 +262,7 @@ func (c *workCall) finishAttempt(a *worker.Attempt, o blame.Outcome) {
 	c.s.cfg.Workers.SetFailure(c.member.ClientID(), cause)
 }
 
-// This file follows the time that each job spends with a caller of TakeJobs.
+// The code below follows the time that each job spends with a caller of TakeJobs.
 
 const (
 	// overdueInterval is the time between two checks of the ack timeout.

@@ -181,8 +181,6 @@ func (r retainedMessages) Import(ctx context.Context, m *message.Message, try bo
 	return r.router.ImportRetained(ctx, m, try)
 }
 
-// This file has the evidence from which a repeated "node stop" concludes that the node has already stopped.
-
 // portProbeTimeout is how long IsPortClosed waits for the answer of a host.
 const portProbeTimeout = 2 * time.Second
 

@@ -78,7 +78,7 @@ func repairMetadata(damage error, dir string, newRepair func() *meta.Repair, log
 	}
 }
 
-// This file handles data directories that were copied: onto a second machine, or back from a backup.
+// The code below handles data directories that were copied: onto a second machine, or back from a backup.
 
 // ErrReopen is returned by Run if the node has to be opened and run again, which may happen in the same process.
 var ErrReopen = errors.New("the broker must restart")

@@ -15,7 +15,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/remedy"
 )
 
-// This file describes the problems of the members. Each command that it advises must work in the state that it is advised for.
+// This file describes the problems of the members, of their links and of their second copies. Each command that it advises must work in
+// the state that it is advised for.
 
 func clusterProblems(view *pb.ShowClusterResponse) []Problem {
 	var out []Problem
@@ -177,8 +178,6 @@ func absence(m *pb.Member) string {
 	return "has been down for " + display.Span(time.Since(m.GetSince().AsTime()))
 }
 
-// This file describes members whose link is down for a known reason.
-
 // findLinkProblem returns the problem of a member whose broker is running, but cannot be linked. Starting it would not help.
 func findLinkProblem(m *pb.Member) (Problem, bool) {
 	switch link := m.GetLinkProblem(); link.GetKind() {
@@ -295,8 +294,6 @@ func loneWitnessProblem(view *pb.ShowClusterResponse) Problem {
 func isWitness(view *pb.ShowClusterResponse, node string) bool {
 	return slices.ContainsFunc(view.GetMembers(), func(m *pb.Member) bool { return m.GetNode() == node && m.GetWitness() })
 }
-
-// This file describes the second copies of the nodes' queued messages.
 
 // copyGrace is how long after the start of a node or of its holder a copy may catch up without being a problem. Every start and
 // every join is followed by a transfer, and doctor would otherwise fail in a script that has just waited for the cluster.

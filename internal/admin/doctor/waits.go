@@ -14,7 +14,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/waits"
 )
 
-// This file describes the work that waits for another node.
+// This file describes the work that waits for another node, and finds the problems that are only consequences of a node that is down.
 
 // waitsMetric is above 0 while a node has such work.
 const waitsMetric = "cluster_waits"
@@ -46,8 +46,6 @@ func waitProblems(node string, list []*pb.Wait) (out []Problem) {
 	}
 	return out
 }
-
-// This file finds the problems that are only consequences of a node that is down.
 
 // Incident is the absence of some nodes, with all problems that it causes.
 type Incident struct {

@@ -171,8 +171,6 @@ func adviseOnFailure(g *pb.Group) string {
 	return "Repair the workers, or the service that they need."
 }
 
-// This file has the metrics of attempts.
-
 // attemptGauges are in Unix microseconds, or 0. Unlike ages, such times can be compared between nodes that are scraped one after another.
 type attemptGauges struct{ lastSuccess, jobsFailing, attemptsFailing int64 }
 

@@ -269,8 +269,6 @@ func addCapacityAdvice(f *pb.GroupFinding, g *pb.Group) *pb.GroupFinding {
 	return f
 }
 
-// This file has the findings about jobs that wait for another node.
-
 // KindWaitsForNode is the kind of all those findings except KindHeld.
 const KindWaitsForNode = "waits_for_node"
 

@@ -237,7 +237,7 @@ func nameRule(r account.Rule) string {
 	return r.Topic + " for user " + r.User
 }
 
-// This file keeps a manifest away from the entries of other owners.
+// The code below keeps a manifest away from the entries of other owners.
 
 // checkOwnerLevel makes the manifest take its turn, so that it neither prunes nor claims an entry whose owner is changing.
 func (a *applier) checkOwnerLevel() error {

@@ -137,7 +137,7 @@ func (p *Provider) applyToken(ctx context.Context, l *Login, t *oauth2.Token) (n
 	return nonce, err
 }
 
-// This file keeps values secret from browsers, and from those who can read the cluster's metadata or a backup.
+// The code below keeps values secret from browsers, and from those who can read the cluster's metadata or a backup.
 
 // Notes are the values that all nodes share. *apikey.Keyring implements it.
 type Notes interface {

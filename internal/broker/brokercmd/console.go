@@ -277,7 +277,7 @@ func (c *command) reload(cmd *cobra.Command) error {
 	return err
 }
 
-// This file runs a node for the tests of other programs: console --temporary.
+// The code below runs a node for the tests of other programs: console --temporary.
 
 // The listeners of a temporary node.
 const (
