@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
@@ -29,8 +30,9 @@ type action struct {
 	verb string
 	// destroys makes that button red.
 	destroys bool
-	// endsQueue: the action takes a whole queue, including what has arrived since its question.
-	endsQueue bool
+	// endsQueue is set for an action on a whole queue, such as deleting a group. If work has arrived since its question, the console asks
+	// again. The function returns the bounds of that new question, which cover everything that the queue has now.
+	endsQueue func(*request) (url.Values, error)
 	// long is set if the action may take minutes.
 	long *longAction
 	// keepsForm: the form stays filled in after a success.
@@ -39,8 +41,8 @@ type action struct {
 
 // actions has the actions by their paths.
 var actions = map[string]action{
-	"client/disconnect":  {call: disconnectClient, ask: askIfMoreArrived(readClientArrivals), verb: "Delete the session", destroys: true, endsQueue: true},
-	"client/purge":       {call: purgeQueue, ask: askIfMoreArrived(readClientArrivals), verb: "Clear the queue", destroys: true, endsQueue: true},
+	"client/disconnect":  {call: disconnectClient, ask: askIfMoreArrived(findClientArrivals), verb: "Delete the session", destroys: true, endsQueue: boundClient},
+	"client/purge":       {call: purgeQueue, ask: askIfMoreArrived(findClientArrivals), verb: "Clear the queue", destroys: true, endsQueue: boundClient},
 	"clients/disconnect": {call: disconnectSelected, ask: askBeforeCleanup, verb: "Delete the sessions", destroys: true},
 	"bans/add":           {call: addBan, ask: askBeforeBan, verb: "Add the ban"},
 	"bans/delete":        {call: deleteBan},
@@ -51,8 +53,8 @@ var actions = map[string]action{
 	"group/add":     {call: addGroup, ask: askOnWarnings, verb: "Declare the group"},
 	"group/set":     {call: setGroup, ask: askOnWarnings, verb: "Save the settings", destroys: true},
 	"group/pause":   {call: pauseGroup},
-	"group/delete":  {call: deleteGroup, ask: askIfMoreArrived(readGroupArrivals), verb: "Delete the group", destroys: true, endsQueue: true},
-	"group/release": {call: releaseJobs, verb: "Take back the jobs", endsQueue: true},
+	"group/delete":  {call: deleteGroup, ask: askIfMoreArrived(findGroupArrivals), verb: "Delete the group", destroys: true, endsQueue: boundGroup},
+	"group/release": {call: releaseJobs, verb: "Take back the jobs", endsQueue: boundByNow},
 	"group/copy":    {call: copyHistory, ask: askBeforeCopy, verb: "Copy the messages", long: &longAction{title: "Copying messages", mayRepeat: lacksCopyRecord}},
 	"group/purge":   {call: purgeGroup, long: &longAction{title: "Deleting jobs", measure: (*pb.Group).GetDropped}},
 	"group/move":    {call: moveJobs, long: &longAction{title: "Moving jobs", measure: (*pb.Group).GetMoved}},
@@ -69,7 +71,7 @@ var actions = map[string]action{
 	"sink/add":    {call: addSink, ask: askOnWarnings, verb: "Add the sink"},
 	"sink/set":    {call: setSink},
 	"sink/test":   {call: testSink, keepsForm: true},
-	"sink/delete": {call: deleteSink, ask: askIfMoreArrived(readGroupArrivals), verb: "Delete the sink", destroys: true, endsQueue: true},
+	"sink/delete": {call: deleteSink, ask: askIfMoreArrived(findGroupArrivals), verb: "Delete the sink", destroys: true, endsQueue: boundGroup},
 
 	"nodes/drain":    {call: drainNode, long: &longAction{title: "Draining the node", afterStop: "the node stays cordoned until you uncordon it"}},
 	"nodes/uncordon": {call: uncordonNode},
@@ -137,8 +139,11 @@ func (s *Console) perform(r *request, a action) result {
 		return s.Operations.start(r, a)
 	}
 	res := a.run(r.withContext(admin.WithCeilings(r.Context(), r.PostForm[ceilingField]...)))
-	if status.Code(res.err) == admin.AboveCeiling {
+	switch code := status.Code(res.err); {
+	case code == admin.AboveCeiling:
 		res.Question, res.err = a.askAgain(r)
+	case code == codes.Unimplemented && a.endsQueue != nil && r.PostForm.Has(markField):
+		res.Question, res.err = a.askWithoutMark(r)
 	}
 	return res
 }

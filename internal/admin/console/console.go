@@ -11,6 +11,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"net/http"
 	"net/url"
 	"strings"
@@ -74,6 +75,7 @@ type Console struct {
 	mux      *http.ServeMux
 	survey   doctor.Survey
 	attempts attempts
+	delayed  *delayedCounts
 }
 
 // New returns a Console.
@@ -84,7 +86,7 @@ func New(c Config) *Console {
 	if c.Operations == nil {
 		c.Operations = NewOperations("", nil)
 	}
-	s := &Console{Config: c, mux: http.NewServeMux(), attempts: newAttempts()}
+	s := &Console{Config: c, mux: http.NewServeMux(), attempts: newAttempts(), delayed: newDelayedCounts()}
 	s.mux.Handle("GET "+assetPath, http.HandlerFunc(serveAsset))
 	s.mux.HandleFunc("GET "+Path+"login", s.showLogin)
 	s.mux.HandleFunc("POST "+Path+"login", s.login)
@@ -208,6 +210,14 @@ func (r *request) withForm(form url.Values) *request {
 	other := r.withContext(r.Context())
 	other.PostForm = form
 	return other
+}
+
+// withBounds returns the request with some fields of its form replaced. A field without values is removed.
+func (r *request) withBounds(bounds url.Values) *request {
+	form := maps.Clone(r.PostForm)
+	maps.Copy(form, bounds)
+	maps.DeleteFunc(form, func(_ string, values []string) bool { return values == nil })
+	return r.withForm(form)
 }
 
 // newInternalRequest returns a request that can call the admin API, but has no browser to respond to.

@@ -124,19 +124,35 @@ func hasTerms(e *pb.Event, terms []*regexp.Regexp) bool {
 	return !slices.ContainsFunc(terms, func(term *regexp.Regexp) bool { return !slices.ContainsFunc(fields, term.MatchString) })
 }
 
-// foldRefusals counts equal refusals and denials in the newest of them. The events are ordered from the newest to the oldest.
+// foldRefusals counts equal refusals and denials in the newest of them. It ignores the client IDs where a node has done so. The events are
+// ordered from the newest to the oldest.
 func foldRefusals(events []*pb.Event) (folded []*pb.Event) {
 	kinds := []pb.EventType{pb.EventType_EVENT_TYPE_CLIENT_REFUSED, pb.EventType_EVENT_TYPE_PUBLISH_DENIED, pb.EventType_EVENT_TYPE_SUBSCRIBE_DENIED}
-	newest := map[[8]string]*pb.Event{}
-	for _, e := range events {
+	type cause [7]string
+	type rowKey struct {
+		cause    cause
+		clientID string
+	}
+	findCause := func(e *pb.Event) cause {
 		host, _, _ := net.SplitHostPort(e.GetAddress()) // empty for a client without an address
-		key := [8]string{e.GetType().String(), e.GetNode(), e.GetMountpoint(), e.GetClientId(), e.GetUser(), e.GetTopic(), e.GetReason(), host}
+		return cause{e.GetType().String(), e.GetNode(), e.GetMountpoint(), e.GetUser(), e.GetTopic(), e.GetReason(), host}
+	}
+	hasManyClients, newest := map[cause]bool{}, map[rowKey]*pb.Event{}
+	for _, e := range events {
+		hasManyClients[findCause(e)] = hasManyClients[findCause(e)] || e.GetOtherClients()
+	}
+	for _, e := range events {
+		key := rowKey{findCause(e), e.GetClientId()}
+		if hasManyClients[key.cause] {
+			key.clientID = ""
+		}
 		row := newest[key]
 		if row == nil || !slices.Contains(kinds, e.GetType()) {
 			folded, newest[key] = append(folded, e), e
 			continue
 		}
 		row.Repeats += e.GetRepeats() + 1
+		row.OtherClients = hasManyClients[key.cause]
 		row.LastRepeatTime, row.Time = findLastTime(row), e.GetTime()
 	}
 	slices.SortStableFunc(folded, func(a, b *pb.Event) int { return findLastTime(b).AsTime().Compare(findLastTime(a).AsTime()) })

@@ -56,3 +56,15 @@ func TestEqualRefusalsAreOneRow(t *testing.T) {
 		t.Errorf("got %v", rows)
 	}
 }
+
+func TestRefusalsWithChangingClientIDsAreOneRow(t *testing.T) {
+	refusal := func(id, user string) *pb.Event {
+		return &pb.Event{Type: pb.EventType_EVENT_TYPE_CLIENT_REFUSED, ClientId: id, User: user}
+	}
+	counting := refusal("c", "loop")
+	counting.Repeats, counting.OtherClients = 90, true
+	rows := foldRefusals([]*pb.Event{refusal("d", "loop"), counting, refusal("b", "loop"), refusal("x", "ann"), refusal("y", "ann")})
+	if len(rows) != 3 || rows[0].GetRepeats() != 92 || !rows[0].GetOtherClients() {
+		t.Errorf("got %v", rows)
+	}
+}

@@ -21,6 +21,8 @@ const (
 	sinceField = seenPrefix + "since"
 	untilField = seenPrefix + "until"
 	totalField = seenPrefix + "total"
+	// markField separates the work that a question has shown from later work. It has the mark of a client's queue, or a moment for a group.
+	markField = seenPrefix + "mark"
 	// arrivalsField has the number of messages that a group or a session had received when its question was made.
 	arrivalsField = seenPrefix + "arrivals"
 	// formerPrefix begins the name of the hidden field with the value that a setting had when the form was opened.
@@ -43,7 +45,7 @@ func announceCount(key string, count int64) template.HTML {
 
 // announceMoment returns the hidden fields that limit an action to the jobs that a page has counted.
 func announceMoment(counted time.Time, jobs int64) template.HTML {
-	return hiddenField(untilField, counted.UTC().Format(time.RFC3339Nano)) + hiddenField(totalField, strconv.FormatInt(jobs, 10))
+	return hiddenField(untilField, formatMoment(counted)) + hiddenField(totalField, strconv.FormatInt(jobs, 10))
 }
 
 // formName is formText for a field that a link has filled in. It keeps the spaces of that name, which may be the very fault to find.

@@ -31,7 +31,7 @@ var functions = template.FuncMap{
 	"failure": describeFailure, "title": capitalize, "linkSettings": linkSettings, "linkSteps": linkStepsFor,
 	"sinkURL": sinkURL, "sinkType": labelSinkType, "previewTraced": previewTraced,
 	"difference": describeDifference, "atMost": announceCount, "retainedURL": retainedURL,
-	"dialog": openDialog, "answers": listAnswers, "reword": reword, "arrivals": announceArrivals, "groupArrivals": countGroupArrivals,
+	"dialog": openDialog, "answers": listAnswers, "reword": reword, "asShown": announceGroup, "exactly": formatMoment,
 	"upTo": announceMoment, "jobState": describeState, "stateURL": stateURL, "messageURL": messageURL, "on": onPage,
 	"problemText": describeProblem, "problemHelp": explainProblem, "heldIn": findHeldWork[*pb.GroupPartition],
 	"lossMeaning": func(reason string) string { return lossMeanings[reason] },

@@ -1,7 +1,6 @@
 package console
 
 import (
-	"maps"
 	"net/url"
 	"time"
 
@@ -26,10 +25,9 @@ func askBeforeCopy(r *request, a action) (*question, error) {
 	if err != nil {
 		return nil, err
 	}
-	fixed, counting := filter.fixTimes(selector, time.Now()), r.withForm(maps.Clone(r.PostForm))
+	fixed := filter.fixTimes(selector, time.Now())
 	bounds := url.Values{sinceField: {fixed.Since}, untilField: {fixed.Until}}
-	maps.Copy(counting.PostForm, bounds)
-	preview, err := a.preview(counting)
+	preview, err := a.preview(r.withBounds(bounds))
 	if err != nil {
 		return nil, err
 	}

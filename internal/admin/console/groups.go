@@ -96,7 +96,7 @@ func (s *Console) group(r *request) (err error) {
 		s.render(r, http.StatusOK, "group_history", display.Name(req.GetName()), p)
 		return nil
 	}
-	p.delayed = r.countDelayed(p.GetGroup())
+	p.delayed = s.countDelayed(r, p.GetGroup())
 	if p.List.State == "" {
 		p.drawCharts(p.Counted)
 		p.Times = r.readTimes(p.GetGroup())
@@ -167,7 +167,7 @@ func moveJobs(r *request) (any, error) {
 }
 
 func releaseJobs(r *request) (any, error) {
-	req := &pb.ReleaseJobsRequest{ClientId: r.formText("client_id")}
+	req := &pb.ReleaseJobsRequest{ClientId: r.formText("client_id"), Until: r.readMoment()}
 	req.Name, req.Topic, req.Mountpoint = r.readGroup()
 	return pb.NewGroupServiceClient(r.conn).ReleaseJobs(r.Context(), req)
 }

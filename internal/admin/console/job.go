@@ -2,9 +2,12 @@ package console
 
 import (
 	"cmp"
+	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/display"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
 
 // jobPage shows one job in whatever state it is.
@@ -80,4 +83,46 @@ func (s jobState) Choice(j *pb.GroupJob) string {
 		return j.GetId()
 	}
 	return j.GetJobId()
+}
+
+// attemptRow is one attempt of a job, or several of which the broker keeps only the number.
+type attemptRow struct {
+	Label string
+	State badge
+	// Worker, Error and Code are empty if they are not known.
+	Worker, Error string
+	Code          uint32
+	// Due is zero unless the attempt waits for its time.
+	Due time.Time
+}
+
+// Attempts returns the past attempts and the present or next one. The broker keeps the number of failures, and the last answer with which
+// a worker has failed the job. It does not know to which attempt that answer belongs, because a later one may have ended without any.
+func (p *jobPage) Attempts() (rows []attemptRow) {
+	j, failed := p.Job, p.Job.GetAttempts()
+	isWithWorker := p.State == jobState(groupinfo.JobAssigned)
+	past := attemptRow{Label: "Attempt 1", State: badge{"failed", "bad"}, Worker: j.GetMember(), Error: j.GetError(), Code: j.GetCode()}
+	if failed > 1 {
+		past.Label = "Attempts 1 to " + display.Count(failed)
+	}
+	if isWithWorker {
+		past.Worker = j.GetFailedMember()
+	}
+	if failed == 0 { // a dead letter whose only delivery was interrupted or taken back
+		past.State = badge{"interrupted", "warn"}
+	}
+	if failed > 0 || p.State.IsDead() && past.Worker != "" {
+		rows = append(rows, past)
+	}
+	if p.State.IsDead() {
+		return rows
+	}
+	next := attemptRow{Label: "Attempt " + display.Count(failed+1), State: badge{Text: "waits for a worker"}}
+	if isWithWorker {
+		next.State, next.Worker = badge{"running", "ok"}, j.GetMember()
+	}
+	if j.GetDueAt() != nil {
+		next.State, next.Due = badge{Text: "scheduled"}, j.GetDueAt().AsTime()
+	}
+	return append(rows, next)
 }

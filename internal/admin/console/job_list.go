@@ -1,9 +1,7 @@
 package console
 
 import (
-	"context"
 	"slices"
-	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/display"
@@ -11,12 +9,6 @@ import (
 )
 
 // This file has the tabs of a group's page. Without a filter, a tab reads only the jobs that it shows.
-
-const (
-	// No counter exists for the delayed jobs of one group, and a search reads those of all groups. These two limit what its count may cost.
-	countedDelayed      = 100
-	delayedCountTimeout = 250 * time.Millisecond
-)
 
 // jobState is a groupinfo.JobState with the methods that templates need.
 type jobState groupinfo.JobState
@@ -86,23 +78,6 @@ func (p groupPage) Tabs() []countedTab {
 		link("With a worker", groupinfo.JobAssigned, display.Count(g.GetInFlight())), link("Retrying", groupinfo.JobRetrying, display.Count(g.GetRetrying())),
 		link("Dead letters", groupinfo.JobDead, display.Count(g.GetDeadLetters())),
 	}
-}
-
-// countDelayed returns "?" if the count takes too long.
-func (r *request) countDelayed(g *pb.Group) string {
-	ctx, cancel := context.WithTimeout(r.Context(), delayedCountTimeout)
-	defer cancel()
-	resp, err := pb.NewJobServiceClient(r.conn).ShowJobs(ctx, &pb.ShowJobsRequest{
-		Name: g.GetName(), Topic: g.GetTopic(), Mountpoint: g.GetMountpoint(), State: new(string(groupinfo.JobDelayed)), Limit: countedDelayed,
-	})
-	count := display.Count(int64(len(resp.GetJobs())))
-	switch {
-	case err != nil || ctx.Err() != nil:
-		return "?"
-	case resp.GetNextPageToken() != "":
-		return count + "+"
-	}
-	return count
 }
 
 // loadJobs adds the jobs that the address of the page selects.

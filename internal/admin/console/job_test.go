@@ -8,11 +8,14 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
 
@@ -108,4 +111,45 @@ func TestTimesOfAllNodesAreAddedUp(t *testing.T) {
 	if want := []bucket{{"up to 5 ms", 2}, {"up to 25 ms", 0}, {"up to 100 ms", 2}}; !slices.Equal(h.Buckets(), want) || h.Mean() != "50 ms" {
 		t.Errorf("got %v with a mean of %s", h.Buckets(), h.Mean())
 	}
+}
+
+func TestErrorStaysWithTheWorkerThatReportedIt(t *testing.T) {
+	p := jobPage{State: jobState(groupinfo.JobAssigned), Job: &pb.GroupJob{Attempts: 2, Member: "now", FailedMember: "before", Error: "boom"}}
+	want := []attemptRow{
+		{Label: "Attempts 1 to 2", State: badge{"failed", "bad"}, Worker: "before", Error: "boom"},
+		{Label: "Attempt 3", State: badge{"running", "ok"}, Worker: "now"},
+	}
+	if got := p.Attempts(); !slices.Equal(got, want) {
+		t.Errorf("got %v", got)
+	}
+}
+
+// slowCount takes ten seconds to count a million jobs.
+type slowCount struct {
+	*api
+	counts atomic.Int32
+}
+
+func (a *slowCount) ShowJobs(ctx context.Context, req *pb.ShowJobsRequest) (*pb.ShowJobsResponse, error) {
+	if !req.GetCountOnly() {
+		return a.api.ShowJobs(ctx, req)
+	}
+	a.counts.Add(1)
+	cadence.Pause(ctx, 10*time.Second)
+	return &pb.ShowJobsResponse{Total: new(uint64(1_000_000))}, nil
+}
+
+func TestPageDoesNotWaitForTheCountOfDelayedJobs(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		a := &slowCount{api: &api{id: "g"}}
+		v := enter(t, newConsole(a, keyRing(), 1), "guest")
+		for _, want := range []string{"counting …", "counting …", "about 1,000,000", "about 1,000,000"} {
+			began := time.Now()
+			_, page := v.page("group?name=g&state=waiting")
+			if expectOnPage(t, page, "Delayed <b>"+want); time.Since(began) > countPatience || a.counts.Load() != 1 {
+				t.Errorf("the page took %s, with %d counts", time.Since(began), a.counts.Load())
+			}
+			time.Sleep(6 * time.Second)
+		}
+	})
 }

@@ -16,7 +16,7 @@ import (
 // histogram has the durations that the nodes have measured since they started.
 type histogram struct {
 	ID, Title, metric string
-	// Noun is what was measured.
+	// Noun names the thing that Total counts, in the singular: a wait is measured for each job, and a run for each attempt.
 	Noun   string
 	Total  int64
 	sum    int64

@@ -54,21 +54,24 @@ type longAction struct {
 
 // Operations has the long actions of the cluster, as far as one node knows them.
 type Operations struct {
-	node    string
-	peers   Peers
-	woken   chan struct{}
+	node  string
+	peers Peers
+	woken chan struct{}
+	// life ends with Close, which then waits for running.
+	life    context.Context //nolint:containedctx // it outlives every request
+	end     context.CancelFunc
 	running sync.WaitGroup
 
 	mu   sync.Mutex   // guards the fields below, and those of each operation
 	list []*operation // the oldest first
 	// isFollowing: the last merge has left a running operation, so Run already uses busyInterval.
 	isFollowing bool
-	isClosed    bool
 }
 
 // NewOperations returns an empty list for the node with some name. peers may be nil.
 func NewOperations(node string, peers Peers) *Operations {
-	return &Operations{node: node, peers: peers, woken: make(chan struct{}, 1)}
+	life, end := context.WithCancel(context.Background())
+	return &Operations{node: node, peers: peers, woken: make(chan struct{}, 1), life: life, end: end}
 }
 
 // operation adds the state that the nodes do not share.
@@ -150,14 +153,29 @@ func (op *operation) obeyStop() {
 // Close stops the operations of this node, and waits for their ends. The other nodes then show them as interrupted.
 func (all *Operations) Close() {
 	all.mu.Lock()
-	all.isClosed = true
-	for _, op := range all.list {
-		if op.stop != nil {
-			op.stop()
-		}
-	}
+	all.end()
 	all.mu.Unlock()
 	all.running.Wait()
+}
+
+// goUntilClosed runs a function in the background, with the values of a request's context. After Close, it does nothing.
+func (all *Operations) goUntilClosed(ctx context.Context, run func(context.Context)) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	all.spawn(ctx, run)
+}
+
+// spawn is goUntilClosed for a caller that has locked mu. It returns the function that ends the context earlier.
+func (all *Operations) spawn(ctx context.Context, run func(context.Context)) context.CancelFunc {
+	ctx, stop := context.WithCancel(context.WithoutCancel(ctx))
+	if all.life.Err() == nil {
+		all.running.Go(func() {
+			defer stop()
+			defer context.AfterFunc(all.life, stop)()
+			run(ctx)
+		})
+	}
+	return stop
 }
 
 // start returns the result of an action that ends soon, and otherwise leaves the action running.
@@ -233,19 +251,19 @@ func (all *Operations) describe(r *request, a action) *operation {
 func (all *Operations) launch(r *request, a action, op *operation) (<-chan result, error) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	if all.trim(keptOperations - 1); all.isClosed || len(all.list) >= keptOperations {
+	all.trim(keptOperations - 1)
+	if all.life.Err() != nil || len(all.list) >= keptOperations {
 		return nil, errTooManyOperations
 	}
-	ctx, stop := context.WithCancel(context.WithoutCancel(r.Context()))
-	own, ended := r.withContext(ctx), make(chan result, 1)
-	own.onProgress = func(done, total int64) {
-		all.mu.Lock()
-		defer all.mu.Unlock()
-		op.Done, op.Total = done, total
-	}
-	op.stop, all.list = stop, append(all.list, op)
-	all.running.Go(func() {
-		defer stop()
+	ended := make(chan result, 1)
+	all.list = append(all.list, op)
+	op.stop = all.spawn(r.Context(), func(ctx context.Context) {
+		own := r.withContext(ctx)
+		own.onProgress = func(done, total int64) {
+			all.mu.Lock()
+			defer all.mu.Unlock()
+			op.Done, op.Total = done, total
+		}
 		ended <- all.runToEnd(own, a, op)
 	})
 	return ended, nil
@@ -271,11 +289,8 @@ func (all *Operations) runToEnd(r *request, a action, op *operation) result {
 		}
 	}
 	res := a.run(r)
-	all.mu.Lock()
-	isClosed := all.isClosed
-	all.mu.Unlock()
 	isStopped := r.Context().Err() != nil
-	if res.err != nil && isClosed {
+	if res.err != nil && all.life.Err() != nil {
 		return res // the operation stays without a result
 	} else if res.err != nil && isStopped {
 		res = a.describeStop(r)

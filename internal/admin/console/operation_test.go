@@ -18,6 +18,8 @@ import (
 type slowCopy struct {
 	*api
 	copied atomic.Uint64
+	// forgets: the nodes have no record of the messages that were copied.
+	forgets atomic.Bool
 }
 
 func (a *slowCopy) CopyHistory(req *pb.CopyHistoryRequest, stream grpc.ServerStreamingServer[pb.CopyHistoryResponse]) error {
@@ -30,6 +32,9 @@ func (a *slowCopy) CopyHistory(req *pb.CopyHistoryRequest, stream grpc.ServerStr
 		stream.Send(&pb.CopyHistoryResponse{Event: &pb.CopyHistoryResponse_Progress{Progress: &pb.CopyHistoryProgress{Done: a.copied.Add(1), Total: total}}})
 	}
 	result := &pb.CopyHistoryResult{Effect: &pb.Effect{Counts: map[string]uint64{"messages_copied": rest}, DryRun: req.GetDryRun()}}
+	if !a.forgets.Load() && !req.GetRestart() {
+		result.CopiedBefore = total - rest
+	}
 	return stream.Send(&pb.CopyHistoryResponse{Event: &pb.CopyHistoryResponse_Result{Result: result}})
 }
 
@@ -40,8 +45,9 @@ func inSlowCopy(t *testing.T, test func(t *testing.T, c *Console, a *slowCopy, i
 		a := &slowCopy{api: &api{id: "h"}}
 		c := newConsole(a, keyRing(), 1)
 		defer c.Operations.Close()
+		c.Operations.node = "n2" // which the fake reports as down
 		v := enter(t, c, "boss")
-		_, page := v.post("group/copy", url.Values{"name": {"history"}, "to": {"g"}, "from": {Path + "group?name=history"}})
+		_, page := v.post("group/copy", url.Values{"name": {"history"}, "to": {"g"}, "restart": {"1"}, "from": {Path + "group?name=history"}})
 		page = v.confirm("group/copy", page)
 		expectOnPage(t, page, "continues if you leave this page")
 		time.Sleep(12 * time.Minute)

@@ -190,10 +190,10 @@ func (all *Operations) findInterrupted(r *request) {
 		case !slices.Contains(running, op.Runner): // the version stays, so the runner can still prove that it is alive
 			op.IsInterrupted = true
 		}
-		if nodes := strings.Join(running, " "); op.CanContinue() && !op.isPrivate && op.countedWith != nodes && !all.isClosed {
+		if nodes := strings.Join(running, " "); op.CanContinue() && !op.isPrivate && op.countedWith != nodes {
 			op.countedWith = nodes
 			state := op.operationState
-			all.running.Go(func() { all.recount(r, state) })
+			all.spawn(r.Context(), func(ctx context.Context) { all.recount(r.withContext(ctx), state) })
 		}
 	}
 }

@@ -74,7 +74,7 @@ func describeProblem(p doctor.Problem) string {
 	if p.Kind() == finding.EarlierLosses || p.Kind() == finding.PublishersRefused {
 		return explainLosses(p.Text)
 	}
-	return p.Text
+	return separateDigits(p.Text)
 }
 
 // explainProblem returns the advice for a problem.

@@ -5,7 +5,6 @@ import (
 	"crypto/cipher"
 	"crypto/sha256"
 	"encoding/base64"
-	"maps"
 	"net/url"
 	"strconv"
 	"strings"
@@ -69,22 +68,17 @@ func askOnWarnings(r *request, a action) (*question, error) {
 	return r.newQuestion(preview), nil
 }
 
-// askAgain is for an action that would exceed a ceiling of its form.
+// askAgain is for an action that would exceed a ceiling or the mark of its form.
 func (a action) askAgain(r *request) (*question, error) {
+	if a.endsQueue != nil {
+		q, _, err := a.askWithNewBounds(r)
+		return q, err
+	}
 	preview, err := a.preview(r)
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, err
-	case a.endsQueue:
-		return r.newQuestionAfterArrivals(preview), nil
 	}
 	return r.newQuestion(preview), nil
-}
-
-func (r *request) newQuestionAfterArrivals(preview any) *question {
-	q := r.newQuestion(preview)
-	q.Lines, q.OffersLater = append([]string{"More has arrived since the question, so nothing has been done."}, q.Lines...), true
-	return q
 }
 
 func (s *Console) newQuestionCipher() cipher.AEAD {
@@ -96,8 +90,7 @@ func (s *Console) newQuestionCipher() cipher.AEAD {
 
 // sealQuestion returns the value of questionField. It is encrypted, because a form may have a secret that no page must show.
 func (s *Console) sealQuestion(r *request, q *question) string {
-	form := maps.Clone(r.PostForm)
-	maps.Copy(form, q.bounds)
+	form := r.withBounds(q.bounds).PostForm
 	sealed := s.newQuestionCipher().Seal(nil, nil, []byte(form.Encode()), []byte(r.token+r.URL.Path))
 	return base64.RawURLEncoding.EncodeToString(sealed)
 }
@@ -119,6 +112,7 @@ func (s *Console) openQuestion(r *request) error {
 	if r.PostForm.Has(laterField) {
 		form.Del(ceilingField)
 		form.Del(arrivalsField)
+		form.Del(markField)
 	}
 	r.PostForm, r.isConfirmed = form, true
 	return nil

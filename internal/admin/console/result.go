@@ -35,7 +35,7 @@ func (res *result) Summary() string { return summarize(res.Counts, res.IsDryRun)
 func summarize(counts map[string]uint64, isDryRun bool) string {
 	switch text := effect.Describe(counts, isDryRun); {
 	case counts == nil || text != "":
-		return sentence(text)
+		return sentence(separateDigits(text))
 	case isDryRun:
 		return "Nothing would change."
 	}

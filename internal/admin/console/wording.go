@@ -3,7 +3,10 @@ package console
 import (
 	"cmp"
 	"regexp"
+	"strconv"
 	"strings"
+
+	"github.com/mqadmin/mqadmin/internal/admin/display"
 )
 
 // This file puts the messages of the admin API, which advise commands and name its fields, into the words of the pages.
@@ -38,8 +41,23 @@ var commandPhrases = []string{
 
 var commandWords = strings.NewReplacer(commandPhrases...)
 
-// reword replaces the advice for the command line in a message.
-func reword(text string) string { return commandWords.Replace(text) }
+// reword replaces the advice for the command line in a message, and writes its large counts as the pages do.
+func reword(text string) string { return separateDigits(commandWords.Replace(text)) }
+
+// largeCount matches a number of things with more than three digits, and a quoted text, which stays.
+var largeCount = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|(^|[ (])([1-9][0-9]{3,17})` +
+	`( (?:[a-z]+ )?(?:job|message|letter|session|client|connection|member|worker|attempt|subscription)s\b)`)
+
+func separateDigits(text string) string {
+	return largeCount.ReplaceAllStringFunc(text, func(match string) string {
+		parts := largeCount.FindStringSubmatch(match)
+		n, err := strconv.ParseInt(parts[2], 10, 64)
+		if err != nil {
+			return match
+		}
+		return parts[1] + display.Count(n) + parts[3]
+	})
+}
 
 // labelField replaces the name of a field at the beginning of a message with its label.
 func labelField(text, field string) string {

@@ -48,3 +48,10 @@ func TestErrorsNameFieldsByTheirLabels(t *testing.T) {
 		}
 	}
 }
+
+func TestLargeCountsHaveSeparators(t *testing.T) {
+	got := reword(`1000000 jobs and 2500 dead letters of "5000 jobs" wait since 2027 on port 1883, and 999 messages`)
+	if want := `1,000,000 jobs and 2,500 dead letters of "5000 jobs" wait since 2027 on port 1883, and 999 messages`; got != want {
+		t.Error(got)
+	}
+}

@@ -213,7 +213,7 @@ func TestConsoleActionsSpareWorkThatArrivesAfterTheQuestion(t *testing.T) {
 	skipShort(t)
 	l := startActionLab(t)
 	// These cannot leave a part of their queue, so they ask again.
-	asksAgain := map[string]string{"client/disconnect": "2 messages", "client/purge": "2 messages", "group/delete": "2 jobs"}
+	asksAgain := map[string]string{"client/disconnect": "2 messages", "group/delete": "2 jobs"}
 	for _, action := range listActions(t) {
 		c := listActionCases()[action]
 		work := slices.IndexFunc(c.setup, func(step string) bool { return slices.Contains([]string{publishJob, "bury NAME", "fail NAME"}, step) })

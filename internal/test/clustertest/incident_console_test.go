@@ -16,9 +16,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/browser"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/mqtttest"
 )
 
 func TestConsoleDoesNoMoreThanItAnnounced(t *testing.T) {
@@ -36,12 +38,34 @@ func TestConsoleDoesNoMoreThanItAnnounced(t *testing.T) {
 	awaitSession(t, n, "sleeper", offline(n, 3))
 	group.submit("group/move", "to=other").expectOutcome("Nothing was changed.")
 	group.submit("group/purge", "").expectOutcome("Nothing was changed.")
-	asked := client.submit("client/purge", "").expect("question", "3 messages would be deleted")
+	client.submit("client/purge", "").expectOutcome("Nothing was changed.")
+	client = loadPage(t, n, "client?id=sleeper") // fewer messages arrive than have left
+	runAdminLine(t, n, "queue purge client-id=sleeper --yes")
 	runAdminLine(t, n, "pub topic=g message=m --qos=2")
-	answer := asked.confirm("client/purge").expect("question", "4 messages would be deleted").readAnswer()
+	awaitSession(t, n, "sleeper", offline(n, 1))
+	client.submit("client/purge", "").expectOutcome("Nothing was changed.")
+	asked := client.submit("client/disconnect", "cleanup=1").expect("question", "1 message would be deleted")
+	runAdminLine(t, n, "pub topic=g message=m --qos=2")
+	answer := asked.confirm("client/disconnect").expect("question", "2 messages would be deleted").readAnswer()
 	runAdminLine(t, n, "pub topic=g message=m --qos=2")
 	answer.Set("include_later", "1")
-	client.send("client/purge", answer).expectOutcome("5 messages were deleted.")
+	client.send("client/disconnect", answer).expectOutcome("3 messages were deleted")
+
+	l.runStep(t, "group add name=w topic=w")
+	worker := dialPlain(t, n, "worker", true, "$share/w/w")
+	runAdminLine(t, n, "pub topic=w message=seen --qos=1")
+	job, err := mqtttest.Expect[*packet.Publish](worker)
+	if err != nil {
+		t.Fatal(err)
+	}
+	group = loadPage(t, n, "group?name=w") // the worker exchanges its job for another one
+	if err := worker.Send(&packet.Ack{Kind: packet.TypePuback, PacketID: job.PacketID}); err != nil {
+		t.Fatal(err)
+	}
+	awaitJob(t, n, "group show name=w --jq .groups[].in_flight", "0")
+	runAdminLine(t, n, "pub topic=w message=later --qos=1")
+	awaitJob(t, n, "group show name=w --jq .groups[].in_flight", "1")
+	group.submit("group/release", "").expect("question", "More has arrived").confirm("group/release").expectOutcome("1 job was returned")
 
 	group = loadPage(t, n, "group?name=g") // as many jobs arrive as have left
 	runAdminLine(t, n, "group purge name=g --yes")
