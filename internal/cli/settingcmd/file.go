@@ -2,7 +2,7 @@ package settingcmd
 
 import (
 	"context"
-	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -97,11 +97,12 @@ func reloadConfig(ctx context.Context, f *command.Factory, req *pb.ReloadConfigR
 		}
 	}
 	text := command.Tense(f.DryRun, "No setting changed", "No setting would change")
-	for i, d := range resp.GetApplied() {
-		if text += ", "; i == 0 {
-			text = command.Tense(f.DryRun, "Changed ", "Would change ") + human.Count(len(resp.GetApplied()), "setting") + ": "
-		}
-		text += fmt.Sprintf("%s = %s", d.GetKey(), d.GetFileValue())
+	var applied []string
+	for _, d := range resp.GetApplied() {
+		applied = append(applied, d.GetKey()+" = "+d.GetFileValue())
+	}
+	if len(applied) > 0 {
+		text = command.Tense(f.DryRun, "Changed ", "Would change ") + human.Count(len(applied), "setting") + ": " + strings.Join(applied, ", ")
 	}
 	if resp.GetFileError() == "" {
 		text = command.Tense(f.DryRun, "Reloaded", "Would reload") + " the certificates, password files and ACL files. " + text
