@@ -30,7 +30,7 @@ type builder struct {
 	opts   *Options
 	report *report
 	c      *Config
-	// container is set if the broker stands in for VerneMQ's container image.
+	// container is set if the broker replaces VerneMQ's container image.
 	container *container
 }
 

@@ -169,8 +169,8 @@ func (c *Config) Address(key string) Address {
 	return typed[Address](c, key, "an address", TypeAddress)
 }
 
-// String returns a string or path, and any other setting as the text that
-// stands in the file, or its default.
+// String returns a string or path, and any other setting as its text
+// in the file, or its default.
 func (c *Config) String(key string) string {
 	s, v, e := c.value(key)
 	if text, ok := v.(string); ok {

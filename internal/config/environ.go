@@ -12,7 +12,7 @@ const (
 	dockerPrefix = "DOCKER_VERNEMQ_"
 )
 
-// envReserved are BROKER_ variables that are no settings.
+// envReserved are BROKER_ variables that are not settings.
 var envReserved = []string{"BROKER_CONFIG"}
 
 // readEnvironment reads BROKER_LISTENER__TCP__DEFAULT=… as listener.tcp.default.

@@ -63,7 +63,7 @@ func (e Errors) Unwrap() []error {
 	return errs
 }
 
-// maxErrors bounds the report about a file that is no configuration at all.
+// maxErrors bounds the report about a file that is not a configuration at all.
 const maxErrors = 50
 
 // report collects errors; it keeps the first maxErrors.

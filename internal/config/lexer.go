@@ -22,7 +22,7 @@ import (
 // maxKey bounds a key so that an error message stays readable.
 const maxKey = 256
 
-// statement is one setting or include as it stands in a file.
+// statement is one setting or include as it is written in a file.
 type statement struct {
 	key      string // canonical: words joined by ".", dots inside words as `\.`
 	value    string

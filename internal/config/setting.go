@@ -9,7 +9,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/version"
 )
 
-// Type is how the text of a setting is read.
+// Type selects the parser for the text of a setting.
 type Type uint8
 
 // The types of settings. A setting may also accept words ("infinity", "off").

@@ -19,7 +19,7 @@ const Infinity = math.MaxInt64
 // Never is the value of Duration for the words "never", "client" and "infinity": no limit.
 const Never time.Duration = math.MaxInt64
 
-// Address is where a listener listens.
+// Address is the local address of a listener.
 type Address struct {
 	Network string // "tcp" or "unix"
 	Address string // host:port, or the path of the socket

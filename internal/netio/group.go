@@ -14,7 +14,7 @@ const MaxIdleGoroutines = 64
 // so a task that blocks delays no other. Most tasks do not block, and one goroutine then runs many of them in a row.
 const maxWaking = 8
 
-// Group has what the connections of a server share: the Poll in which they are idle, and goroutines for
+// Group has the resources that the connections of a server share: the Poll in which they are idle, and goroutines for
 // those with data and for background tasks. The goroutines are reused because of their grown stacks:
 // growing a stack took an eighth of the time of a CONNECT.
 type Group struct {

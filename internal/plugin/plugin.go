@@ -30,7 +30,7 @@ type Kind struct {
 	NeedsValidFiles bool
 }
 
-// Env is what the broker provides to every plugin.
+// Env has the services that the broker provides to every plugin.
 type Env struct {
 	Logger  *slog.Logger
 	Metrics *metrics.Registry

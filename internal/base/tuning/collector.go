@@ -37,7 +37,7 @@ const plenty = 96 << 20
 // allocates then stays.
 const startPercent = 400
 
-// Garbage that is there when nothing happens any more is collected at once:
+// When the broker becomes idle, its garbage is collected at once:
 // otherwise a broker to which many clients have connected would keep it. Messages come in
 // bursts, and memory that the next ones need again costs them a page fault for each 4 KiB,
 // which makes them two to three times as expensive. So a broker that has had many of them

@@ -29,7 +29,7 @@ func New(f *command.Factory) *cobra.Command {
 		newShow(f), newPurge(f), newDelete(f))
 }
 
-// request separates the session, which is no filter: its node is asked.
+// request takes the client id and the mountpoint out of the filters, because they select the session whose node is asked.
 func request(o *list.Options) (*pb.ShowQueueRequest, error) {
 	req := &pb.ShowQueueRequest{Fields: o.Fields, OrderBy: o.OrderBy}
 	for _, f := range o.Filters {

@@ -54,8 +54,8 @@ func (d *Decoder) limitFilters(n int) int {
 	return n
 }
 
-// countFilters returns how many filters, each followed by extra bytes, stand
-// in b: memory is taken for filters that are there, not for a stated number.
+// countFilters returns the number of filters in b, each of which is followed by extra bytes.
+// The caller then allocates memory only for filters that have really arrived.
 func countFilters(b []byte, extra int) (n int) {
 	for len(b) >= 2 {
 		size := 2 + int(binary.BigEndian.Uint16(b)) + extra

@@ -173,7 +173,7 @@ type Ack struct {
 }
 
 // Subscribe asks for subscriptions (MQTT 5.0 §3.8). The packet's subscription
-// identifier stands in each Subscription.
+// identifier is copied to each Subscription.
 type Subscribe struct {
 	PacketID      uint16
 	Subscriptions []message.Subscription

@@ -56,7 +56,7 @@ var propKinds = [maxProperty + 1]propKind{
 	packets.PropSharedSubAvailable:     kindFlag,
 }
 
-// willProperties is the row of propAllowed for the will, which is no packet.
+// willProperties is the row of propAllowed for the will, which is not a packet.
 const willProperties Type = 0
 
 func propSet(ids ...byte) (set uint64) {

@@ -7,8 +7,8 @@ import (
 )
 
 // reader consumes the body of one packet from the front. After the first
-// failure every further read returns zero, so callers check once. It takes
-// no memory for a length before the bytes are there.
+// failure every further read returns zero, so callers check once. It allocates
+// memory for a field only after it has checked that the body contains it.
 type reader struct {
 	b      []byte
 	reason Reason

@@ -2,8 +2,11 @@ package ticket
 
 import "math"
 
-// Gap is what the owner of queues knows about the outboxes of one node. While it is open, these may have entries that are older than
-// some in the queues. A flush closes it: the node offers all its entries, and then answers. The zero value is closed.
+// Gap records, on the owner of queues, whether the outboxes of another node may still have entries that are older than some in
+// the queues. If they may, the gap is open. A flush closes it: the node offers all its entries, and then answers. The zero value is closed.
+//
+// For example, a client publishes message 1 on node A, loses its connection, and publishes message 2 on node B. While the gap of A
+// is open, message 1 may still be in an outbox of A, so Holds makes message 2 wait.
 //
 // Connections are numbered in the order of their registrations, from 1.
 type Gap struct {

@@ -12,14 +12,15 @@ const (
 	Done
 )
 
-// Entry is what a merge needs to know of a stored entry.
+// Entry has the parts of a stored entry that a merge needs.
 type Entry struct {
 	ID    ID
 	State State
 }
 
-// Version is what one store has of a queue, within some span of time.
+// Version is the content of a queue in one store, within some span of time.
 type Version struct {
+	// Seen has the ids of all entries that the queue has ever had in this store, including those that are done.
 	Seen Set
 	// Entries are all entries within the span that are not done.
 	Entries []Entry

@@ -47,7 +47,7 @@ type node[K comparable, V any] struct {
 	tail int
 }
 
-// fork is where filters go on from a node. It is not empty.
+// fork has the children of a node. It is never empty.
 type fork[K comparable, V any] struct {
 	kids kids[node[K, V]]
 	plus *node[K, V]

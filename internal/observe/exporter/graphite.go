@@ -140,7 +140,7 @@ func (p *Graphite) step(ctx context.Context, s GraphiteSettings) {
 // push writes all values once, over a connection that is made if there is none.
 func (p *Graphite) push(ctx context.Context, s GraphiteSettings) error {
 	if p.conn != nil && !alive(p.conn) {
-		p.close() // the server has closed it: connect again, that is no failure yet
+		p.close() // the server has closed it: reconnect without counting a failure
 	}
 	if p.conn == nil {
 		dialing, cancel := context.WithTimeout(ctx, s.ConnectTimeout)

@@ -15,7 +15,7 @@ const (
 	burstBytes = 32 << 10
 )
 
-// target is where lines go. A write has at most so many bytes, unless one line is longer.
+// target is a destination of log lines, with the size limit of one write. A write is larger only if one line is longer.
 type target struct {
 	io.Writer
 	maxBytes int

@@ -17,7 +17,7 @@ type Schedule struct {
 	minute  int
 }
 
-// ErrSchedule is returned for text that is no schedule.
+// ErrSchedule is returned for text that is not a schedule.
 var ErrSchedule = errors.New("invalid rotation schedule")
 
 // scheduleSyntax is that of lager, which has it from newsyslog.

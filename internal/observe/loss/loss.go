@@ -211,7 +211,7 @@ func shorten(s string) string {
 
 // Report has the losses of some time.
 type Report struct {
-	// From is where that time begins.
+	// From is the start of the reported period.
 	From time.Time
 	// Total has all of them, whether there is a row for them or not.
 	Total Row

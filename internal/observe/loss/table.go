@@ -57,7 +57,7 @@ func (t *table) enter(k Key, now uint32) *entry {
 	return e
 }
 
-// thin removes the keys without losses, and ranks the others anew.
+// thin removes the keys without losses, and ranks the others again.
 func (t *table) thin(now uint32) {
 	kept := t.heap[:0]
 	for _, e := range t.heap {

@@ -8,24 +8,24 @@ import (
 
 // Figure is one value in a History: the sum of the metrics of one name.
 type Figure struct {
-	// Name is that of the sum.
+	// Name is the name of the sum.
 	Name string
-	// Metric is the name of the metrics; empty for Name.
+	// Metric is the name of the metrics to add up. If it is empty, Name is used.
 	Metric string
 	// Counts selects the metrics of the sum by their labels; nil for all.
 	Counts func([]Label) bool
 }
 
-// Series is how a Figure was.
+// Series has the values of one Figure over time.
 type Series struct {
 	Name string
 	Kind Kind
-	// Values has one for each of the times of the History.
+	// Values has one value for each time that History.Read returns.
 	Values []int64
 }
 
-// History keeps the latest samples of a few figures of a Registry, for charts. Reading
-// these costs little: the other metrics are left alone.
+// History keeps the latest samples of a few figures of a Registry, for charts. A sample
+// is cheap, because it reads only the metrics of those figures.
 type History struct {
 	registry *Registry
 	figures  []Figure
@@ -36,12 +36,12 @@ type History struct {
 	values [][]int64 // by figure, then by time
 }
 
-// NewHistory returns a History of at most size samples, without any.
+// NewHistory returns an empty History that keeps at most size samples.
 func NewHistory(r *Registry, size int, figures ...Figure) *History {
 	return &History{registry: r, figures: figures, size: size, values: make([][]int64, len(figures))}
 }
 
-// Take adds a sample, in place of the oldest if there are as many as may be.
+// Take adds a sample. If the History is full, it drops the oldest one.
 func (h *History) Take(now time.Time) {
 	_, values := h.read()
 	h.mu.Lock()
@@ -60,7 +60,7 @@ func (h *History) Take(now time.Time) {
 const freshSample = time.Second
 
 // Read returns the times of the samples, in Unix milliseconds, and the figures at these
-// times. The last sample is of this moment.
+// times. The last sample has the current values.
 func (h *History) Read(now time.Time) (times []int64, series []Series) {
 	kinds, values := h.read()
 	h.mu.Lock()

@@ -138,7 +138,7 @@ func (r *Registry) Remove(name string, labels ...Label) {
 	delete(r.entries, (&entry{name: name, labels: labels}).key())
 }
 
-// add enters e, or returns the one that is there already. All metrics of one
+// add registers e, or returns the entry that exists already. All metrics of one
 // name have the first one's kind and help.
 func (r *Registry) add(help string, e *entry, replace bool) *entry {
 	r.mu.Lock()

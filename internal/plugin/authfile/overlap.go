@@ -112,7 +112,7 @@ func (s overlapSearch) searchBelow(n *node, filter string, depth int) bool {
 	return !s.mustNarrow && (n.end || n.hash)
 }
 
-// hasNamedChild reports whether isWanted accepts a child of n that is no wildcard, and that a wildcard at depth matches.
+// hasNamedChild reports whether isWanted accepts a child of n that is not a wildcard, and that a wildcard at depth matches.
 func (n *node) hasNamedChild(c *hook.Client, depth int, isWanted func(level string, child *node) bool) bool {
 	accepts := func(level string, child *node) bool {
 		return child != nil && !isReserved(level, depth) && !strings.ContainsAny(level, "/+#") && isWanted(level, child)

@@ -29,7 +29,7 @@ type addressQueue struct {
 	next    []chan struct{} // those that wait; closed when it is their turn
 }
 
-// Limits bound the password checks that may be under way at once; 0 is no limit.
+// Limits bound the password checks that may be under way at once; 0 means no limit.
 type Limits struct {
 	PerAddress, PerUser int
 }

@@ -123,7 +123,7 @@ type bridge struct {
 	unexplained int       // dropped messages since then
 }
 
-// memory is what a bridge keeps from one connection to the next while it runs on this node. No message depends on it.
+// memory is the state that a bridge keeps from one connection to the next while it runs on this node. No message depends on it.
 type memory struct {
 	level      level          // that worked last
 	unanswered map[level]bool // levels whose last CONNECT got no answer

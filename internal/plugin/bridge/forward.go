@@ -147,7 +147,7 @@ const (
 	maxRouted = 200
 )
 
-// routeCache has the routes of topics that have crossed lately in one direction.
+// routeCache has the routes of topics that have crossed recently in one direction.
 type routeCache map[string]checkedRoute
 
 // checkedRoute is a route with the reason why the destination cannot take one of its names.

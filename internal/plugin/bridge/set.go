@@ -152,7 +152,7 @@ func (s *Set) AwaitSubscribed(ctx context.Context) {
 // Stop ends a bridge on this node until Start: another one may take it.
 func (s *Set) Stop(name string) error { return s.setHalted(name, true) }
 
-// Start lets a bridge connect anew, all of them with an empty name.
+// Start lets a bridge connect again. An empty name selects all bridges.
 func (s *Set) Start(name string) error { return s.setHalted(name, false) }
 
 func (s *Set) setHalted(name string, halt bool) error {

@@ -13,7 +13,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/redact"
 )
 
-// Settings are how a database is reached.
+// Settings describe the connections to one database.
 type Settings struct {
 	Host     string
 	Port     int

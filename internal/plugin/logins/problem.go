@@ -14,8 +14,8 @@ import (
 // Name is that of the plugin in plugins.<name> and auth_plugins.
 const Name = "vmq_diversity"
 
-// logInterval is how often the same problem of a database is logged. Which clients it
-// concerns stands in the line about each client.
+// logInterval is how often the same problem of a database is logged. The log line
+// about each client shows whether the problem has affected it.
 const logInterval = time.Minute
 
 // problemLog logs the problems of one database, with a remedy.

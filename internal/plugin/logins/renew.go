@@ -14,7 +14,7 @@ import (
 // answer is asked again.
 const retryAge = time.Second
 
-// origin is where rights were read.
+// origin is the source from which the rights of a client were read.
 type origin struct {
 	source *source
 	// hash is that of the password which the client has sent. It is empty if the client has
@@ -40,7 +40,7 @@ func (l *Logins) refreshIfStale(ctx context.Context, c *hook.Client, old rights.
 }
 
 // Renew implements hook.Renewer: it reads the rights of a client again. If the client is
-// not connected here, they are there until ctx ends.
+// not connected here, the rights are kept until ctx ends.
 func (l *Logins) Renew(ctx context.Context, c *hook.Client) error {
 	old, ok := l.rights.Lookup(c)
 	switch {

@@ -58,7 +58,7 @@ type row struct {
 // errRow says that a row has something that only its author can correct.
 var errRow = errors.New("invalid record in the database")
 
-// finder is how the rows of one kind of database are found.
+// finder looks up the rows of users in one kind of database.
 type finder interface {
 	// find returns the rows for the client: first its own, then that for all clients of
 	// the user. Texts of more than limit bytes may be cut.
@@ -95,7 +95,7 @@ func (l *Logins) open(d Database) (*source, error) {
 	return s, err
 }
 
-// hashOf returns where the slow hashes of passwords wait for their turn.
+// hashOf returns the queue in which the slow password checks of this source wait.
 func (s *source) hashOf(l *Logins) *authfile.Checks {
 	if s.Method == methodCrypt {
 		return s.checks

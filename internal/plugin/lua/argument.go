@@ -59,7 +59,7 @@ func (o object) peer(c *hook.Client) {
 // listenerTypes are VerneMQ's names of the types of listeners.
 var listenerTypes = map[string]string{"tcp": "mqtt", "ssl": "mqtts", "ws": "mqttws", "wss": "mqttwss"}
 
-// listener is there if the listener has forward_connection_opts.
+// listener is present if the listener has forward_connection_opts.
 func (o object) listener(c *hook.Connection) {
 	if c == nil || c.Endpoint == nil {
 		return

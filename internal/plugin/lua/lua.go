@@ -45,7 +45,7 @@ var (
 
 // Config are the settings. They count for scripts that are loaded from then on.
 type Config struct {
-	// Folder is where require looks.
+	// Folder is the directory in which require looks for modules.
 	Folder string
 	// States of a script that does not say num_states, and whether they are kept from call
 	// to call if it does not say keep_state.

@@ -18,8 +18,7 @@ import (
 // Options are the settings and collaborators of the modules.
 type Options struct {
 	Logger *slog.Logger
-	// Settings returns how a kind of database is reached, for the keys that ensure_pool is not
-	// given.
+	// Settings returns the configured settings of a kind of database. They are the defaults for the keys of ensure_pool.
 	Settings func(kind string) (dbpool.Settings, error)
 	// TLS returns the settings for TLS, whether they are in use or not. ensure_pool can turn TLS on and replace them.
 	TLS func(kind string) outbound.TLS
@@ -71,8 +70,8 @@ func (d *Databases) Modules() map[string]lua.LGFunction {
 	return out
 }
 
-// ensure is ensure_pool{…}: it opens the pool if there is none of that name. Whether the
-// server is there shows at the first call.
+// ensure is ensure_pool{…}: it opens the pool if there is none of that name. It does not
+// connect, so only the first query shows whether the server is reachable.
 func (d *Databases) ensure(kind string, open func(dbpool.Settings) (closer, error)) lua.LGFunction {
 	return func(l *lua.LState) int {
 		t := l.OptTable(1, l.NewTable())

@@ -223,7 +223,7 @@ func (p *Plugin) CacheStats() []CacheStat {
 	return out
 }
 
-// ResetCacheStats counts hits and misses anew.
+// ResetCacheStats sets the counts of hits and misses to zero.
 func (p *Plugin) ResetCacheStats() {
 	for _, list := range p.table.Load() {
 		for _, e := range list {

@@ -13,7 +13,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
-// The bodies of requests: names and order of the fields are VerneMQ's. Bytes that are no
+// The bodies of requests: names and order of the fields are VerneMQ's. Bytes that are not
 // UTF-8 become U+FFFD wherever a field is not in base64.
 
 // clientFields begin most of them.
@@ -54,7 +54,7 @@ func peerOf(c *hook.Client) peerFields {
 	return f
 }
 
-// listenerFields are there if the listener has forward_connection_opts.
+// listenerFields are present if the listener has forward_connection_opts.
 type listenerFields struct {
 	ListenerAddr string  `json:"listener_addr,omitempty"`
 	ListenerPort *uint16 `json:"listener_port,omitempty"`
@@ -274,8 +274,8 @@ type fingerprint [sha256.Size]byte
 // hashRequest is the fingerprint of all that is sent.
 func hashRequest(body any) fingerprint { return sha256.Sum256(encode(body)) }
 
-// hashPublish is the fingerprint of a PUBLISH without its payload. It stands in the way of
-// every message, so that nothing is encoded but MQTT 5 properties.
+// hashPublish is the fingerprint of a PUBLISH without its payload. It runs for
+// every message, so it encodes nothing but the MQTT 5 properties.
 func hashPublish(r *hook.Publish) fingerprint {
 	var room [512]byte
 	flags := r.QoS<<4 | r.Client.Version

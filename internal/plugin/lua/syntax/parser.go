@@ -20,7 +20,7 @@ const (
 	Range   = "for"     // Range(first, limit, step) returns the iterator of a numeric for
 	Numeral = "numeral" // Numeral(text) returns a number that cannot be a constant of gopher-lua
 
-	// Operators is no name that a script can write by accident.
+	// Operators is not a name that a script can write by accident.
 	Operators = "(operators)"
 )
 

@@ -5,7 +5,7 @@ import lua "github.com/yuin/gopher-lua"
 // Sizes that are added up. The maps of a table with keys are made for several.
 const (
 	tableBytes    = 128
-	keyedBytes    = 800 // more, if a table has keys that are no numbers
+	keyedBytes    = 800 // more, if a table has keys that are not numbers
 	itemBytes     = 24  // of an array
 	entryBytes    = 80  // of a map
 	stringBytes   = 16  // more than its length

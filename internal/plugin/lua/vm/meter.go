@@ -9,7 +9,7 @@ import (
 
 const (
 	checkEvery = 1000 // instructions between two looks at the clock
-	stepBytes  = 64   // that an instruction takes, but for what Go functions report
+	stepBytes  = 64   // estimated allocation of an instruction; Go functions report their own
 
 	maxEstimate = 8 // how much more than what stays may be estimated before a state is measured
 )

@@ -322,8 +322,8 @@ func (m *matcher) isInSet(c byte, p, end int) bool {
 	return !found
 }
 
-// isInClass reports whether c is of the class that the letter names; a capital names all
-// others, and what is no letter itself.
+// isInClass reports whether c is of the class that the letter names; a capital letter names the
+// complement, and any other character names itself.
 func isInClass(c, class byte) bool {
 	letter := c|0x20 >= 'a' && c|0x20 <= 'z'
 	digit := c >= '0' && c <= '9'

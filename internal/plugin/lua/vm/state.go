@@ -28,7 +28,7 @@ var (
 	ErrMemory = errors.New("exceeded the memory limit")
 )
 
-// Options are what a State needs.
+// Options configure a State.
 type Options struct {
 	// Memory is the limit in bytes.
 	Memory int64
@@ -167,7 +167,7 @@ func (s *State) Close() {
 	s.L.Close()
 }
 
-// Error is what ended a script or a call: Text begins with file and line where these are
+// Error is the failure of a script or a call. Text begins with file and line where these are
 // known.
 type Error struct {
 	Text  string
@@ -214,7 +214,7 @@ func (s *State) Grow(bytes int) { s.meter.grow(bytes) }
 // Budget returns a Budget for one value that a module builds.
 func (s *State) Budget() *Budget { return &Budget{meter: &s.meter} }
 
-// code is what is known of the functions of a state.
+// code has the known facts about the functions of a state.
 type code struct {
 	globals      map[string]struct{} // that functions assign to
 	assignsOuter bool                // a function assigns to a local variable outside of it

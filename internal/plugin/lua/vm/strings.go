@@ -262,7 +262,7 @@ func (s *State) gsub(L *lua.LState) int {
 	return 2
 }
 
-// replace returns what stands in the place of a match.
+// replace returns the replacement for a match.
 func (s *State) replace(m *matcher, replacement lua.LValue, from, end int) string {
 	L := s.L
 	var v lua.LValue
