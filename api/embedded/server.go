@@ -15,13 +15,20 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"runtime"
+	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	mqtt "github.com/mochi-mqtt/server/v2"
 	"github.com/mochi-mqtt/server/v2/listeners"
 	"github.com/mochi-mqtt/server/v2/packets"
 	"github.com/mochi-mqtt/server/v2/system"
+
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/base/version"
 )
 
 // ErrClosed is returned by the methods of a Server whose node has stopped.
@@ -187,4 +194,131 @@ func (s *Server) Close() error {
 	}
 	<-s.node.done
 	return s.node.result
+}
+
+// checkCapabilities returns an error that names each option which this broker cannot honor.
+func checkCapabilities(c *mqtt.Capabilities) error {
+	var names []string
+	for _, o := range []struct {
+		name      string
+		isRefused bool
+	}{
+		{"MaximumQos", c.MaximumQos != 2},
+		{"RetainAvailable", c.RetainAvailable == 0},
+		{"WildcardSubAvailable", c.WildcardSubAvailable == 0},
+		{"SharedSubAvailable", c.SharedSubAvailable == 0},
+		{"SubIDAvailable", c.SubIDAvailable == 0},
+		{"MaximumSessionExpiryInterval", c.MaximumSessionExpiryInterval == 0},
+		{"ReceiveMaximum", c.ReceiveMaximum == 0},
+	} {
+		if o.isRefused {
+			names = append(names, "Capabilities."+o.name)
+		}
+	}
+	if names == nil {
+		return nil
+	}
+	return fmt.Errorf("this broker does not support the value of %s; keep the value from mqtt.NewDefaultServerCapabilities", strings.Join(names, ", "))
+}
+
+// mappedOption is an option of mochi as a setting of this broker.
+type mappedOption struct{ option, setting, value string }
+
+// mapOptions returns the settings for the options that differ from mochi's defaults. Those defaults would drop acknowledged
+// messages, so they do not replace the defaults of this broker.
+func mapOptions(o *mqtt.Options) (list []mappedOption) {
+	c, usual := o.Capabilities, mqtt.NewDefaultServerCapabilities()
+	add := func(option, setting string, value, usual int64, unit string) {
+		if value != usual {
+			list = append(list, mappedOption{option, setting, strconv.FormatInt(value, 10) + unit})
+		}
+	}
+	add("Capabilities.MaximumPacketSize", "max_message_size", int64(c.MaximumPacketSize), int64(usual.MaximumPacketSize), "")
+	add("Capabilities.ReceiveMaximum", "receive_max_broker", int64(c.ReceiveMaximum), int64(usual.ReceiveMaximum), "")
+	add("Capabilities.TopicAliasMaximum", "topic_alias_max_client", int64(c.TopicAliasMaximum), int64(usual.TopicAliasMaximum), "")
+	add("Capabilities.MaximumSessionExpiryInterval", "max_session_expiry", int64(c.MaximumSessionExpiryInterval), int64(usual.MaximumSessionExpiryInterval), "s")
+	add("Capabilities.MaximumClientWritesPending", "max_online_messages", int64(c.MaximumClientWritesPending), int64(usual.MaximumClientWritesPending), "")
+	if c.MaximumInflight != 0 { // 0 selects mochi's default
+		add("Capabilities.MaximumInflight", "receive_max_client", int64(c.MaximumInflight), int64(usual.MaximumInflight), "")
+	}
+	add("SysTopicResendInterval", "systree_interval", o.SysTopicResendInterval, 0, "s")
+	return list
+}
+
+// readMaxExpiry returns the longest life of a message in seconds, or 0 without a limit. mochi's default of a day is no limit here.
+func readMaxExpiry(c *mqtt.Capabilities) uint32 {
+	seconds := c.MaximumMessageExpiryInterval
+	if seconds <= 0 || seconds >= 1<<32 || seconds == mqtt.NewDefaultServerCapabilities().MaximumMessageExpiryInterval {
+		return 0
+	}
+	return uint32(seconds)
+}
+
+// The following functions fill Server.Info from the metrics of the node.
+
+func newInfo() *system.Info {
+	return &system.Info{Version: version.String(), Started: time.Now().Unix()}
+}
+
+func (s *Server) isFull() bool {
+	return atomic.LoadInt64(&s.Info.ClientsConnected) >= s.Options.Capabilities.MaximumClients
+}
+
+// admitClient counts a client, unless the node has reached Capabilities.MaximumClients.
+func (s *Server) admitClient() bool {
+	count := atomic.AddInt64(&s.Info.ClientsConnected, 1)
+	if count > s.Options.Capabilities.MaximumClients {
+		s.releaseClient()
+		return false
+	}
+	for {
+		peak := atomic.LoadInt64(&s.Info.ClientsMaximum)
+		if count <= peak || atomic.CompareAndSwapInt64(&s.Info.ClientsMaximum, peak, count) {
+			return true
+		}
+	}
+}
+
+func (s *Server) releaseClient() { atomic.AddInt64(&s.Info.ClientsConnected, -1) }
+
+func (s *Server) keepInfoCurrent() {
+	interval := time.Duration(max(s.Options.SysTopicResendInterval, 1)) * time.Second
+	for cadence.Pause(s.node.wanted, interval) {
+		s.updateInfo()
+	}
+}
+
+// updateInfo also calls OnSysInfoTick. It does nothing between two runs.
+func (s *Server) updateInfo() {
+	r := s.node.findRun()
+	if r == nil {
+		return
+	}
+	stats, info, now := r.broker.Inline().ReadStatistics(), s.Info, time.Now().Unix()
+	injected, inline := s.injected.Load(), int64(s.subscriptions.count())
+	connected := atomic.LoadInt64(&info.ClientsConnected)
+	sessions := max(stats.Sessions-s.countSessions(), connected)
+	for field, value := range map[*int64]int64{
+		&info.Time: now, &info.Uptime: now - atomic.LoadInt64(&info.Started),
+		&info.MemoryAlloc: stats.HeapBytes, &info.Threads: int64(runtime.NumGoroutine()),
+		&info.BytesReceived: stats.BytesReceived, &info.BytesSent: stats.BytesSent,
+		&info.PacketsReceived: stats.PacketsReceived + injected, &info.PacketsSent: stats.PacketsSent,
+		&info.MessagesReceived: stats.MessagesReceived + injected, &info.MessagesSent: stats.MessagesSent,
+		&info.MessagesDropped: stats.Dropped, &info.Inflight: stats.Waiting, &info.InflightDropped: stats.Expired,
+		&info.ClientsTotal: sessions, &info.ClientsDisconnected: sessions - connected,
+		&info.Retained: stats.Retained, &info.Subscriptions: max(stats.Subscriptions-inline, 0),
+	} {
+		atomic.StoreInt64(field, value)
+	}
+	_ = s.guard("OnSysInfoTick", func() { s.hooks.OnSysInfoTick(info.Clone()) })
+}
+
+// countSessions returns the number of sessions that the subscriptions of the program use.
+func (s *Server) countSessions() int64 {
+	sharing, isRunning := s.common.count()
+	n := int64(s.subscriptions.count() - sharing)
+	if isRunning {
+		n++
+	}
+	return n
 }

@@ -2,14 +2,19 @@ package config
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"sort"
 	"strings"
 
+	"github.com/mqadmin/mqadmin/internal/base/platform"
+	"github.com/mqadmin/mqadmin/internal/base/redact"
 	"github.com/mqadmin/mqadmin/internal/base/textfile"
 )
 
@@ -242,4 +247,118 @@ func (s *substitution) reference(e *entry, ref string) (string, bool) {
 	text, ok := s.expand(target)
 	e.secret = e.secret || target.secret || target.set.Secret
 	return text, ok
+}
+
+// findInstallation returns DIR for a configuration file DIR/etc/vernemq.conf, and "" for any other.
+// VerneMQ's start script changes into that directory.
+func findInstallation(file string) string {
+	if filepath.Base(file) != "vernemq.conf" {
+		return ""
+	}
+	etc, err := filepath.Abs(filepath.Dir(file))
+	if err != nil {
+		return ""
+	}
+	if filepath.Base(etc) != "etc" { // /etc/vernemq is often a link to it
+		if etc, err = filepath.EvalSymlinks(etc); err != nil || filepath.Base(etc) != "etc" {
+			return ""
+		}
+	}
+	return filepath.Dir(etc)
+}
+
+// ownData is the directory of our data inside VerneMQ's data directory, which has a meta of its own.
+const ownData = "mqadmin"
+
+// defaultDataDir returns data_dir for a file that does not set it. In an installation of VerneMQ that is
+// below its data directory, which may be the only one that is kept, unless an earlier start has used the usual one.
+func (b *builder) defaultDataDir() string {
+	usual := platform.DataDir()
+	if usual != platform.UnixDataDir && !b.opts.exists(usual) && b.opts.exists(platform.UnixDataDir+"/meta") {
+		usual = platform.UnixDataDir
+	}
+	home := b.c.home
+	data := filepath.Join(home, "data")
+	own := filepath.Join(data, ownData)
+	if home == "" || home == filepath.Dir(home) || !b.opts.exists(data) || b.opts.exists(usual+"/meta") && !b.opts.exists(own) {
+		return usual
+	}
+	return own
+}
+
+// resolvePath makes a relative path refer to VerneMQ's installation, unless it works in the working
+// directory, where earlier releases have looked for it.
+func (b *builder) resolvePath(e *entry, path string) string {
+	isOurs := e.at.Kind == FromFlag || strings.HasPrefix(e.at.Name, envPrefix) || e.key == "run_dir" || e.key == "admin.socket"
+	if b.c.home == "" || isOurs || e.set.Status != Works || path == "" || path[0] == '<' || filepath.IsAbs(path) {
+		return path
+	}
+	installed := filepath.Join(b.c.home, path)
+	local, err := filepath.Abs(path)
+	if err != nil || local == installed {
+		return path
+	}
+	isLocal, isInstalled := b.opts.exists(path), b.opts.exists(installed)
+	switch {
+	case isLocal && isInstalled:
+		b.warn(e.key, e.at, fmt.Sprintf("%s refers to %s here, but to %s in VerneMQ; both exist, so use an absolute path", e.key, local, installed))
+		return path
+	case isLocal:
+		return path
+	case !isInstalled && b.opts.exists(filepath.Dir(path)) && !b.opts.exists(filepath.Dir(installed)):
+		return path // a file that the broker creates
+	}
+	return installed
+}
+
+// warnOfExposedFiles warns about each file with a secret or a private key that every user of
+// the machine can read: with the cookie, any of them can join the cluster and
+// rule it.
+func (b *builder) warnOfExposedFiles() {
+	if runtime.GOOS == "windows" {
+		return // modes say nothing there
+	}
+	var told []string
+	for _, key := range sorted(maps.Keys(b.c.entries)) {
+		e := b.c.entries[key]
+		file := e.secretFile()
+		if file == "" || slices.Contains(told, file) {
+			continue
+		}
+		told = append(told, file)
+		info, err := b.opts.Stat(file)
+		if err != nil || info.Mode().Perm()&0o004 == 0 {
+			continue
+		}
+		b.warn(key, e.at, fmt.Sprintf("all users of this machine can read %s, which contains %s (mode %04o); run: chmod o= %s",
+			file, secretName(e), info.Mode().Perm(), file))
+	}
+}
+
+// secretFile returns the file that holds the secret of a setting, "" if none does.
+func (e *entry) secretFile() string {
+	switch {
+	case e.bad || e.value == "":
+		return ""
+	case e.set.Type == TypeFile && (strings.HasSuffix(e.key, "keyfile") || strings.HasSuffix(e.key, "secret_file")):
+		path, _ := e.parsed.(string)
+		return path
+	case !e.set.Secret && redact.URL(e.value) == e.value:
+		return ""
+	case e.readFrom != "":
+		return e.readFrom
+	}
+	return e.valueAt.File
+}
+
+func secretName(e *entry) string {
+	switch {
+	case e.set.Secret:
+		return e.key
+	case strings.HasSuffix(e.key, "keyfile"):
+		return "a private key"
+	case e.set.Type == TypeFile:
+		return "the secrets of " + e.key
+	}
+	return "the credentials or query in the URL of " + e.key
 }

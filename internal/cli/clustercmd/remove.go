@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -103,4 +104,147 @@ func describeRemoval(r *pb.RemoveResult, member *pb.Member) string {
 		loss += fmt.Sprintf(" unless %s, which holds their second copy, comes back", member.GetCopyHolder())
 	}
 	return removal + loss
+}
+
+func newReplace(f *command.Factory) *cobra.Command {
+	var node string
+	cmd := &cobra.Command{
+		Use:   "replace",
+		Short: "Bring back a node that has a new disk",
+		Long: "Brings back a node that has lost its data. First start its broker with the same configuration and an\n" +
+			"empty data directory. Then run this command on any node, including that one.\n\n" +
+			"The command shows what it will recover and what is lost, and asks for confirmation. When you run it\n" +
+			"from a script, you must confirm with --yes. It then gives up the previous disk, recovers the node's\n" +
+			"sessions, messages and jobs from their second copy, and joins the node again. Clients of the other\n" +
+			"nodes stay connected. It never removes another node that is down.\n\n" +
+			"Afterwards, \"node safe-to-stop --wait\" returns when all messages are on two disks again.",
+		Example: "  mqadmin cluster replace node=VerneMQ@192.168.100.124 --dry-run\n  mqadmin cluster replace node=VerneMQ@192.168.100.124 --yes",
+		RunE:    func(cmd *cobra.Command, _ []string) error { return replace(cmd.Context(), f, node) },
+	}
+	kv.Bind(cmd, kv.Arg{Key: "node", Usage: "name of the node with the new disk", Value: &node, Required: true, Bare: true, Complete: f.NodeNames()})
+	command.MarkDestructive(cmd)
+	command.MarkHTTP(cmd)
+	return cmd
+}
+
+func replace(ctx context.Context, f *command.Factory, node string) error {
+	r, err := callReplace(ctx, f, &pb.ReplaceNodeRequest{Node: node, DryRun: true})
+	if err != nil {
+		return err
+	}
+	if r.GetChanged() && !f.DryRun {
+		if !f.Yes && !f.AsksFirst() {
+			return command.Usage("%s. Add --yes to confirm", describeReplacement(r))
+		}
+		f.Note("%s.", describeReplacement(r))
+		if err := f.Confirm("Continue?"); err != nil {
+			return err
+		}
+		if r, err = callReplace(ctx, f, &pb.ReplaceNodeRequest{Node: node}); err != nil {
+			return err
+		}
+	}
+	f.SetChanged(r.GetChanged())
+	var messages, jobs, deadLetters any // unknown unless the copy was counted
+	if c := r.GetRecovered(); c != nil {
+		messages, jobs, deadLetters = c.GetMessages(), c.GetJobs(), c.GetDeadLetters()
+	}
+	return f.Summary(describeReplacement(r),
+		command.Figure{Name: "node", Value: r.GetNode()}, command.Figure{Name: "changed", Value: r.GetChanged()}, command.Figure{Name: "dry_run", Value: f.DryRun},
+		command.Figure{Name: "durable_sessions", Value: r.GetDurableSessions()}, command.Figure{Name: "messages", Value: messages},
+		command.Figure{Name: "jobs", Value: jobs}, command.Figure{Name: "dead_letters", Value: deadLetters})
+}
+
+func callReplace(ctx context.Context, f *command.Factory, req *pb.ReplaceNodeRequest) (*pb.ReplaceResult, error) {
+	resp, err := command.RunJob(ctx, f, pb.NewMaintenanceServiceClient, pb.MaintenanceServiceClient.ReplaceNode, req,
+		func(report *command.Progress, resp *pb.ReplaceNodeResponse) {
+			if step := resp.GetStep(); step != "" {
+				report.Report(step)
+			}
+		})
+	return resp.GetResult(), err
+}
+
+// describeReplacement returns the plan of a dry run, or the outcome.
+func describeReplacement(r *pb.ReplaceResult) string {
+	isPlan := r.GetDryRun()
+	switch {
+	case !r.GetChanged():
+		return "Nothing changed: " + r.GetNode() + " is a running member"
+	case r.GetLoss() == pb.ReplaceLoss_REPLACE_LOSS_UNSPECIFIED:
+		return command.Tense(isPlan, "Joined ", "Would join ") + r.GetNode() + ", whose previous disk was already given up"
+	case r.GetWitness():
+		return command.Tense(isPlan, "Replaced", "Would replace") + " the witness " + r.GetNode() + ". It had no sessions or messages, so nothing is lost"
+	}
+	text := fmt.Sprintf(command.Tense(isPlan, "Replaced %s, and recovered %s", "Would replace %s, and recover %s"),
+		r.GetNode(), human.Count(r.GetDurableSessions(), "durable session"))
+	if c := r.GetRecovered(); c != nil {
+		text += fmt.Sprintf(", %s, %s and %s", human.Count(c.GetMessages(), "queued message"),
+			human.Count(c.GetJobs(), "job"), human.Count(c.GetDeadLetters(), "dead letter"))
+	} else if r.GetCopyHolder() != "" {
+		text += " and an unknown number of messages and jobs"
+	}
+	if r.GetCopyHolder() != "" {
+		text += " from the second copy on " + r.GetCopyHolder()
+	}
+	if r.GetRecovering() {
+		text += ", which is still passing some of them on"
+	}
+	return text + ". " + describeLoss(r.GetLoss())
+}
+
+func describeLoss(loss pb.ReplaceLoss) string {
+	switch loss {
+	case pb.ReplaceLoss_REPLACE_LOSS_NONE:
+		return "No acknowledged message is lost"
+	case pb.ReplaceLoss_REPLACE_LOSS_IF_CUT_OFF:
+		return "The copy was current, so messages are lost only if the node accepted them while it was cut off"
+	case pb.ReplaceLoss_REPLACE_LOSS_COPY_BEHIND:
+		return "The copy was behind, so newer messages and jobs are lost, and others may arrive twice"
+	default:
+		return "There is no second copy, so all messages and jobs on the previous disk are lost"
+	}
+}
+
+// showRecoveryPlan shows the consequences of continuing without a majority, and returns the question for
+// confirmation.
+func showRecoveryPlan(ctx context.Context, f *command.Factory, node string) (question string, err error) {
+	plan, err := command.Ask(ctx, f, pb.NewClusterServiceClient, pb.ClusterServiceClient.PlanRecovery, &pb.PlanRecoveryRequest{Node: node})
+	if err != nil {
+		return "", err
+	}
+	down, err := fetchDownMembers(ctx, f)
+	if err != nil {
+		return "", err
+	}
+	var lost []string
+	for _, m := range plan.GetLost() {
+		lost = append(lost, m.GetNode())
+		f.Note("%s", lostLine(m, down[m.GetNode()]))
+	}
+	if plan.GetComplete() {
+		f.Note("the metadata is complete: the remaining nodes have every change that the cluster committed")
+	} else {
+		f.Note("the metadata may lack the latest changes, because those changes may be stored only on the unreachable nodes")
+	}
+	return fmt.Sprintf("The cluster will consist of %s, without %s. Continue?", strings.Join(plan.GetMembers(), ", "), strings.Join(lost, ", ")), nil
+}
+
+// lostLine describes the data that is lost with a member, unless its disk comes back. member has the state of its
+// second copy, and may be nil.
+func lostLine(m *pb.LostMember, member *pb.Member) string {
+	line := m.GetNode() + " has been unreachable"
+	if at := m.GetLastContact(); at != nil {
+		line += " since " + at.AsTime().UTC().Format(time.RFC3339)
+	}
+	if m.GetSessions() == 0 {
+		return line + "; it has no durable sessions, and its jobs are lost unless a remaining node has their second copy"
+	}
+	if rescue := describeRescue(member, uint64(max(m.GetSessions(), 0))); rescue != "" {
+		return line + "; " + rescue
+	}
+	if n := m.GetSessions(); n != 1 {
+		return fmt.Sprintf("%s; the messages that it queued for %d durable sessions are lost unless you recover its disk", line, n)
+	}
+	return line + "; the messages that it queued for 1 durable session are lost unless you recover its disk"
 }

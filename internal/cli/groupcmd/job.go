@@ -1,6 +1,7 @@
 package groupcmd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
+	"github.com/mqadmin/mqadmin/internal/cli/output"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
 
@@ -135,4 +137,119 @@ func newRetryJobs(f *command.Factory) *cobra.Command {
 	bindArgs(cmd, c.listArgs(f, groupspec.RetriedStates())...)
 	command.MarkChanging(cmd)
 	return cmd
+}
+
+func newShowJobs(f *command.Factory) *cobra.Command {
+	var c jobConditions
+	var p paging
+	cmd := &cobra.Command{
+		Use:   "show",
+		Short: "List jobs with their state, attempts and last error",
+		Long: "Lists the jobs of a group by state: with_worker, retrying, waiting, dead_letter and delayed. A job\n" +
+			"that is done is not listed. attempts counts those that have failed, and error is what the worker\n" +
+			"reported last. member has the job, or has made that attempt.\n\n" +
+			"A list has at most the first 1,024 bytes of each payload. With id=, the command prints the whole\n" +
+			"payload and all details. A job that changes its state meanwhile may be missed or listed twice.\n\n" + jobSelectionHelp,
+		Example: "  mqadmin job show group=billing\n  mqadmin job show group=billing state=retrying --wide\n  mqadmin job show group=billing job-key=order-4711",
+		RunE:    func(cmd *cobra.Command, _ []string) error { return showJobs(cmd, f, c, p) },
+	}
+	p.addFlags(cmd)
+	bindArgs(cmd, c.listArgs(f, groupinfo.ListedStates())...)
+	command.MarkReading(cmd)
+	command.MarkMinor(cmd, "member", "due_at", "job_key", "payload", "attempts", "topic")
+	command.MarkWide(cmd, "node", "accepted_at", "expires_at", "reason", "dead_letter_id", "content_type", "response_topic", "correlation_data",
+		"user_properties", "payload_size")
+	return cmd
+}
+
+func showJobs(cmd *cobra.Command, f *command.Factory, c jobConditions, p paging) error {
+	s, err := c.parseSelector()
+	if err != nil {
+		return err
+	}
+	list := listing[*pb.ShowJobsResponse, *pb.GroupJob]{
+		field: "jobs", none: "no jobs were found", rowsOf: (*pb.ShowJobsResponse).GetJobs, isLong: true,
+		columns: []string{
+			"job_id", "state", "node", "accepted_at", "due_at", "expires_at", "member", "attempts", "job_key", "key_status", "topic",
+			"content_type", "response_topic", "correlation_data", "user_properties", "payload_size", "payload", "error", "reason", "dead_letter_id",
+		},
+		fetch: func(limit uint32, token string) (*pb.ShowJobsResponse, error) {
+			return command.Ask(cmd.Context(), f, pb.NewJobServiceClient, pb.JobServiceClient.ShowJobs, &pb.ShowJobsRequest{
+				Name: c.name, Topic: c.topic, Mountpoint: c.mountpoint, Limit: limit, PageToken: token,
+				Id: s.ID, JobKey: s.Key, State: s.State, MessageTopic: s.MessageTopic, Since: s.Since, Until: s.Until,
+			})
+		},
+		cellsOf: func(j *pb.GroupJob) []any { return listJobCells(j, f.OutputFormat() == output.Human && c.id == "") },
+		isNeeded: map[string]func(*pb.GroupJob) bool{
+			"due_at":     func(j *pb.GroupJob) bool { return j.GetDueAt() != nil },
+			"member":     func(j *pb.GroupJob) bool { return j.GetMember() != "" },
+			"job_key":    func(j *pb.GroupJob) bool { return j.GetJobKey() != "" },
+			"key_status": func(j *pb.GroupJob) bool { return j.GetKeyStatus() != "" },
+			"error":      func(j *pb.GroupJob) bool { return j.GetError() != "" },
+		},
+	}
+	if c.id != "" {
+		list.writeDetails = writeJobDetails
+	}
+	return list.printPages(cmd, f, p)
+}
+
+func listJobCells(j *pb.GroupJob, isShort bool) []any {
+	cells := []any{
+		j.GetJobId(), j.GetState(), j.GetNode(), output.Time(j.GetAcceptedAt()), output.Time(j.GetDueAt()), output.Time(j.GetExpiresAt()),
+		output.OrNone(j.GetMember()), j.GetAttempts(), output.OrNone(j.GetJobKey()), output.OrNone(j.GetKeyStatus()),
+	}
+	return append(append(cells, listContentCells(j, isShort)...), output.OrNone(j.GetError()), output.OrNone(j.GetReason()), findLetterID(j))
+}
+
+// findLetterID returns the id with which "dead-letter" selects a job, or nil.
+func findLetterID(j *pb.GroupJob) any {
+	if j.GetState() != string(groupinfo.JobDead) {
+		return nil
+	}
+	return j.GetId()
+}
+
+func newFind(f *command.Factory) *cobra.Command {
+	req := &pb.FindJobRequest{}
+	cmd := &cobra.Command{
+		Use:   "find",
+		Short: "Say where the job with an ID is",
+		Long: "Prints a row for each group that has the job, or a copy of it. The state is delayed, waiting,\n" +
+			"with_worker, retrying, dead_letter or history. A job that is done is found only in a history.\n\n" +
+			"The ID comes from the producer, the worker, \"trace topic\", or the column job_id of a dead letter.\n" +
+			"The command reads all jobs, so name the group if another one has a large backlog. It can miss a job\n" +
+			"that moves between nodes meanwhile.",
+		Example: "  mqadmin group find id=00065a1b2c3d4e5f0123456789abcdef",
+		RunE:    func(cmd *cobra.Command, _ []string) error { return findJob(cmd.Context(), f, req) },
+	}
+	kv.Bind(cmd,
+		kv.Arg{Key: "id", Usage: "ID of the job, in 32 hexadecimal digits", Value: &req.Id, Required: true},
+		kv.Arg{Key: "group", Usage: "name of the group to search (default: all)", Value: &req.Name, Complete: completeNames(f)})
+	command.MarkReading(cmd)
+	command.MarkHTTP(cmd, "id", "group")
+	command.MarkMinor(cmd, "node", "attempts", "error")
+	command.MarkWide(cmd, "group_topic", "mountpoint", "job_id", "topic", "dead_letter_id")
+	return cmd
+}
+
+func findJob(ctx context.Context, f *command.Factory, req *pb.FindJobRequest) error {
+	resp, err := command.Ask(ctx, f, pb.NewGroupServiceClient, pb.GroupServiceClient.FindJob, req)
+	if err != nil {
+		return err
+	}
+	t := f.Table("group", "group_topic", "mountpoint", "node", "state", "member", "attempts", "due_at", "reason", "error", "job_id", "topic", "dead_letter_id")
+	for _, p := range resp.GetPlaces() {
+		err := t.Row(output.OrNone(p.GetGroup()), output.OrNone(p.GetGroupTopic()), p.GetMountpoint(), p.GetNode(), p.GetState(), output.OrNone(p.GetMember()),
+			p.GetAttempts(), output.Time(p.GetDueAt()), output.OrNone(p.GetReason()), output.OrNone(p.GetError()), p.GetJobId(), p.GetTopic(),
+			output.OrNone(p.GetDeadLetterId()))
+		if err != nil {
+			return err
+		}
+	}
+	notFound := "the job was not found; it is done, was dropped, or was never stored"
+	if len(resp.GetFailures()) > 0 {
+		notFound = "the nodes that have answered do not have the job; it may be waiting on a node that is missing"
+	}
+	return cmp.Or(f.CloseTable(t, notFound), command.PartialFailures(resp.GetFailures()))
 }

@@ -263,3 +263,86 @@ func (t text) number() int64 {
 	n, _ := strconv.ParseInt(string(t), 10, 64) // a text without a number is 0
 	return max(n, 0)
 }
+
+// VerneMQ builds a whole list before it answers, has no pages, and closes the connection after a
+// minute. So a long list is requested in parts, which a regular expression selects by the last
+// digits of a column.
+
+// errNoAnswer is the error of a request that VerneMQ has received and not answered.
+var errNoAnswer = errors.New("the server closed the connection without a response")
+
+// maxDigits is how many digits select a part at most.
+const maxDigits = 3
+
+// readList calls fn with each row of a list. column is the one by which the list may be split.
+func readList[T any](ctx context.Context, s *source, path, column string, fields []string, fn func(*T)) error {
+	count := 0
+	read := func(filter ...string) error {
+		return table(ctx, s, path, slices.Concat(fields, filter), func(row *T) { count++; fn(row) })
+	}
+	unanswered := read()
+	if !errors.Is(unanswered, errNoAnswer) {
+		return unanswered
+	}
+	if err := readParts(func(expression string) error { return read(column + "=~" + expression) }, "[^0-9]*$", maxDigits); err != nil {
+		return err
+	}
+	if count == 0 { // this version does not select by expressions
+		return unanswered
+	}
+	return nil
+}
+
+// readParts reads the rows that match ending: those without a further digit, and one part for each digit before it.
+func readParts(read func(expression string) error, ending string, digits int) error {
+	for digit := range 10 {
+		longer := fmt.Sprint(digit, ending)
+		err := read(longer)
+		if errors.Is(err, errNoAnswer) && digits > 1 {
+			err = readParts(read, "[^0-9]*"+longer, digits-1)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return read("^" + ending)
+}
+
+// Before 1.8, VerneMQ numbers the messages from 1 on each connection, but resends a pending PUBREL with its former identifier. The
+// session's process can crash at the PUBCOMP for such a PUBREL, or when it is due to be sent again. That loses the whole queue.
+
+const (
+	// minRetryInterval, in seconds, outlasts the move of a queue.
+	minRetryInterval = 3600
+	// prepareOldVersion also closes the window, so that no message overwrites a PUBREL before the first run has stored it.
+	prepareOldVersion = "vmq-admin set retry_interval=86400 max_inflight_messages=1 --all"
+)
+
+// version describes how the old broker resumes a session.
+type version struct {
+	renumbers bool
+	// hazard is the reason why no queue can be read safely, or nil.
+	hazard error
+}
+
+// readVersion asks for features, because VerneMQ's API does not report its version.
+func (s *source) readVersion(ctx context.Context) (v version, err error) {
+	ignore := func(*struct{}) {}
+	err = table(ctx, s, "session/show", []string{"queue_started_at", "client_id=mqadmin-migrate"}, ignore) // since 1.7
+	switch {
+	case errors.Is(err, errBadRequest):
+	case err != nil:
+		return v, err
+	case readTable(ctx, s, "show/coordinate_registrations", "--all", ignore) == nil: // since 1.8; an unknown setting resets the connection
+		return v, nil
+	}
+	v.renumbers = true
+	err = readTable(ctx, s, "show/retry_interval/max_inflight_messages", "--all", func(row *map[string]text) {
+		window := (*row)["max_inflight_messages"].number()
+		mayReuseIDs := window == 0 || window >= math.MaxUint16
+		if mayReuseIDs || (*row)["retry_interval"].number() < minRetryInterval {
+			v.hazard = fmt.Errorf("with its present settings, VerneMQ before 1.8 can discard a queue that is being read; first run: %s", prepareOldVersion)
+		}
+	})
+	return v, err
+}

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/human"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 )
@@ -125,4 +126,117 @@ func newUpgrade() *cobra.Command {
 	fs.String("instruction-file", "", "ignored; accepted for compatibility with vmq-admin")
 	command.MarkOffline(cmd)
 	return cmd
+}
+
+func newCordon(f *command.Factory) *cobra.Command {
+	req := &pb.CordonNodeRequest{}
+	cmd := &cobra.Command{
+		Use:   "cordon",
+		Short: "Stop accepting new clients on a node",
+		Long: "Closes the node's MQTT listeners, so that no new clients can connect. The listeners stay closed\n" +
+			"until you run \"node uncordon\", even if the node restarts. Connected clients stay connected, and the\n" +
+			"node stays in the cluster. If the node is down, the command fails.",
+		Example: "  mqadmin node cordon\n  mqadmin node cordon --node VerneMQ@192.168.100.124",
+		Args:    kv.NoWords,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			r, err := command.Ask(cmd.Context(), f, pb.NewMaintenanceServiceClient, pb.MaintenanceServiceClient.CordonNode, req)
+			if err != nil {
+				return err
+			}
+			f.SetChanged(r.GetChanged())
+			text := "Nothing changed: " + r.GetNode() + " is already cordoned"
+			if r.GetChanged() {
+				text = command.Tense(r.GetDryRun(), "Cordoned ", "Would cordon ") + r.GetNode()
+			}
+			return f.Summary(text+"; it has "+human.Count(r.GetClients(), "connected client"),
+				append(listFigures(r), command.Figure{Name: "clients", Value: r.GetClients()})...)
+		},
+	}
+	command.MarkChanging(cmd)
+	command.MarkOneNode(cmd)
+	command.MarkHTTP(cmd)
+	return cmd
+}
+
+// nodeChange is the result of a change of one node.
+type nodeChange interface {
+	GetNode() string
+	GetChanged() bool
+	GetDryRun() bool
+}
+
+func listFigures(r nodeChange) []command.Figure {
+	return []command.Figure{{Name: "node", Value: r.GetNode()}, {Name: "changed", Value: r.GetChanged()}, {Name: "dry_run", Value: r.GetDryRun()}}
+}
+
+func newUncordon(f *command.Factory) *cobra.Command {
+	req := &pb.UncordonNodeRequest{}
+	cmd := &cobra.Command{
+		Use:     "uncordon",
+		Short:   "Accept new clients on a node again",
+		Long:    "Reopens the MQTT listeners that \"node cordon\" closed. The command also aborts a \"node drain\" that is in progress.",
+		Example: "  mqadmin node uncordon",
+		Args:    kv.NoWords,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			r, err := command.Ask(cmd.Context(), f, pb.NewMaintenanceServiceClient, pb.MaintenanceServiceClient.UncordonNode, req)
+			if err != nil {
+				return err
+			}
+			f.SetChanged(r.GetChanged())
+			text := "Nothing changed: " + r.GetNode() + " is not cordoned"
+			if r.GetChanged() {
+				text = command.Tense(r.GetDryRun(), "Uncordoned ", "Would uncordon ") + r.GetNode()
+			}
+			return f.Summary(text, listFigures(r)...)
+		},
+	}
+	cmd.Flags().BoolVar(&req.Standalone, "standalone", false, "let a node that was removed from its cluster serve clients on its own")
+	command.MarkChanging(cmd)
+	command.MarkPerNode(cmd)
+	command.MarkHTTP(cmd, "standalone")
+	return cmd
+}
+
+func newDrain(f *command.Factory) *cobra.Command {
+	req := &pb.DrainNodeRequest{}
+	cmd := &cobra.Command{
+		Use:   "drain",
+		Short: "Cordon a node and disconnect its clients gradually",
+		Long: "Makes the node refuse new clients, like \"node cordon\", and disconnects its clients so that they\n" +
+			"reconnect to other nodes. Each client first finishes its messages in flight, as it does when the\n" +
+			"node stops. Each session moves to the node that its client reconnects to. The broker publishes the\n" +
+			"will messages of the disconnected clients. MQTT 5 clients get the reason code 0x9C (use another\n" +
+			"server). Offline sessions and bridges stay on the node, and the node stays in the cluster. If none\n" +
+			"of the other nodes accepts clients, the command fails unless you add --yes.\n\n" +
+			"To abort the drain, press Ctrl-C or run \"node uncordon\". After Ctrl-C, the node continues to refuse\n" +
+			"new clients.",
+		Example: "  mqadmin node drain\n  mqadmin node drain --rate 100 --redirect mqtt2.example.com:1883",
+		Args:    kv.NoWords,
+		RunE:    func(cmd *cobra.Command, _ []string) error { return drain(cmd.Context(), f, req) },
+	}
+	cmd.Flags().Uint32Var(&req.Rate, "rate", 0, "clients to disconnect per second (default 500)")
+	cmd.Flags().StringVar(&req.Redirect, "redirect", "", "address that MQTT 5 clients are told to use instead")
+	command.MarkDestructive(cmd)
+	command.MarkOneNode(cmd)
+	command.MarkHTTP(cmd, "rate", "redirect")
+	return cmd
+}
+
+func drain(ctx context.Context, f *command.Factory, req *pb.DrainNodeRequest) error {
+	if err := f.Confirm("The node will refuse new clients and disconnect all of its clients. Continue?"); err != nil {
+		return err
+	}
+	req.AcceptOutage = f.Yes
+	resp, err := command.RunJob(ctx, f, pb.NewMaintenanceServiceClient, pb.MaintenanceServiceClient.DrainNode, req, command.ShowSessions)
+	if err != nil {
+		return err
+	}
+	r := resp.GetResult()
+	f.SetChanged(r.GetChanged())
+	text := "Nothing changed: " + r.GetNode() + " is cordoned and has no clients"
+	if r.GetChanged() {
+		text = fmt.Sprintf(command.Tense(r.GetDryRun(), "Drained %s: disconnected %s", "Would drain %s and disconnect %s"),
+			r.GetNode(), human.Count(r.GetDisconnected(), "client"))
+	}
+	return f.Summary(text, append(listFigures(r), command.Figure{Name: "disconnected", Value: r.GetDisconnected()})...)
 }

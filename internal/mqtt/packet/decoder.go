@@ -1,6 +1,9 @@
 package packet
 
-import "fmt"
+import (
+	"bytes"
+	"fmt"
+)
 
 // Decoder reads the packets of one connection from its bytes. The zero value
 // is a server's before CONNECT. It is not safe for concurrent use.
@@ -264,4 +267,65 @@ func (d *Decoder) refuse(t Type, reason Reason, msg string) error {
 		e.Version = V5
 	}
 	return e
+}
+
+// Error is the reason why a packet was refused, with the reason code for closing the connection.
+type Error struct {
+	// Reason goes into the CONNACK or DISCONNECT that is sent before closing.
+	Reason Reason
+	// Msg describes the error, for the log and the reason string.
+	Msg string
+	// Type is the packet that was refused, 0 when its first byte was not read.
+	Type Type
+	// Version is the protocol version in which to answer before closing. 0
+	// means to close without a word: 3.x has no server DISCONNECT, and a
+	// malformed CONNECT of 3.x gets no CONNACK [MQTT-3.1.4-1]. In answer to a
+	// CONNECT it is CONNACK, to any later packet DISCONNECT.
+	Version byte
+}
+
+// Error returns the packet, its error and the reason.
+func (e *Error) Error() string {
+	if e.Type == 0 {
+		return fmt.Sprintf("decoding packet: %s (%s)", e.Msg, e.Reason)
+	}
+	return fmt.Sprintf("decoding %s: %s (%s)", e.Type, e.Msg, e.Reason)
+}
+
+// Protocol is a protocol that clients send to the ports of a broker.
+type Protocol int
+
+// The protocols that DetectProtocol recognizes.
+const (
+	ProtocolUnknown Protocol = iota
+	ProtocolMQTT
+	ProtocolTLS
+	// ProtocolHTTP includes WebSocket.
+	ProtocolHTTP
+	// ProtocolProxy is a header of the PROXY protocol, version 1 or 2.
+	ProtocolProxy
+)
+
+const (
+	connectHeader   = 0x10
+	handshakeRecord = 0x16
+	tlsMajorVersion = 0x03
+)
+
+// DetectProtocol guesses the protocol from the first bytes of a connection, so that an error can say that the client uses the wrong port.
+// One byte is enough for MQTT and TLS.
+func DetectProtocol(first []byte) Protocol {
+	switch {
+	case len(first) == 0:
+		return ProtocolUnknown
+	case first[0] == connectHeader:
+		return ProtocolMQTT
+	case first[0] == handshakeRecord && (len(first) == 1 || first[1] == tlsMajorVersion):
+		return ProtocolTLS
+	case bytes.HasPrefix(first, []byte("GET ")):
+		return ProtocolHTTP
+	case bytes.HasPrefix(first, []byte("PROXY ")), bytes.HasPrefix(first, []byte("\r\n\r\n\x00\r\nQUIT")):
+		return ProtocolProxy
+	}
+	return ProtocolUnknown
 }

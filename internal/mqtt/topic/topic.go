@@ -166,3 +166,62 @@ func matchRest(filter, name string, more bool) bool {
 	}
 	return !more
 }
+
+// queuePrefix begins a shared subscription without a group name, as in emqttd and EMQX.
+const queuePrefix = "$queue/"
+
+// HasQueuePrefix reports whether a filter begins with "$queue/".
+func HasQueuePrefix(filter string) bool { return strings.HasPrefix(filter, queuePrefix) }
+
+// ExpandQueue turns "$queue/FILTER" into "$share/$queue/FILTER". Filters are expanded where they enter the broker, so
+// that stored data has only the standard form. Any other filter is returned unchanged, and so is one
+// whose expansion would be too long or lack the inner filter.
+func ExpandQueue(filter string) string {
+	if !HasQueuePrefix(filter) || filter == queuePrefix || len(sharePrefix)+len(filter) > MaxLength {
+		return filter
+	}
+	return sharePrefix + filter
+}
+
+// bridgeStatePrefix is the prefix of topics on which mosquitto's bridges publish whether they are connected.
+const bridgeStatePrefix = "$SYS/broker/connection/"
+
+// ReservedText is the cause of refusing a topic for which IsReserved is true.
+const ReservedText = "the topics below $SYS, $share, $queue, $delayed, $job, $import and $mqadmin are reserved for the broker"
+
+// IsReserved reports whether clients cannot publish to a topic, because the broker uses it. Any other topic that begins with "$" is an
+// ordinary one, such as those of AWS IoT and Azure IoT Hub.
+func IsReserved(name string) bool {
+	if !strings.HasPrefix(name, "$") {
+		return false
+	}
+	switch first, _, _ := strings.Cut(name, "/"); first {
+	case "$SYS":
+		return !strings.HasPrefix(name, bridgeStatePrefix)
+	case "$share", "$queue", "$delayed", "$job", "$import", "$mqadmin":
+		return true
+	}
+	return false
+}
+
+// Overlaps reports whether some name matches two valid filters.
+func Overlaps(a, b string) bool {
+	if isWildcardLevel(a[:1]) && b[0] == '$' || isWildcardLevel(b[:1]) && a[0] == '$' {
+		return false
+	}
+	for {
+		levelA, restA, hasMoreA := strings.Cut(a, "/")
+		levelB, restB, hasMoreB := strings.Cut(b, "/")
+		switch {
+		case levelA == "#" || levelB == "#":
+			return true
+		case levelA != levelB && levelA != "+" && levelB != "+":
+			return false
+		case !hasMoreA || !hasMoreB: // "a/#" also matches "a"
+			return hasMoreA == hasMoreB || restA == "#" || restB == "#"
+		}
+		a, b = restA, restB
+	}
+}
+
+func isWildcardLevel(level string) bool { return level == "+" || level == "#" }

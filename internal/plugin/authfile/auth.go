@@ -7,6 +7,7 @@
 package authfile
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -18,6 +19,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/base/textfile"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
@@ -284,4 +286,22 @@ func (f *file[T]) run(ctx context.Context, recheck func(context.Context, []*T)) 
 			return
 		}
 	}
+}
+
+// eachLine calls fn with each line, without its end, counting from 1.
+func eachLine(data []byte, fn func(n int, line []byte) error) error {
+	n := 0
+	for line := range bytes.SplitSeq(textfile.Decode(data), []byte("\n")) {
+		n++
+		if err := fn(n, line); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// blankOrComment reports whether a line says nothing.
+func blankOrComment(line []byte) bool {
+	line = bytes.TrimSpace(line)
+	return len(line) == 0 || line[0] == '#'
 }

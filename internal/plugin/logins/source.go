@@ -1,12 +1,16 @@
 package logins
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"reflect"
 	"runtime"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -136,4 +140,163 @@ func (l *Logins) newEntry(from *origin, r *row, c *hook.Client, limit int) (righ
 	}
 	e.ACL = acl
 	return e, nil
+}
+
+// anyClient is the client id of rows that are for all clients of a user.
+const anyClient = "*"
+
+// table is vmq_auth_acl of PostgreSQL, CockroachDB, MySQL or MariaDB.
+type table struct {
+	db    *dbpool.SQL
+	query *dbpool.Statement
+	// limitLast: the parameters for the longest ACL follow the others.
+	limitLast bool
+}
+
+func openTable(d Database) (*table, error) {
+	if d.Kind == "mysql" || d.Kind == "mysql2" {
+		db, err := dbpool.OpenMySQL(d.Settings)
+		if err != nil {
+			return nil, err
+		}
+		return &table{db: db, query: db.Statement("SELECT client_id, password, LEFT(publish_acl, ?), LEFT(subscribe_acl, ?) FROM vmq_auth_acl" +
+			" WHERE mountpoint = ? AND username = ? AND client_id IN (?, '*')")}, nil
+	}
+	db, err := dbpool.OpenPostgres(d.Settings)
+	if err != nil {
+		return nil, err
+	}
+	return &table{db: db, limitLast: true, query: db.Statement("SELECT client_id, password, left(publish_acl::text, $4::int), " +
+		"left(subscribe_acl::text, $4::int)" +
+		" FROM vmq_auth_acl WHERE mountpoint = $1 AND username = $2 AND client_id IN ($3, '*')")}, nil
+}
+
+func (t *table) close() { t.db.Close() }
+
+func (t *table) find(ctx context.Context, c *hook.Client, limit int) ([]row, error) {
+	if limit == 0 || limit == math.MaxInt32 {
+		limit = math.MaxInt32 - 1
+	}
+	longest := int64(limit + 1)
+	args := []any{longest, longest, c.ID.Mountpoint, c.Username, c.ID.ClientID}
+	if t.limitLast {
+		args = append(args[2:], longest)
+	}
+	answer, err := t.query.Execute(ctx, args...)
+	if err != nil {
+		return nil, err
+	}
+	var own, all []row
+	for _, columns := range answer.Rows {
+		r := row{hash: text(columns[1]), publish: text(columns[2]), subscribe: text(columns[3])}
+		if text(columns[0]) == anyClient {
+			all = append(all, r)
+		} else {
+			own = append(own, r)
+		}
+	}
+	return append(own, all...), nil
+}
+
+// text returns a column as text, NULL as none.
+func text(v any) string {
+	switch v := v.(type) {
+	case nil:
+		return ""
+	case string:
+		return v
+	}
+	return fmt.Sprint(v)
+}
+
+// crypt has PostgreSQL's pgcrypto compare a password: it knows hashes that nothing else does.
+func (t *table) crypt(ctx context.Context, hash string, password []byte) (bool, error) {
+	if !isText(password) {
+		return false, nil // PostgreSQL has no such texts
+	}
+	answer, err := t.db.Execute(ctx, "SELECT crypt($1::text, $2::text) = $2::text", string(password), hash)
+	if err != nil {
+		return false, err
+	}
+	ok, _ := answer.Rows[0][0].(bool)
+	return ok, nil
+}
+
+// documents is the collection vmq_acl_auth of MongoDB.
+type documents struct{ db *dbpool.Mongo }
+
+func openDocuments(d Database) (*documents, error) {
+	db, err := dbpool.OpenMongo(d.Settings)
+	return &documents{db}, err
+}
+
+func (m *documents) close() { m.db.Close() }
+
+func (m *documents) find(ctx context.Context, c *hook.Client, _ int) ([]row, error) {
+	for _, id := range []string{c.ID.ClientID, anyClient} {
+		doc, err := m.db.FindOne(ctx, "vmq_acl_auth", map[string]any{"mountpoint": c.ID.Mountpoint, "client_id": id, "username": c.Username}, nil)
+		if err != nil {
+			return nil, err
+		}
+		if doc != nil {
+			hash, _ := doc["passhash"].(string)
+			return []row{{hash: hash, publish: toJSON(doc["publish_acl"]), subscribe: toJSON(doc["subscribe_acl"])}}, nil
+		}
+	}
+	return nil, nil
+}
+
+// toJSON returns the text of a list, empty if there is none.
+func toJSON(v any) string {
+	if v == nil {
+		return ""
+	}
+	text, err := json.Marshal(v)
+	if err != nil {
+		return "a value that cannot be represented in JSON"
+	}
+	return string(text)
+}
+
+// keys are those of Redis: ["mountpoint","client","user"].
+type keys struct{ db *dbpool.Redis }
+
+func openKeys(d Database) (*keys, error) {
+	db, err := dbpool.OpenRedis(d.Settings)
+	return &keys{db}, err
+}
+
+func (k *keys) close() { k.db.Close() }
+
+func (k *keys) find(ctx context.Context, c *hook.Client, _ int) ([]row, error) {
+	for _, id := range []string{c.ID.ClientID, anyClient} {
+		value, err := k.db.Do(ctx, "GET", keyOf(c.ID.Mountpoint, id, c.Username))
+		if err != nil {
+			return nil, err
+		}
+		text, ok := value.(string)
+		if !ok {
+			continue
+		}
+		var v struct {
+			Hash      string          `json:"passhash"`
+			Publish   json.RawMessage `json:"publish_acl"`
+			Subscribe json.RawMessage `json:"subscribe_acl"`
+		}
+		if err := json.Unmarshal([]byte(text), &v); err != nil {
+			return []row{{invalid: fmt.Errorf("%w: the value that is stored under the client's key is not valid JSON: %w", errRow, err)}}, nil
+		}
+		return []row{{hash: v.Hash, publish: string(v.Publish), subscribe: string(v.Subscribe)}}, nil
+	}
+	return nil, nil
+}
+
+// keyOf writes the list as VerneMQ's scripts do: without blanks, and with "&", "<" and ">"
+// as they are.
+func keyOf(parts ...string) string {
+	var b bytes.Buffer
+	e := json.NewEncoder(&b)
+	e.SetEscapeHTML(false)
+	_ = e.Encode(parts) // texts can always be written
+	return strings.TrimSuffix(b.String(), "\n")
 }

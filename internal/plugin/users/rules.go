@@ -2,11 +2,15 @@ package users
 
 import (
 	"context"
+	"fmt"
+	"iter"
 	"slices"
 	"sync"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/account"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
 )
 
@@ -168,4 +172,100 @@ func (p *Plugin) AuthOnSubscribe(_ context.Context, r *hook.Subscribe) (*hook.Su
 		}
 	}
 	return nil, hook.Allow()
+}
+
+// The following methods are the limits that override other plugins. Unlike permissions, they also apply while they may be out of date.
+
+// CheckClientID implements hook.ClientIDChecker.
+func (p *Plugin) CheckClientID(c *hook.Client) hook.Result {
+	if pattern := p.rules.Load().table.ClientID(c.Username); !pattern.Matches(c.ID.ClientID) {
+		return hook.Deny(packet.ClientIdentifierNotValid, "").Because(fmt.Sprintf("the user may only use client ids that match %.100q", pattern))
+	}
+	return hook.Pass()
+}
+
+// HasIDPattern reports whether a user has a client id pattern of its own.
+func (p *Plugin) HasIDPattern(user string) bool { return p.rules.Load().table.ClientID(user) != "" }
+
+// DenyRules implements hook.DenySource.
+func (p *Plugin) DenyRules() hook.DenyRules {
+	if s := p.rules.Load().denying; s != nil {
+		return s
+	}
+	return nil
+}
+
+// AppliesTo implements hook.DenyRules.
+func (s *ruleSet) AppliesTo(c *hook.Client) bool {
+	m, ok := s.findMatcher(c.Username)
+	return ok && m.DenyRules().AppliesTo(c) || s.forAll().DenyRules().AppliesTo(c)
+}
+
+// DeniesRead implements hook.DenyRules.
+func (s *ruleSet) DeniesRead(c *hook.Client, group, filter string) bool {
+	m, ok := s.findMatcher(c.Username)
+	return ok && m.DenyRules().DeniesRead(c, group, filter) || s.forAll().DenyRules().DeniesRead(c, group, filter)
+}
+
+// DeniesWrite implements hook.DenyRules.
+func (s *ruleSet) DeniesWrite(c *hook.Client, name string) bool {
+	if !s.table.HasDenyRules() {
+		return false
+	}
+	m, ok := s.findMatcher(c.Username)
+	return ok && m.DenyRules().DeniesWrite(c, name) || s.forAll().DenyRules().DeniesWrite(c, name)
+}
+
+// deniesFilter is DeniesRead for a filter as the client has sent it.
+func (s *ruleSet) deniesFilter(c *hook.Client, filter string) bool {
+	if !s.table.HasDenyRules() {
+		return false
+	}
+	group, inner, _ := topic.SplitShare(filter)
+	return s.DeniesRead(c, group, inner)
+}
+
+// ListDenyLines returns the deny rules that apply to a client, those of its user first.
+func (p *Plugin) ListDenyLines(c *hook.Client) []authfile.ACLLine {
+	t := p.rules.Load().table
+	rules := t.RulesOf(c.Username)
+	if c.Username != "" {
+		rules = append(rules, t.RulesOf("")...)
+	}
+	return slices.DeleteFunc(ConvertRules(rules), func(l authfile.ACLLine) bool { return !l.Deny })
+}
+
+// ReadRules implements hook.ReadRuleSource.
+func (p *Plugin) ReadRules() (hook.ReadRules, error) {
+	s := p.currentRules()
+	if s == nil {
+		return nil, hook.ErrUndecided
+	}
+	return s, nil
+}
+
+// AllowsSome implements hook.ReadRules.
+func (s *ruleSet) AllowsSome(c *hook.Client, group, filter string) bool {
+	if s.forAll().AllowsSome(c, group, filter) {
+		return true
+	}
+	m, ok := s.findMatcher(c.Username)
+	return ok && m.AllowsSome(c, group, filter)
+}
+
+// ListReadable implements hook.ReadRules.
+func (s *ruleSet) ListReadable(c *hook.Client) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		matchers := []authfile.Matcher{s.forAll()}
+		if own, ok := s.findMatcher(c.Username); ok {
+			matchers = append(matchers, own)
+		}
+		for _, m := range matchers {
+			for filter := range m.ListReadable(c) {
+				if !yield(filter) {
+					return
+				}
+			}
+		}
+	}
 }

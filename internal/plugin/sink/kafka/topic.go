@@ -1,13 +1,19 @@
 package kafka
 
 import (
+	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"maps"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/mqadmin/mqadmin/internal/base/human"
@@ -86,4 +92,92 @@ func (p *producer) testLeaders(ctx context.Context, topic *kmsg.MetadataResponse
 		}
 	}
 	return nil
+}
+
+// The following functions are the part of "sink test" that checks whether the topic takes records like those of the sink, without storing one.
+
+func (p *producer) rehearseWrite(ctx context.Context, topic *kmsg.MetadataResponseTopic) (string, error) {
+	if err := p.sendEmptyBatch(ctx, topic); err != nil {
+		return "", p.explainOutage(ctx, err)
+	}
+	const verified = "The sink may write to it."
+	if p.Key != noKey {
+		return verified, nil
+	}
+	switch policy, err := p.readCleanupPolicy(ctx); {
+	case findCode(err) != nil: // the permission Write does not include DescribeConfigs
+		return verified + " Only a message can show whether it takes records without a key.", nil //nolint:nilerr // writing needs no more
+	case err != nil:
+		return "", p.explainOutage(ctx, err)
+	case strings.Contains(policy, "compact"):
+		return "", p.explainRefusal(kerr.InvalidRecord)
+	}
+	return verified, nil
+}
+
+// sendEmptyBatch produces with the sink's compression. A server checks the permission and the compression before it notices that the
+// batch is empty.
+func (p *producer) sendEmptyBatch(ctx context.Context, topic *kmsg.MetadataResponseTopic) error {
+	batch, err := p.encodeEmptyBatch()
+	if err != nil || len(topic.Partitions) == 0 {
+		return err
+	}
+	request, partition := kmsg.NewPtrProduceRequest(), topic.Partitions[0]
+	request.Topics = []kmsg.ProduceRequestTopic{{
+		Topic: p.KafkaTopic, TopicID: topic.TopicID, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: partition.Partition, Records: batch}},
+	}}
+	p.watcher.reset()
+	response, err := request.RequestWith(ctx, p.client.Broker(int(partition.Leader)))
+	if err != nil {
+		return err
+	}
+	if len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1 {
+		return errors.New("the answer does not describe the partition")
+	}
+	err = kerr.ErrorForCode(response.Topics[0].Partitions[0].ErrorCode)
+	if code := findCode(err); code == kerr.InvalidRecord || code == kerr.CorruptMessage { // servers refuse an empty batch with these
+		return nil
+	}
+	return err
+}
+
+// encodeEmptyBatch returns a batch that claims one offset, so that even a server that allows empty ones refuses it.
+func (d *definition) encodeEmptyBatch() ([]byte, error) {
+	now := time.Now().UnixMilli()
+	batch := kmsg.RecordBatch{Magic: 2, FirstTimestamp: now, MaxTimestamp: now, ProducerID: -1, ProducerEpoch: -1, FirstSequence: -1}
+	compressor, err := kgo.DefaultCompressor(d.codec)
+	if err != nil {
+		return nil, err
+	}
+	if compressor != nil {
+		records, codec := compressor.Compress(new(bytes.Buffer), nil)
+		batch.Records, batch.Attributes = records, int16(codec)
+	}
+	const lengthAt, checksumAt = 8, 17 // each covers all bytes that follow it
+	encoded := batch.AppendTo(nil)
+	binary.BigEndian.PutUint32(encoded[lengthAt:], uint32(len(encoded[lengthAt+4:])))
+	binary.BigEndian.PutUint32(encoded[checksumAt:], crc32.Checksum(encoded[checksumAt+4:], crc32.MakeTable(crc32.Castagnoli)))
+	return encoded, nil
+}
+
+func (p *producer) readCleanupPolicy(ctx context.Context) (policy string, _ error) {
+	request := kmsg.NewPtrDescribeConfigsRequest()
+	request.Resources = []kmsg.DescribeConfigsRequestResource{
+		{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: p.KafkaTopic, ConfigNames: []string{"cleanup.policy"}},
+	}
+	response, err := request.RequestWith(ctx, p.client)
+	if err != nil {
+		return "", err
+	}
+	for _, resource := range response.Resources {
+		if err := kerr.ErrorForCode(resource.ErrorCode); err != nil {
+			return "", err
+		}
+		for _, setting := range resource.Configs {
+			if setting.Name == "cleanup.policy" && setting.Value != nil {
+				policy = *setting.Value
+			}
+		}
+	}
+	return policy, nil
 }
