@@ -8,42 +8,23 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/mqadmin/mqadmin/internal/cli/apikeycmd"
-	"github.com/mqadmin/mqadmin/internal/cli/auditcmd"
+	"github.com/mqadmin/mqadmin/internal/cli/accesscmd"
 	"github.com/mqadmin/mqadmin/internal/cli/backupcmd"
-	"github.com/mqadmin/mqadmin/internal/cli/bancmd"
 	"github.com/mqadmin/mqadmin/internal/cli/benchcmd"
-	"github.com/mqadmin/mqadmin/internal/cli/bridgecmd"
 	"github.com/mqadmin/mqadmin/internal/cli/clustercmd"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
-	"github.com/mqadmin/mqadmin/internal/cli/consolecmd"
-	"github.com/mqadmin/mqadmin/internal/cli/cookiecmd"
 	"github.com/mqadmin/mqadmin/internal/cli/doctorcmd"
-	"github.com/mqadmin/mqadmin/internal/cli/eventscmd"
 	"github.com/mqadmin/mqadmin/internal/cli/groupcmd"
 	"github.com/mqadmin/mqadmin/internal/cli/legacycmd"
 	"github.com/mqadmin/mqadmin/internal/cli/listenercmd"
-	"github.com/mqadmin/mqadmin/internal/cli/logcmd"
-	"github.com/mqadmin/mqadmin/internal/cli/logincmd"
-	"github.com/mqadmin/mqadmin/internal/cli/lossescmd"
 	"github.com/mqadmin/mqadmin/internal/cli/messagecmd"
-	"github.com/mqadmin/mqadmin/internal/cli/metricscmd"
 	"github.com/mqadmin/mqadmin/internal/cli/migratecmd"
-	"github.com/mqadmin/mqadmin/internal/cli/nodecmd"
+	"github.com/mqadmin/mqadmin/internal/cli/observecmd"
 	"github.com/mqadmin/mqadmin/internal/cli/plugincmd"
-	"github.com/mqadmin/mqadmin/internal/cli/profilecmd"
-	"github.com/mqadmin/mqadmin/internal/cli/queuecmd"
-	"github.com/mqadmin/mqadmin/internal/cli/retaincmd"
-	"github.com/mqadmin/mqadmin/internal/cli/scriptcmd"
 	"github.com/mqadmin/mqadmin/internal/cli/sessioncmd"
 	"github.com/mqadmin/mqadmin/internal/cli/settingcmd"
 	"github.com/mqadmin/mqadmin/internal/cli/sinkcmd"
-	"github.com/mqadmin/mqadmin/internal/cli/tlscmd"
-	"github.com/mqadmin/mqadmin/internal/cli/topcmd"
-	"github.com/mqadmin/mqadmin/internal/cli/tracecmd"
-	"github.com/mqadmin/mqadmin/internal/cli/unmatchedcmd"
 	"github.com/mqadmin/mqadmin/internal/cli/usercmd"
-	"github.com/mqadmin/mqadmin/internal/cli/webhookscmd"
 )
 
 // Sections of the help that other code refers to.
@@ -64,16 +45,17 @@ func addCommands(f *command.Factory, root *cobra.Command) {
 		}
 		root.AddCommand(cmds...)
 	}
-	add("Cluster", newCluster(f), nodecmd.New(f), backupcmd.New(f), migratecmd.New(f))
-	add("Clients and messages", sessioncmd.New(f), legacycmd.NewSubscriptions(f), queuecmd.New(f), retaincmd.New(f), legacycmd.NewRoutes(f),
+	add("Cluster", newCluster(f), clustercmd.NewNode(f), backupcmd.New(f), migratecmd.New(f))
+	add("Clients and messages", sessioncmd.New(f), legacycmd.NewSubscriptions(f), sessioncmd.NewQueue(f), messagecmd.NewRetain(f), legacycmd.NewRoutes(f),
 		groupcmd.New(f), groupcmd.NewJob(f), groupcmd.NewDeadLetter(f), groupcmd.NewDelayed(f), sinkcmd.New(f), messagecmd.NewPub(f), messagecmd.NewSub(f))
-	access := append(usercmd.New(f), bancmd.New(f), apikeycmd.New(f), tlscmd.New(f), cookiecmd.New(f), auditcmd.New(f), apikeycmd.NewWhoami(f))
-	add("Access", append(access, logincmd.New(f)...)...)
-	add("Diagnosis", doctorcmd.New(f), consolecmd.New(f), topcmd.New(f), eventscmd.New(f), lossescmd.New(f), unmatchedcmd.New(f), metricscmd.New(f),
-		tracecmd.New(f), logcmd.New(f), benchcmd.New(f))
-	add("Settings", settingcmd.New(f), listenercmd.New(f), plugincmd.New(f), bridgecmd.New(f), scriptcmd.New(f), webhookscmd.New(f))
+	access := append(usercmd.New(f), accesscmd.NewBan(f), accesscmd.NewAPIKey(f), accesscmd.NewTLS(f), accesscmd.NewCookie(f),
+		accesscmd.NewAudit(f), accesscmd.NewWhoami(f))
+	add("Access", append(access, accesscmd.NewLogins(f)...)...)
+	add("Diagnosis", doctorcmd.New(f), accesscmd.NewConsole(f), observecmd.NewTop(f), observecmd.NewEvents(f), observecmd.NewLosses(f),
+		observecmd.NewUnmatched(f), observecmd.NewMetrics(f), observecmd.NewTrace(f), observecmd.NewLog(f), benchcmd.New(f))
+	add("Settings", settingcmd.New(f), listenercmd.New(f), plugincmd.New(f), plugincmd.NewBridge(f), plugincmd.NewScript(f), plugincmd.NewWebhooks(f))
 	add(manifestSection, usercmd.NewManifestVerbs(f)...)
-	add(programSection, profilecmd.New(f), newVersion(f))
+	add(programSection, accesscmd.NewContext(f), newVersion(f))
 	add(compatSection, append(slices.Concat(settingcmd.NewVerbs(f), legacycmd.New(f)), backupcmd.NewRestore(f))...)
 	root.SetCompletionCommandGroupID(programSection)
 	root.AddCommand(newManualTopic(), newGrammarTopic(), newFlagsTopic(), newCompatTopic(), newExitCodes(), newEnvironment())

@@ -11,7 +11,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/manual"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
-	"github.com/mqadmin/mqadmin/internal/cli/manualtext"
 )
 
 // manualTopic is the help topic that page completes with the list of the manual's pages.
@@ -83,7 +82,7 @@ func printManual(f *command.Factory, words []string) error {
 	if err != nil {
 		return &kv.Error{Message: err.Error(), Hint: "to search the manual, run: " + f.Name + " help manual search " + strings.ReplaceAll(wanted, "-", " ")}
 	}
-	_, err = fmt.Fprint(f.IO.Out, manualtext.Format(d, f.Name, measureManualRoom(f.IO)))
+	_, err = fmt.Fprint(f.IO.Out, formatManualPage(d, f.Name, measureManualRoom(f.IO)))
 	return err
 }
 
@@ -92,7 +91,7 @@ func searchManual(f *command.Factory, words []string) error {
 		return command.Usage("give the words to search for, as in: %s help manual search dead letter", f.Name)
 	}
 	hits, total := manual.Search(strings.Join(words, " "), manualHits)
-	_, err := fmt.Fprint(f.IO.Out, manualtext.FormatHits(hits, total, f.Name, measureManualRoom(f.IO)))
+	_, err := fmt.Fprint(f.IO.Out, formatManualHits(hits, total, f.Name, measureManualRoom(f.IO)))
 	return err
 }
 

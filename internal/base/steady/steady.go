@@ -25,7 +25,7 @@ const (
 )
 
 // Clock is the steady clock of a node. Its methods may be called from any goroutine. A nil Clock follows the wall clock, and
-// supports the methods in this file, except for Check and those that keep the record.
+// supports the methods in this file, except for Check and Record.
 type Clock struct {
 	wall  func() time.Time
 	log   *slog.Logger

@@ -1,4 +1,5 @@
-// Package clustercmd implements the commands that list, add and remove the nodes of a cluster.
+// Package clustercmd implements the commands "cluster", which lists, adds and removes nodes, and "node", which inspects, diagnoses
+// and stops a single one.
 package clustercmd
 
 import (
@@ -16,8 +17,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 )
 
-// NewNodeList returns "cluster show" as the command "node show".
-func NewNodeList(f *command.Factory) *cobra.Command {
+// newNodeList returns "cluster show" as the command "node show".
+func newNodeList(f *command.Factory) *cobra.Command {
 	return command.Respell(newShow(f), "cluster show", "node show")
 }
 

@@ -15,8 +15,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 )
 
-// NewSafeToStop returns the command "node safe-to-stop".
-func NewSafeToStop(f *command.Factory) *cobra.Command {
+// newSafeToStop returns the command "node safe-to-stop".
+func newSafeToStop(f *command.Factory) *cobra.Command {
 	var isWaiting, isReserving bool
 	var delay, limit time.Duration
 	cmd := &cobra.Command{

@@ -8,10 +8,10 @@ import (
 	"github.com/spf13/cobra"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cli/clustercmd"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 	"github.com/mqadmin/mqadmin/internal/cli/list"
-	"github.com/mqadmin/mqadmin/internal/cli/nodecmd"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
 	"github.com/mqadmin/mqadmin/internal/cli/sessioncmd"
 )
@@ -22,7 +22,7 @@ func New(f *command.Factory) []*cobra.Command {
 }
 
 func newStatus(f *command.Factory) *cobra.Command {
-	cmd := nodecmd.Status(f)
+	cmd := clustercmd.NewNodeStatus(f)
 	cmd.Long = "This is the same as \"node status\"."
 	cmd.Example = "  mqadmin status"
 	return cmd

@@ -1,4 +1,5 @@
-// Package messagecmd implements the commands that publish and receive messages through the admin API.
+// Package messagecmd implements the commands that publish and receive messages through the admin API, and those that list and
+// delete retained messages.
 package messagecmd
 
 import (

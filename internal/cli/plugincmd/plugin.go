@@ -1,4 +1,5 @@
-// Package plugincmd implements the commands that list, enable and disable plugins.
+// Package plugincmd implements the commands that list, enable and disable plugins, and those of the plugins for bridges, Lua scripts
+// and webhooks.
 package plugincmd
 
 import (
@@ -18,10 +19,10 @@ func New(f *command.Factory) *cobra.Command {
 		"All plugins are built into the broker. Changes made with these commands last until the broker stops.\n"+
 			"To make a change permanent, set plugins.NAME in the configuration file.",
 		"  mqadmin plugin show",
-		newShow(f), newSwitch(f, true), newSwitch(f, false))
+		newPluginShow(f), newSwitch(f, true), newSwitch(f, false))
 }
 
-func names(f *command.Factory) cobra.CompletionFunc {
+func completePlugins(f *command.Factory) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
 		resp := command.Peek(cmd.Context(), f, pb.NewPluginServiceClient, pb.PluginServiceClient.ShowPlugins, &pb.ShowPluginsRequest{})
 		var out []string
@@ -32,7 +33,7 @@ func names(f *command.Factory) cobra.CompletionFunc {
 	}
 }
 
-func hooks(f *command.Factory) cobra.CompletionFunc {
+func completeHooks(f *command.Factory) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
 		resp := command.Peek(cmd.Context(), f, pb.NewPluginServiceClient, pb.PluginServiceClient.ShowPlugins, &pb.ShowPluginsRequest{})
 		var out []string
@@ -44,13 +45,13 @@ func hooks(f *command.Factory) cobra.CompletionFunc {
 	}
 }
 
-type showOptions struct {
+type pluginOptions struct {
 	plugin, hook string
 	internal     bool
 }
 
-func newShow(f *command.Factory) *cobra.Command {
-	var o showOptions
+func newPluginShow(f *command.Factory) *cobra.Command {
+	var o pluginOptions
 	cmd := &cobra.Command{
 		Use:   "show",
 		Short: "List enabled plugins",
@@ -59,15 +60,15 @@ func newShow(f *command.Factory) *cobra.Command {
 		Example: "  mqadmin plugin show\n  mqadmin plugin show --hook=auth_on_register",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return show(cmd.Context(), f, o)
+			return showPlugins(cmd.Context(), f, o)
 		},
 	}
 	fs := cmd.Flags()
 	fs.StringVar(&o.plugin, "plugin", "", "show only this plugin")
 	fs.StringVar(&o.hook, "hook", "", "show only plugins that implement this hook")
 	fs.BoolVar(&o.internal, "internal", false, "include disabled plugins and internal hooks")
-	kv.CompleteFlag(cmd, "plugin", names(f))
-	kv.CompleteFlag(cmd, "hook", hooks(f))
+	kv.CompleteFlag(cmd, "plugin", completePlugins(f))
+	kv.CompleteFlag(cmd, "hook", completeHooks(f))
 	kv.BindName(cmd, "plugin")
 	command.MarkPerDataNode(cmd)
 	command.MarkReading(cmd)
@@ -76,7 +77,7 @@ func newShow(f *command.Factory) *cobra.Command {
 }
 
 // excludes reports whether the flags leave a plugin out.
-func (o showOptions) excludes(p *pb.Plugin) bool {
+func (o pluginOptions) excludes(p *pb.Plugin) bool {
 	switch {
 	case o.hook != "" && !slices.Contains(p.GetHooks(), o.hook):
 		return true
@@ -86,7 +87,7 @@ func (o showOptions) excludes(p *pb.Plugin) bool {
 	return !o.internal && (!p.GetEnabled() || p.GetType() == "internal")
 }
 
-func show(ctx context.Context, f *command.Factory, o showOptions) error {
+func showPlugins(ctx context.Context, f *command.Factory, o pluginOptions) error {
 	resp, err := command.Ask(ctx, f, pb.NewPluginServiceClient, pb.PluginServiceClient.ShowPlugins, &pb.ShowPluginsRequest{})
 	if err != nil {
 		return err
@@ -158,7 +159,7 @@ func newSwitch(f *command.Factory, on bool) *cobra.Command {
 		if err := o.check(); err != nil {
 			return err
 		}
-		return turn(cmd.Context(), f, o.name, on)
+		return switchPlugin(cmd.Context(), f, o.name, on)
 	}
 	fs := cmd.Flags()
 	fs.StringVarP(&o.name, "name", "n", "", "name of the plugin")
@@ -168,7 +169,7 @@ func newSwitch(f *command.Factory, on bool) *cobra.Command {
 	fs.IntVarP(&o.arity, "arity", "a", 0, "rejected, because only built-in plugins are supported")
 	fs.StringVar(&o.hook, "hook", "", "rejected, because only built-in plugins are supported")
 	kv.BindName(cmd, "name")
-	kv.CompleteFlag(cmd, "name", names(f))
+	kv.CompleteFlag(cmd, "name", completePlugins(f))
 	command.MarkPerDataNode(cmd)
 	if !on {
 		command.MarkDestructive(cmd)
@@ -178,7 +179,7 @@ func newSwitch(f *command.Factory, on bool) *cobra.Command {
 	return cmd
 }
 
-func turn(ctx context.Context, f *command.Factory, name string, on bool) error {
+func switchPlugin(ctx context.Context, f *command.Factory, name string, on bool) error {
 	if !on {
 		if err := f.Confirm("Clients that depend on " + name + " for access will be refused. Continue?"); err != nil {
 			return err

@@ -1,4 +1,4 @@
-// Package sessioncmd implements the commands that list, inspect, change and disconnect MQTT sessions.
+// Package sessioncmd implements the commands that list, inspect, change and disconnect MQTT sessions, and those for their queues.
 package sessioncmd
 
 import (
