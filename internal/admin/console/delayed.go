@@ -34,6 +34,8 @@ type delayedCounts struct {
 type delayedCount struct {
 	// total is nil until a count has succeeded.
 	total *uint64
+	// lacksNode: a node has not answered, so there may be more.
+	lacksNode bool
 	// isRunning and restsUntil prevent another count.
 	isRunning  bool
 	restsUntil time.Time
@@ -70,6 +72,8 @@ func (s *Console) countDelayed(r *request, g *pb.Group) string {
 		return "counting …"
 	case c.total == nil:
 		return "?"
+	case c.lacksNode:
+		return display.Count(int64(*c.total)) + "+"
 	case isFresh || *c.total == 0:
 		return display.Count(int64(*c.total))
 	}
@@ -90,7 +94,7 @@ func (all *delayedCounts) update(r *request, g *pb.Group, c *delayedCount) (hasS
 		c.restsUntil = time.Now().Add(countRestFactor * took)
 	}
 	if err == nil {
-		c.total = new(resp.GetTotal())
+		c.total, c.lacksNode = new(resp.GetTotal()), len(resp.GetFailures()) > 0
 	}
 	return err == nil
 }

@@ -2,9 +2,11 @@ package console
 
 import (
 	"net/url"
+	"strconv"
 	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/effect"
 	"github.com/mqadmin/mqadmin/internal/admin/fanout"
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
 )
@@ -32,6 +34,7 @@ func askBeforeCopy(r *request, a action) (*question, error) {
 		return nil, err
 	}
 	q := r.newQuestion(preview)
+	bounds.Set(totalField, strconv.FormatUint(effect.Read(preview).Counts["messages_copied"], 10))
 	q.bounds = bounds
 	q.Lines = append(q.Lines, "The group "+r.formText("to")+" gets them as new jobs. The copy covers the messages "+fixed.DescribePeriod()+".")
 	return q, nil
@@ -58,7 +61,7 @@ func copyHistory(r *request) (any, error) {
 	stream, err := pb.NewGroupServiceClient(r.conn).CopyHistory(r.Context(), req)
 	err = fanout.ReceiveAll(stream, err, func(resp *pb.CopyHistoryResponse) {
 		if result = resp.GetResult(); result == nil {
-			r.reportProgress(resp.GetProgress().GetDone(), resp.GetProgress().GetTotal())
+			r.reportProgress(resp.GetProgress().GetDone(), max(resp.GetProgress().GetTotal(), r.readTotal())) // it may lack a node at first
 		}
 	})
 	return result, err

@@ -144,9 +144,15 @@ func countRemovedLetters(g *pb.Group) uint64 {
 	return g.GetDead() - min(uint64(g.GetDeadLetters()), g.GetDead())
 }
 
+// readTotal returns the number of jobs that the question has announced, or 0 if that is unknown.
+func (r *request) readTotal() uint64 {
+	total, _ := strconv.ParseUint(r.PostForm.Get(totalField), 10, 64)
+	return total
+}
+
 // followFigures reports the growth of a group's counter since first as the progress of a request, until its context ends.
 func (r *request) followFigures(measure func(*pb.Group) uint64, first *pb.Group) {
-	total, _ := strconv.ParseUint(r.PostForm.Get(totalField), 10, 64) // 0 stands for an unknown number
+	total := r.readTotal()
 	for r.reportProgress(0, total); cadence.Pause(r.Context(), progressInterval); {
 		if g, err := r.readFigures(); err == nil && measure(g) >= measure(first) {
 			r.reportProgress(min(measure(g)-measure(first), total), total)
