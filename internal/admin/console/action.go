@@ -7,8 +7,10 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"sync/atomic"
 	"time"
 
+	lru "github.com/hashicorp/golang-lru/v2"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -164,4 +166,112 @@ func (r *request) removeDeadlines() {
 	control := http.NewResponseController(r.w)
 	_ = control.SetReadDeadline(time.Time{}) // a recorder has none
 	_ = control.SetWriteDeadline(time.Time{})
+}
+
+const (
+	// keptAttempts is how many sent forms a node remembers.
+	keptAttempts = 4096
+	// attemptGrace is how long an action goes on without a browser. A double click ends the first request just before the second begins.
+	attemptGrace = 10 * time.Second
+)
+
+// attempts lets a form that is sent again get the result of the first time.
+type attempts struct{ byForm *lru.Cache[string, *attempt] }
+
+type attempt struct {
+	ctx      context.Context //nolint:containedctx // it outlives the request
+	cancel   context.CancelFunc
+	watchers atomic.Int32
+	done     chan struct{} // closed when result is set
+	result   result
+}
+
+func newAttempts() attempts {
+	byForm, _ := lru.New[string, *attempt](keptAttempts) // the size is positive
+	return attempts{byForm}
+}
+
+// runOnce calls perform only for the first request with some key, and returns its result to all of them.
+func (all attempts) runOnce(r *request, key string, perform func(*request) result) result {
+	a := &attempt{done: make(chan struct{})}
+	a.ctx, a.cancel = context.WithCancel(context.WithoutCancel(r.Context()))
+	first, isRepeated, _ := all.byForm.PeekOrAdd(key, a)
+	if isRepeated {
+		a = first
+	}
+	a.watchers.Add(1)
+	context.AfterFunc(r.Context(), a.leave)
+	if !isRepeated {
+		a.run(r, perform)
+	}
+	<-a.done
+	res := a.result
+	if a.ctx.Err() != nil {
+		res.response = nil // the Back button must not show a secret to the next person at that screen
+	}
+	return res
+}
+
+func (a *attempt) run(r *request, perform func(*request) result) {
+	defer close(a.done)
+	a.result = perform(r.withContext(a.ctx))
+}
+
+func (a *attempt) leave() {
+	a.watchers.Add(-1)
+	time.AfterFunc(attemptGrace, func() {
+		if a.watchers.Load() == 0 {
+			a.cancel()
+		}
+	})
+}
+
+// result is the outcome of an action.
+type result struct {
+	effect.Report
+	Time     time.Time
+	response any
+	err      error
+	// next is the page to show instead of that of the form, or empty.
+	next string
+	// Question is set if nothing has been done yet. Sent to Action, Sealed confirms it.
+	Question       *question
+	Action, Sealed string
+	// Verb, Destroys and keepsForm are those of the action.
+	Verb      string
+	Destroys  bool
+	keepsForm bool
+	// Continues: the action has become an operation, which will have the result.
+	Continues bool
+}
+
+// Summary returns the numbers of the change as mqadmin prints them. It is empty if the action is not one that changes something.
+func (res *result) Summary() string { return summarize(res.Counts, res.IsDryRun) }
+
+func summarize(counts map[string]uint64, isDryRun bool) string {
+	switch text := effect.Describe(counts, isDryRun); {
+	case counts == nil || text != "":
+		return sentence(separateDigits(text))
+	case isDryRun:
+		return "Nothing would change."
+	}
+	return "Nothing was changed."
+}
+
+// Refusal returns why the action was not performed, or "".
+func (res *result) Refusal() string { return describeError(res.err) }
+
+// IsOutage reports whether the action has failed because nodes are missing.
+func (res *result) IsOutage() bool { return status.Code(res.err) == codes.Unavailable }
+
+// Secret returns that of an API key that the action has created.
+func (res *result) Secret() string {
+	created, _ := res.response.(*pb.CreateApiKeyResponse)
+	return created.GetSecret()
+}
+
+// SinkTest returns the results of the test of a sink, or nil.
+func (res *result) SinkTest() *pb.TestSinkResponse {
+	tested, _ := res.response.(*pb.TestSinkResponse)
+	return tested
 }

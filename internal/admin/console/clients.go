@@ -4,7 +4,9 @@ import (
 	"context"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
@@ -210,4 +212,51 @@ func (r *request) countSessions(ctx context.Context, receives string, filters []
 	req := &pb.ShowSessionsRequest{Fields: []string{"client_id"}, Limit: 1, Receives: receives, Filters: filters}
 	found, err := newInternalRequest(ctx, r.conn).showSessions(req)
 	return int64(found.Summary.GetTotal()), err == nil && len(found.Summary.GetFailures()) <= missingNodes && found.Summary.GetSkipped() == 0
+}
+
+// The searches of all pages use the following syntax.
+
+// searchExpression is the regular expression of a text as people write it. A text in quotation marks must match exactly. Any other
+// is found in any letter case, and anywhere unless it has a *, which stands for any characters.
+func searchExpression(text string) string {
+	if len(text) > 2 && text[0] == '"' && text[len(text)-1] == '"' {
+		return "^" + regexp.QuoteMeta(text[1:len(text)-1]) + "$"
+	}
+	flags := ""
+	if strings.ToLower(text) != strings.ToUpper(text) { // the nodes search faster without it
+		flags = "(?i)"
+	}
+	parts := strings.Split(text, "*")
+	for i, p := range parts {
+		parts[i] = regexp.QuoteMeta(p)
+	}
+	switch {
+	case len(parts) == 1:
+		return flags + parts[0]
+	case parts[len(parts)-1] == "":
+		return flags + "^" + strings.Join(parts[:len(parts)-1], ".*")
+	}
+	return flags + "^" + strings.Join(parts, ".*") + "$"
+}
+
+// compileSearch is searchExpression for the lists that the console filters itself.
+func compileSearch(text string) *regexp.Regexp {
+	expression, err := regexp.Compile(searchExpression(strings.ToValidUTF8(text, "\uFFFD")))
+	if err != nil { // the text is too long for an expression
+		return matchesNothing
+	}
+	return expression
+}
+
+var (
+	matchesNothing = regexp.MustCompile(`$.^`)
+	searchTerm     = regexp.MustCompile(`"[^"]+"|\S+`)
+)
+
+// compileTerms returns an expression for each word, and for each text in quotation marks.
+func compileTerms(text string) (terms []*regexp.Regexp) {
+	for _, term := range searchTerm.FindAllString(text, -1) {
+		terms = append(terms, compileSearch(term))
+	}
+	return terms
 }

@@ -10,7 +10,9 @@ import (
 	"html/template"
 	"mime"
 	"net/http"
+	"net/url"
 	"path"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -21,6 +23,7 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/display"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
 
 //go:embed assets
@@ -192,4 +195,120 @@ func sentence(text string) string {
 		text = strings.ToUpper(text[:1]) + text[1:]
 	}
 	return strings.TrimSuffix(text, ".") + "."
+}
+
+// tab is a link to a page in the bar above all.
+type tab struct {
+	Label, URL string
+	IsCurrent  bool
+}
+
+// tabOf makes a tab that is current on each of the given pages.
+func tabOf(label, url, current string, pages ...string) tab {
+	return tab{label, url, slices.Contains(pages, current)}
+}
+
+// option is a choice in a form.
+type option struct {
+	Value, Label string
+	IsChosen     bool
+}
+
+// optionsOf makes choices of values and labels in turn.
+func optionsOf(chosen string, texts ...string) []option {
+	var out []option
+	for i := 0; i+1 < len(texts); i += 2 {
+		out = append(out, option{texts[i], texts[i+1], texts[i] == chosen})
+	}
+	return out
+}
+
+// listNodeOptions returns the choices of a node filter. The chosen node is among them even if it has left the cluster.
+func listNodeOptions(view *pb.ShowClusterResponse, chosen string) []option {
+	choices := []option{{"", "All nodes", chosen == ""}}
+	for _, m := range view.GetMembers() {
+		choices = append(choices, option{m.GetNode(), m.GetNode(), m.GetNode() == chosen})
+	}
+	if !slices.ContainsFunc(choices, func(o option) bool { return o.IsChosen }) {
+		choices = append(choices, option{chosen, display.Name(chosen), true})
+	}
+	return choices
+}
+
+// describeFailure returns why a node did not respond, without repeating the node's name.
+func describeFailure(f *pb.NodeFailure) string {
+	return display.Name(strings.TrimPrefix(f.GetMessage(), f.GetNode()+" cannot be reached: "))
+}
+
+// innerFilter is a filter without $share and the group.
+func innerFilter(filter string) string {
+	_, inner, _ := topic.SplitShare(filter)
+	return inner
+}
+
+func groupOf(filter string) string {
+	group, _, _ := topic.SplitShare(filter)
+	return group
+}
+
+func roleName(r pb.MemberRole) string {
+	if r == pb.MemberRole_MEMBER_ROLE_UNSPECIFIED {
+		return "–"
+	}
+	return strings.ReplaceAll(strings.ToLower(strings.TrimPrefix(r.String(), "MEMBER_ROLE_")), "_", "-")
+}
+
+// hasTopics reports whether the session of these rows has subscriptions. A session without any has
+// a row without a topic.
+func hasTopics(p sessionPage) bool { return len(p.Rows) > 0 && p.Rows[0].Topic != nil }
+
+// pagePart gives a template both the page and a value.
+type pagePart struct {
+	Page  layout
+	Value any
+}
+
+func onPage(page layout, value any) pagePart { return pagePart{page, value} }
+
+// badge is a state with the class of its colour.
+type badge struct{ Text, Class string }
+
+// pageURL returns the address of a page. A parameter replaces an earlier one of the same name, and empty ones are left out.
+func pageURL(page string, namesAndValues ...string) string {
+	v := url.Values{}
+	for i := 0; i+1 < len(namesAndValues); i += 2 {
+		if v.Set(namesAndValues[i], namesAndValues[i+1]); namesAndValues[i+1] == "" {
+			v.Del(namesAndValues[i])
+		}
+	}
+	if len(v) == 0 {
+		return Path + page
+	}
+	return Path + page + "?" + v.Encode()
+}
+
+// linkPages returns the addresses of the first and the next page of a list, given the tokens of the current and the
+// next page. An address is empty if there is no such page to go to.
+func linkPages(page, currentToken, nextToken string, namesAndValues ...string) (first, next string) {
+	if currentToken != "" {
+		first = pageURL(page, namesAndValues...)
+	}
+	if nextToken != "" {
+		next = pageURL(page, append(namesAndValues, "page", nextToken)...)
+	}
+	return first, next
+}
+
+// addParameter returns an address with one more parameter.
+func addParameter(address, name, value string) string {
+	separator := "?"
+	if u, err := url.Parse(address); err == nil && u.RawQuery != "" {
+		separator = "&"
+	}
+	return address + separator + name + "=" + url.QueryEscape(value)
+}
+
+func (r *request) redirect(address string) error {
+	http.Redirect(r.w, r.Request, address, http.StatusSeeOther)
+	return nil
 }
