@@ -26,7 +26,8 @@ func drawMistakenFilter(t *rapid.T) string {
 	list := a + rapid.SampledFrom([]string{",", ", ", ";", " "}).Draw(t, "separator") + b
 	return rapid.SampledFrom([]string{
 		field + "!=" + list, field + "!=[" + list + "]", field + "!~" + list, field + "!=" + a + "*", field + "!=" + a + "%", field + "!=~^" + a,
-		field + "!=" + a + "\r", field + `!="` + a + `"`, "node!=" + a, "session_started_at>" + drawUnixTime(t, "", "000000", "000000000"),
+		field + "!=" + a + "\r", field + `!="` + a + `"`, "node!=no-" + a, // the fake cluster has the nodes a, b and c
+		"session_started_at>" + drawUnixTime(t, "", "000000", "000000000"),
 	}).Draw(t, "mistake")
 }
 
