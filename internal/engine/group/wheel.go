@@ -31,7 +31,6 @@ type bucket struct {
 	level int
 }
 
-
 func widthOf(level int) ticket.Time { return toTicketTime(finestWidth) << (levelShift * level) }
 
 func bucketOf(due ticket.Time, level int) bucket { return bucket{due - due%widthOf(level), level} }
