@@ -21,7 +21,7 @@ func TestPagesQuoteNoCommand(t *testing.T) {
 }
 
 func TestEachKindOfStepLinksToAPage(t *testing.T) {
-	source, err := os.ReadFile("../remedy/step.go")
+	source, err := os.ReadFile("../remedy/remedy.go")
 	kinds := regexp.MustCompile(`(?m)^\t\w+ +Kind = "(.+)"$`).FindAllStringSubmatch(string(source), -1)
 	if err != nil || len(kinds) != len(stepPages) {
 		t.Fatalf("%d kinds have %d pages; error %v", len(kinds), len(stepPages), err)
