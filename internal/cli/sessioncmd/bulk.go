@@ -139,7 +139,7 @@ func readClientIDs(in io.Reader) (parts [][]string, err error) {
 
 // closeSessions sends the request once for each part of the client ids, and adds up the results.
 func closeSessions(ctx context.Context, f *command.Factory, req *pb.CloseSessionsRequest, parts [][]string) (*pb.CloseSessionsResult, error) {
-	sum := &pb.CloseSessionsResult{DryRun: f.DryRun}
+	sum := &pb.CloseSessionsResult{DryRun: req.GetDryRun()}
 	for _, req.ClientIds = range parts {
 		resp, err := command.RunJob(ctx, f, pb.NewBulkSessionServiceClient, pb.BulkSessionServiceClient.CloseSessions, req, command.ShowSessions)
 		if err != nil {

@@ -3,6 +3,7 @@ package sessioncmd
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -159,5 +160,21 @@ func TestOnlyCleanupAsks(t *testing.T) {
 	}
 	if err := clitest.Execute(t, newDisconnect(f, nil), "client-id=c"); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestTheQuestionSaysWhatWouldHappen(t *testing.T) {
+	f, _, stderr := clitest.Factory(t, &clitest.API{CloseSessionsFunc: func(req *pb.CloseSessionsRequest, send func(*pb.CloseSessionsResponse)) error {
+		if !req.GetDryRun() {
+			t.Error("a session was deleted without an answer")
+		}
+		plan := &pb.CloseSessionsResult{Deleted: 1, DryRun: true}
+		send(&pb.CloseSessionsResponse{Event: &pb.CloseSessionsResponse_Result{Result: plan}})
+		return nil
+	}})
+	f.IO.InTTY, f.IO.OutTTY = true, true
+	err := clitest.Execute(t, newDelete(f), "client_id=c")
+	if !errors.Is(err, command.ErrRefused) || !strings.Contains(stderr.String(), "Would delete 1 session") {
+		t.Errorf("got %v after %q", err, stderr)
 	}
 }

@@ -37,6 +37,7 @@ type API struct {
 	ShowSessionsFunc   func(*pb.ShowSessionsRequest, func(*pb.ShowSessionsResponse)) error
 	DisconnectFunc     func(*pb.DisconnectSessionRequest) (*pb.DisconnectSessionResponse, error)
 	DisconnectAllFunc  func(*pb.DisconnectSessionsRequest, func(*pb.DisconnectSessionsResponse)) error
+	CloseSessionsFunc  func(*pb.CloseSessionsRequest, func(*pb.CloseSessionsResponse)) error
 	SubscribeFunc      func(*pb.SubscribeSessionRequest) (*pb.SubscribeSessionResponse, error)
 	UnsubscribeFunc    func(*pb.UnsubscribeSessionRequest) error
 	ReauthorizeFunc    func(*pb.ReauthorizeSessionRequest) (*pb.ReauthorizeSessionResponse, error)
