@@ -129,7 +129,8 @@ func findGroupArrivals(r *request) (arrivals, error) {
 	if err != nil || len(dead.GetDeadLetters()) > 0 {
 		return arrivals{areFound: true}, err
 	}
-	jobs, err := pb.NewJobServiceClient(r.conn).ShowJobs(r.Context(), &pb.ShowJobsRequest{Name: name, Topic: topic, Mountpoint: mountpoint, Since: since, Limit: 1})
+	req := &pb.ShowJobsRequest{Name: name, Topic: topic, Mountpoint: mountpoint, Since: since, Limit: 1}
+	jobs, err := pb.NewJobServiceClient(r.conn).ShowJobs(r.Context(), req)
 	return arrivals{len(jobs.GetJobs()) > 0, append(dead.GetFailures(), jobs.GetFailures()...)}, err
 }
 
