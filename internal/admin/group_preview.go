@@ -20,8 +20,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
 
-// This file counts the jobs that a change of a declaration deletes. The numbers only inform the operator, so a node that does not
-// answer is no reason to refuse the change.
+// The first part of this file counts the jobs that a change of a declaration deletes. The numbers only inform the operator, so a node
+// that does not answer is no reason to refuse the change.
 
 // PreviewDeletion implements impact.Groups.
 func (v groupService) PreviewDeletion(ctx context.Context, d *groupinfo.Declaration) (loss impact.JobLoss) {
@@ -149,8 +149,8 @@ func addJobLoss(effect *pb.Effect, loss impact.JobLoss) *pb.Effect {
 	return effect
 }
 
-// An undeclared group ends with its last subscription. This file counts the jobs that commands for sessions delete in that way.
-// The numbers only inform the operator, so errors leave them at 0.
+// An undeclared group ends with its last subscription. The rest of this file counts the jobs that commands for sessions delete in
+// that way. The numbers only inform the operator, so errors leave them at 0.
 
 // departures counts the members that each group loses.
 type departures map[groupinfo.Key]int64

@@ -280,7 +280,7 @@ func (r resentJob) settle(tx *txn.Tx, isRepeat bool) {
 	tx.Sync() // the other node does not keep its answer for long
 }
 
-// This file reports the jobs that wait for other nodes.
+// The rest of this file reports the jobs that wait for other nodes.
 
 // DescribeHeldJobs returns the jobs that wait for the end of a Hold.
 func (m *Manager) DescribeHeldJobs() waits.Wait {
