@@ -58,7 +58,7 @@ func (m *Manager) CopyHistory(ctx context.Context, c groupinfo.Copy) (groupinfo.
 	c.OnProgress(cp.counts)
 	for err == nil && cp.counts.Left > 0 {
 		entries, readErr := r.readNext()
-		entries, err = cp.addAll(ctx, slices.DeleteFunc(entries, cp.omit))
+		entries, err = cp.addAll(ctx, slices.DeleteFunc(entries, cp.omit), r.countLeft())
 		err = cmp.Or(err, ctx.Err(), readErr)
 		cp.counts.Left, cp.counts.Missed = r.countLeft()+len(entries), r.countMissed()
 		c.OnProgress(cp.counts)
@@ -111,13 +111,15 @@ func (c *copier) omit(e historyEntry) bool {
 	return true
 }
 
-// addAll returns when the jobs are on disk. After an error it returns those that were not added.
-func (c *copier) addAll(ctx context.Context, entries []historyEntry) (left []historyEntry, err error) {
+// addAll returns when the jobs are on disk. After an error it returns those that were not added. unread is the number of messages
+// that follow the entries.
+func (c *copier) addAll(ctx context.Context, entries []historyEntry, unread int) (left []historyEntry, err error) {
 	if c.IsDryRun || len(entries) == 0 {
 		c.counts.Copied += len(entries)
 		return nil, nil
 	}
 	for err == nil && len(entries) > 0 {
+		before := len(entries)
 		c.m.cfg.Txns.Do(func(tx *txn.Tx) {
 			var rest []historyEntry
 			rest, err = c.addWhileRoom(tx, entries)
@@ -127,11 +129,24 @@ func (c *copier) addAll(ctx context.Context, entries []historyEntry) (left []his
 			entries = rest
 		})
 		if errors.Is(err, errNoRoomYet) {
-			cadence.Pause(ctx, movePoll)
-			err = ctx.Err()
+			c.counts.Left = unread + len(entries)
+			err = c.awaitRoom(ctx, before-len(entries))
 		}
 	}
 	return entries, cmp.Or(err, c.m.cfg.Txns.Flush(ctx))
+}
+
+// awaitRoom pauses once, and reports the progress. It first flushes the jobs that were just added, because the last report is the result
+// if this node fails. It also reports unchanged counts, because the receiver drops reports that follow each other too closely.
+func (c *copier) awaitRoom(ctx context.Context, added int) error {
+	cadence.Pause(ctx, movePoll)
+	if added > 0 {
+		if err := c.m.cfg.Txns.Flush(ctx); err != nil {
+			return err
+		}
+	}
+	c.OnProgress(c.counts)
+	return ctx.Err()
 }
 
 func (c *copier) addWhileRoom(tx *txn.Tx, entries []historyEntry) (left []historyEntry, err error) {

@@ -243,6 +243,26 @@ func TestCopyLeavesRoomForPublishers(t *testing.T) {
 	})
 }
 
+func TestCopyReportsItsProgressWhileItWaitsForRoom(t *testing.T) {
+	withNode(t, func(c *testCluster, a *node) {
+		c.declareHistory(time.Hour, 0)
+		c.declare(groupinfo.Declaration{MaxMessages: 4})
+		a.record("1", "2", "3", "4", "5")
+		w, result := a.join("w", durable2), make(chan error, 1)
+		var reported atomic.Pointer[groupinfo.CopyCounts]
+		go func() {
+			_, err := a.copyHistory(groupinfo.Copy{OnProgress: func(n groupinfo.CopyCounts) { reported.Store(&n) }})
+			result <- err
+		}()
+		awaitTicks(1)
+		whileWaiting := *reported.Load()
+		w.complete("1", "2", "3", "4", "5")
+		a.must(<-result)
+		expectEqual(c.t, "the counts while waiting", whileWaiting, groupinfo.CopyCounts{Total: 5, Copied: 3, Left: 2}) // the worker holds one
+		expectEqual(c.t, "the last counts", *reported.Load(), groupinfo.CopyCounts{Total: 5, Copied: 5})
+	})
+}
+
 func TestInterruptedCopyContinues(t *testing.T) {
 	for _, isTakenOver := range []bool{false, true} {
 		withPair(t, func(c *testCluster, a, b *node) {

@@ -82,7 +82,7 @@ type Copy struct {
 	// Parts is nil for a copy of this node's messages. Otherwise it has the output of SendHistory on some nodes, which the copy merges
 	// by age. A part without any byte is left out.
 	Parts []io.Reader
-	// OnProgress is called before the first message, and after each page.
+	// OnProgress is called before the first message, after each page, and repeatedly while the copy waits for room.
 	OnProgress func(CopyCounts)
 }
 
