@@ -178,12 +178,23 @@ func (s *Console) findJob(r *request) error {
 			p.Places = slices.DeleteFunc(p.Places, isDelayed)
 		}
 	} else if p.Text != "" && len(p.Places) == 0 {
-		if err := p.searchGroups(r, &pb.ShowJobsRequest{JobKey: &p.Text}); err != nil {
+		if err := p.searchKey(r); err != nil {
 			return err
 		}
 	}
 	p.Failures = omitRepeatedFailures(p.Failures)
 	s.render(r, http.StatusOK, "find-job", "Find a job", p)
+	return nil
+}
+
+// searchKey first takes the spaces around the text for a part of the key, and then for an accident of pasting.
+func (p *findJobPage) searchKey(r *request) error {
+	for _, key := range slices.Compact([]string{r.URL.Query().Get("id"), p.Text}) {
+		p.Text = key
+		if err := p.searchGroups(r, &pb.ShowJobsRequest{JobKey: &key}); err != nil || len(p.Places) > 0 {
+			return err
+		}
+	}
 	return nil
 }
 

@@ -38,3 +38,21 @@ func TestSearchTakesAnyOtherTextForAKey(t *testing.T) {
 		expectOnPage(t, page, want)
 	}
 }
+
+// paddedKey has a job whose key has spaces around it.
+type paddedKey struct{ *api }
+
+func (a paddedKey) ShowJobs(ctx context.Context, req *pb.ShowJobsRequest) (*pb.ShowJobsResponse, error) {
+	if req.GetJobKey() == " k " {
+		return &pb.ShowJobsResponse{Jobs: []*pb.GroupJob{{JobId: "padded", State: "waiting"}}}, nil
+	}
+	return a.api.ShowJobs(ctx, req)
+}
+
+func TestSearchPrefersAKeyWithItsSpaces(t *testing.T) {
+	v := enter(t, newConsole(paddedKey{&api{id: "g"}}, keyRing(), 1), "guest")
+	for text, want := range map[string]string{"+k+": "job?id=padded", "k+": "job?id=j1", "+" + unknownID: "It is done"} {
+		_, page := v.page("find-job?id=" + text)
+		expectOnPage(t, page, want)
+	}
+}
