@@ -57,7 +57,7 @@ var actions = map[string]action{
 	"group/pause":   {call: pauseGroup},
 	"group/delete":  {call: deleteGroup, ask: askIfMoreArrived(findGroupArrivals), verb: "Delete the group", destroys: true, endsQueue: boundGroup},
 	"group/release": {call: releaseJobs, verb: "Take back the jobs", endsQueue: boundByNow},
-	"group/copy":    {call: copyHistory, ask: askBeforeCopy, verb: "Copy the messages", long: &longAction{title: "Copying messages", mayRepeat: lacksCopyRecord}},
+	"group/copy":    {call: copyHistory, ask: askBeforeCopy, verb: "Copy the messages", long: &longAction{title: "Copying messages", warnOfRepeats: warnOfRepeatedCopy}},
 	"group/purge":   {call: purgeGroup, long: &longAction{title: "Deleting jobs", measure: (*pb.Group).GetDropped}},
 	"group/move":    {call: moveJobs, long: &longAction{title: "Moving jobs", measure: (*pb.Group).GetMoved}},
 	"group/replay": newJobAction(replayDeadLetters, "Replay the dead letters", "Replaying dead letters",

@@ -222,11 +222,23 @@ func askBeforeCopy(r *request, a action) (*question, error) {
 	return q, nil
 }
 
-// lacksCopyRecord reports whether the nodes have no record of the messages that an earlier copy has added. They delete it when the copy
-// ends, so the copy may have ended just before its runner did.
-func lacksCopyRecord(preview any) bool {
+// warnOfRepeatedCopy has two reasons. A node that is down may only be frozen or cut off. It then still runs its part of the first copy,
+// and the other nodes lack its latest record. And the nodes delete their records when a copy ends, which may have been just before its
+// runner ended.
+func warnOfRepeatedCopy(preview any) (warnings []string) {
 	rest, _ := preview.(*pb.CopyHistoryResult)
-	return rest.GetCopiedBefore() == 0
+	down := slices.Clone(rest.GetTakenOverNodes())
+	for _, f := range rest.GetFailures() {
+		down = append(down, f.GetNode())
+	}
+	for _, node := range slices.Compact(slices.Sorted(slices.Values(down))) {
+		warnings = append(warnings, "continue now only if you know that "+node+" is off. If it is only frozen or cut off, it goes on with "+
+			"the first copy, and some messages are added twice, even with QoS 2. It is safe to wait until that node is back")
+	}
+	if rest.GetCopiedBefore() == 0 {
+		warnings = append(warnings, noRecordWarning)
+	}
+	return warnings
 }
 
 func copyHistory(r *request) (any, error) {

@@ -38,7 +38,7 @@ func (a action) markDestroying() action {
 
 // markRepeating is for an action whose jobs can return to its selection, as those do that were retried and have failed again.
 func (a action) markRepeating() action {
-	a.long.mayRepeat = func(any) bool { return true }
+	a.long.warnOfRepeats = func(any) []string { return []string{noRecordWarning} }
 	return a
 }
 

@@ -33,6 +33,8 @@ const (
 	settleTime = 500 * time.Millisecond
 	// continuesField has the ID of the operation whose form an action takes instead of its own.
 	continuesField = "continues"
+	// noRecordWarning is for continuing an action that has left no record of its work.
+	noRecordWarning = "the nodes cannot tell which of them were already done, so those would be done again"
 )
 
 var (
@@ -47,9 +49,9 @@ type longAction struct {
 	afterStop string
 	// measure returns the counter of a group that shows the progress of a call without a stream. It may be nil.
 	measure func(*pb.Group) uint64
-	// mayRepeat gets the dry run of the rest, and reports whether that may include work that is already done. If so, the console asks
-	// before it continues. It is nil for an action that removes what it has done from its own selection.
-	mayRepeat func(preview any) bool
+	// warnOfRepeats gets the dry run of the rest, and says why continuing may do some work twice. If it returns a warning, the console
+	// asks first. It is nil for an action that removes what it has done from its own selection.
+	warnOfRepeats func(preview any) []string
 }
 
 // Operations has the long actions of the cluster, as far as one node knows them.
@@ -214,14 +216,14 @@ func (all *Operations) resume(r *request, a action, id string) result {
 		return result{err: errCannotContinue}
 	}
 	rest := r.withForm(former.formOfRest())
-	if a.long.mayRepeat != nil && !r.isConfirmed {
+	if a.long.warnOfRepeats != nil && !r.isConfirmed {
 		preview, err := a.preview(rest)
 		if err != nil {
 			return result{err: err}
 		}
-		if a.long.mayRepeat(preview) {
+		if warnings := a.long.warnOfRepeats(preview); len(warnings) > 0 {
 			q := r.newQuestion(preview)
-			q.Warnings = append(q.Warnings, "the nodes cannot tell which of them were already done, so those would be done again")
+			q.Warnings = slices.Concat(warnings, q.Warnings)
 			return result{Question: q}
 		}
 	}
@@ -315,7 +317,8 @@ func (a action) describeStop(r *request) result {
 	return res
 }
 
-// countRest returns a sentence about the work that a form would still do, and the nodes that this number lacks.
+// countRest returns a sentence about the work that a form would still do, and the nodes that this number lacks. The sentence names
+// its time, because it stays on the page after another action has done that work.
 func (a action) countRest(r *request) (text string, failures []*pb.NodeFailure) {
 	ctx, cancel := context.WithTimeout(r.Context(), 4*fanout.NodeTimeout)
 	defer cancel()
@@ -327,7 +330,11 @@ func (a action) countRest(r *request) (text string, failures []*pb.NodeFailure) 
 		return "the rest could not be counted: " + messageOf(err), nil
 	}
 	rest := effect.Read(preview)
-	return "if you repeated it now, " + cmp.Or(effect.Describe(rest.Counts, true), "nothing more would change"), rest.Failures
+	change := cmp.Or(effect.Describe(rest.Counts, true), "nothing more would change")
+	if len(rest.Failures) > 0 {
+		change += " on the nodes that answered"
+	}
+	return "as of " + moment(time.Now()) + ", " + change + " if you repeated it", rest.Failures
 }
 
 // find returns nil for an unknown ID. The caller has locked mu.

@@ -20,6 +20,8 @@ type slowCopy struct {
 	copied atomic.Uint64
 	// forgets: the nodes have no record of the messages that were copied.
 	forgets atomic.Bool
+	// lacksNode: a node does not answer. readsSecondCopy: another node reads its part.
+	lacksNode, readsSecondCopy atomic.Bool
 }
 
 func (a *slowCopy) CopyHistory(req *pb.CopyHistoryRequest, stream grpc.ServerStreamingServer[pb.CopyHistoryResponse]) error {
@@ -34,6 +36,12 @@ func (a *slowCopy) CopyHistory(req *pb.CopyHistoryRequest, stream grpc.ServerStr
 	result := &pb.CopyHistoryResult{Effect: &pb.Effect{Counts: map[string]uint64{"messages_copied": rest}, DryRun: req.GetDryRun()}}
 	if !a.forgets.Load() && !req.GetRestart() {
 		result.CopiedBefore = total - rest
+	}
+	if a.lacksNode.Load() {
+		result.Failures = []*pb.NodeFailure{{Node: "n2", Message: "down"}}
+	}
+	if a.readsSecondCopy.Load() {
+		result.TakenOverNodes = []string{"n2"}
 	}
 	return stream.Send(&pb.CopyHistoryResponse{Event: &pb.CopyHistoryResponse_Result{Result: result}})
 }
@@ -80,7 +88,7 @@ func TestStoppedActionSaysWhatIsLeft(t *testing.T) {
 		v.post("operations/stop", id)
 		time.Sleep(10 * time.Minute)
 		_, page := v.page("")
-		if expectOnPage(t, page, "The action was stopped", "8 messages would be copied"); a.copied.Load() != 12 {
+		if expectOnPage(t, page, "The action was stopped", " UTC, 8 messages would be copied if you repeated it"); a.copied.Load() != 12 {
 			t.Errorf("%d messages were copied", a.copied.Load())
 		}
 	})

@@ -205,7 +205,7 @@ func (all *Operations) recount(r *request, state operationState) {
 	}
 	text, failures := a.countRest(r.withForm(state.formOfRest()))
 	for _, f := range failures {
-		text += "; this number does not include " + f.GetNode()
+		text += "; the part of " + f.GetNode() + " is not counted"
 	}
 	all.mu.Lock()
 	defer all.mu.Unlock()

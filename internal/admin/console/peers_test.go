@@ -108,6 +108,22 @@ func TestContinuingAsksIfItMayRepeatWork(t *testing.T) {
 	})
 }
 
+func TestContinuingACopyAsksWhileANodeIsDown(t *testing.T) {
+	for _, isTakenOver := range []bool{false, true} {
+		onPartner(t, "n1", func(t *testing.T, v *visitor, a *slowCopy, id url.Values, crash func()) {
+			a.lacksNode.Store(!isTakenOver)
+			a.readsSecondCopy.Store(isTakenOver)
+			crash()
+			_, page := v.post("group/copy", url.Values{continuesField: id["id"]})
+			time.Sleep(10 * time.Minute)
+			if expectOnPage(t, page, "only if you know that n2 is off", "twice"); a.copied.Load() != 12 {
+				t.Fatalf("%d messages were copied before the answer", a.copied.Load())
+			}
+			expectOnPage(t, v.confirm("group/copy", page), "The action has begun")
+		})
+	}
+}
+
 func TestOwnChartsAreFilledFromThePartner(t *testing.T) {
 	other := newConsole(&api{}, keyRing(), 1)
 	other.Recorder.record(endOfStep(3), histories{"n1": gauge(1, 2, 3, 4)})

@@ -29,6 +29,7 @@ var commandPhrases = []string{
 	`use "session delete client_id=NAME"`, "delete the sessions on the page of the clients",
 	`use "session delete user=NAME"`, "delete the sessions on the page of the clients",
 	`add a ban with mountpoint=`, "add a ban in each of those mountpoints",
+	`continued an interrupted copy, which had added`, "an interrupted copy had already added",
 	`to add those again, use --restart`, `to add those again, tick "Begin again"`,
 	`repeat the copy with --restart and without from-node`, `repeat the copy from all nodes with "Begin again"`,
 	`repeat the copy with from-node=`, "repeat the copy with only the part of ",
