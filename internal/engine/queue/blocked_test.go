@@ -32,6 +32,9 @@ func (r *rig) deliverOn(topic string, d Delivery) error {
 // Whatever the order of restrictions, reconnects and restarts, the client gets no forbidden message, and in the end
 // each message once.
 func TestBlockedMessagesArriveOnceAndInOrder(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	for seed := range uint64(60) {
 		synctest.Test(t, func(t *testing.T) { runRandomRestrictions(t, seed) })
 	}

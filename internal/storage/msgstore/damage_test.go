@@ -125,6 +125,9 @@ func TestOnlyUnreadableMessagesAreLost(t *testing.T) {
 }
 
 func TestEveryLossIsReported(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	intact := fillForDamage(t)
 	paths := slices.DeleteFunc(faultfs.ListFiles(intact, "store"), func(path string) bool { return strings.HasSuffix(path, "LOCK") })
 	for seed := range int(*seeds) / 3 {

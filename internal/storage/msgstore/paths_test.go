@@ -102,6 +102,9 @@ func describeContent(t *testing.T, s *Store, messages uint64) (lines []string) {
 
 // The former path has everything under keys, so it is the reference for a store with young parts.
 func TestBothPathsShowTheSame(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow; not with -short")
+	}
 	for seed := range *seeds / 6 {
 		w := workload{rng: rand.New(rand.NewPCG(seed, 0))}
 		c := testConfig(vfs.NewMem())

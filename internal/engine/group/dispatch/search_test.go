@@ -497,6 +497,9 @@ func (m *model) restartMember(w world, member int) {
 }
 
 func TestSearchFindsNoFault(t *testing.T) {
+	if testing.Short() {
+		t.Skip("searches many states; not with -short")
+	}
 	models := []model{
 		{jobs: 3, window: 1},
 		{jobs: 3, window: 2, budget: budget{mishaps: 1}},
@@ -516,6 +519,9 @@ func TestSearchFindsNoFault(t *testing.T) {
 }
 
 func TestSearchNeedsEachRule(t *testing.T) {
+	if testing.Short() {
+		t.Skip("searches many states; not with -short")
+	}
 	for rule, want := range map[string]string{"dropping the tail": doubled, "asking for taken jobs": doubled, "repeating questions": search.NoProgress} {
 		r := model{without: rule, jobs: 2, window: 1, budget: budget{crashes: 1, mishaps: 1}}.run()
 		if t.Logf("without %s: %+v", rule, r); r.Fault != want {

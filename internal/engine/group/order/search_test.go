@@ -250,6 +250,9 @@ func (a actor) listFailoverSteps() {
 }
 
 func TestSearchFindsNoFault(t *testing.T) {
+	if testing.Short() {
+		t.Skip("searches many states; not with -short")
+	}
 	models := []model{
 		{nodes: 2, jobs: 3, budget: budget{moves: 1, returns: 1}},
 		{nodes: 2, jobs: 2, budget: budget{handovers: 1, returns: 1, losses: 1}},
@@ -279,6 +282,9 @@ func TestSearchFindsNoFault(t *testing.T) {
 }
 
 func TestSearchNeedsEachRule(t *testing.T) {
+	if testing.Short() {
+		t.Skip("searches many states; not with -short")
+	}
 	for _, m := range []model{
 		{without: grants},
 		{without: oneAtATime, hasRetries: true},
