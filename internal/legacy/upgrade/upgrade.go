@@ -99,7 +99,7 @@ func Convert(cfg Config) error {
 			return fmt.Errorf("could not convert the message store to the format of this version: %w", err)
 		}
 	}
-	cfg.Logger.Info("the message store was converted; older versions cannot open it", "node", cfg.Node.String(), "duration", time.Since(c.began))
+	cfg.Logger.Info("the message store was converted to the present format", "node", cfg.Node.String(), "duration", time.Since(c.began))
 	return nil
 }
 
