@@ -27,10 +27,10 @@ func newVerify(f *command.Factory) *cobra.Command {
 		Short: "Check the files of a node for damage",
 		Long: "Reads the node's metadata, its message store and the second copies that it holds at full speed, and\n" +
 			"verifies their checksums. The node does the same slowly in the background; see disk.scrub_interval.\n\n" +
-			"The node repairs any damage by itself. Unless only a second copy is damaged, it restarts for that and\n" +
-			"disconnects its clients. The command waits for the repair until --timeout, or for one minute by\n" +
-			"default. It exits with code 8 if damage remains, or if the disk cannot read a file. To see whether a\n" +
-			"repair has lost messages, run \"losses show\".",
+			"The node repairs any damage by itself. Unless only a second copy or a journal is damaged, it\n" +
+			"restarts for that and disconnects its clients. The command waits for the repair until --timeout, or\n" +
+			"for one minute by default. It exits with code 8 if damage remains, or if the disk cannot read a file.\n" +
+			"To see whether a repair has lost messages, run \"losses show\".",
 		Example: "  mqadmin node verify\n  mqadmin node verify --timeout 30m",
 		Args:    kv.NoWords,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return verifyNode(cmd.Context(), f) },
