@@ -204,12 +204,13 @@ func (all *Operations) recount(r *request, state operationState) {
 		return
 	}
 	text, failures := a.countRest(r.withForm(state.formOfRest()))
+	clauses := []string{text}
 	for _, f := range failures {
-		text += "; the part of " + f.GetNode() + " is not counted"
+		clauses = append(clauses, "the part of "+f.GetNode()+" is not counted")
 	}
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	if op := all.find(state.ID); op != nil {
-		op.Rest = sentence(text)
+		op.Rest = sentence(strings.Join(clauses, "; "))
 	}
 }

@@ -71,11 +71,11 @@ func (p *partition) needsDisk() bool {
 type Admission int
 
 const (
-	// Taken: the job is in the partition, or on its way to a member.
+	// Taken means that the job is in the partition, or on its way to a member.
 	Taken Admission = iota
-	// Dropped: the group has no room for the job, and has counted its loss. The message has still matched a subscription.
+	// Dropped means that the group has no room for the job, and has counted its loss. The message has still matched a subscription.
 	Dropped
-	// Unmatched: the group is not declared and has no member for the job, so the message counts as matching no subscription.
+	// Unmatched means that the group is not declared and has no member for the job, so the message counts as matching no subscription.
 	Unmatched
 )
 
