@@ -111,7 +111,7 @@ func (m *Manager) Accept(tx *txn.Tx, a *Arrival) Admission {
 	}
 	switch isUnchecked := it.Entry.Job.IsUnchecked; {
 	case m.mayBeRepeat(a.Resent):
-		p.addResent(tx, new(it), *a.Resent)
+		p.addResent(tx, classReturned, new(it), *a.Resent)
 		if isUnchecked && a.KeyResult != nil {
 			a.KeyResult.IsUnchecked = true
 		}

@@ -51,6 +51,8 @@ type conditions struct {
 	mayLackMembers, hasStaleView, isRemoved bool
 	// isAwaited: the other nodes do not give it up while it is cut off.
 	isAwaited bool
+	// doubtsResent: another node may have accepted the messages that are resent to it.
+	doubtsResent bool
 }
 
 type node struct {
@@ -275,6 +277,8 @@ type surroundings struct {
 	n *node
 	c *testCluster
 }
+
+func (s surroundings) MayHaveAccepted(message.SessionID) bool { return s.own().doubtsResent }
 
 func (s surroundings) own() conditions {
 	return locked(s.c, func() conditions { return s.n.conditions })

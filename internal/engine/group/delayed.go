@@ -83,7 +83,7 @@ func (w *Wheel) Add(tx *txn.Tx, msg *message.Message, due ticket.Time, policy di
 	job := msgstore.Stored{Message: msg, Entry: msgstore.Entry{Job: msgstore.Job{Since: tx.Time(), Policy: string(policy), Due: due}}}
 	if w.m.mayBeRepeat(resent) {
 		job.Entry.Group = groupinfo.DelayedGroup
-		w.m.findPartition(delayedKey()).addResent(tx, &disklist.Item{Stored: job}, *resent)
+		w.m.findPartition(delayedKey()).addResent(tx, classReturned, &disklist.Item{Stored: job}, *resent)
 		return
 	}
 	w.store(tx, &job, w.m.cfg.Txns.Run())

@@ -45,13 +45,16 @@ func (m *Manager) AddToHistory(tx *txn.Tx, a *Arrival) {
 	p.count(tx).Accepted++
 	job := msgstore.Job{Since: tx.Time(), Policy: string(a.Policy), IsHistory: true}
 	setReceived(&job, a.ReceivedAt)
+	stored := msgstore.Stored{Message: a.Message, Entry: msgstore.Entry{Group: a.Key.Name, Filter: a.Key.Filter, Job: job}}
 	switch {
 	case m.cfg.Txns.Admit() != nil:
 		p.dropFromHistory(tx, &job, groupinfo.GapStore)
 	case m.historyLimit.Load() == 0:
 		p.dropFromHistory(tx, &job, groupinfo.GapDisk)
+	case m.mayBeRepeat(a.Resent):
+		p.addResent(tx, classHistory, &disklist.Item{Stored: stored, IsStored: true}, *a.Resent)
 	default:
-		p.addStored(tx, classHistory, &msgstore.Stored{Message: a.Message, Entry: msgstore.Entry{Group: a.Key.Name, Filter: a.Key.Filter, Job: job}})
+		p.addStored(tx, classHistory, &stored)
 	}
 }
 

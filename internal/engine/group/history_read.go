@@ -53,7 +53,8 @@ func (m *Manager) openHistory(k Key, period groupinfo.Period, from string) (*his
 	m.cfg.Txns.Do(func(*txn.Tx) {
 		// A node that has returned answers for its segments, although it may not have asked for them back yet.
 		cursors = m.selectSegments(k, func(s *segment) bool {
-			return s.isHistory() && (s.isOwn() || !m.cfg.Cluster.CanDispatchTo(s.taken.node))
+			isReadHere := s.isOwn() || !m.cfg.Cluster.CanDispatchTo(s.taken.node)
+			return s.isHistory() && s.resent == nil && isReadHere
 		}, "")
 	})
 	r := &historyReader{}

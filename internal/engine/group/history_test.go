@@ -10,6 +10,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
@@ -93,6 +94,27 @@ func TestHistoryExpiresWithoutLosses(t *testing.T) {
 		awaitTicks(6)
 		a.expectHistory("", "young")
 		expectEqual(c.t, "the need for workers", a.NeedsWorkers(), false)
+	})
+}
+
+func TestHistoryHasAResentMessageOnce(t *testing.T) {
+	withNode(t, func(c *testCluster, a *node) {
+		c.declareHistory(time.Hour, 0)
+		a.set(func(c *conditions) { c.doubtsResent = true })
+		repeat, first := queue.Attempt{PacketID: 1}, queue.Attempt{PacketID: 2}
+		a.recordWith(func(in *Arrival) { in.Resent = &repeat }, "accepted elsewhere")
+		a.recordWith(func(in *Arrival) { in.Resent = &first }, "new")
+		a.record("later")
+		a.restart()
+		a.releaseHeld()
+		expectEqual(c.t, "the history before the answers", listPayloads(a.listHistory(groupinfo.Period{}, "")), []string{"later"})
+		expectEqual(c.t, "the questions", a.ListResent(), []queue.Attempt{repeat, first})
+		expectEqual(c.t, "waiting jobs", a.CountWaiting(), 0)
+
+		a.SettleResent(queue.Repeats{repeat: true, first: false})
+		rest()
+		a.expectHistory("", "new", "later")
+		expectEqual(c.t, "the remaining questions", len(a.ListResent()), 0)
 	})
 }
 

@@ -169,20 +169,20 @@ func (m *Manager) BypassHeld() {
 //
 // B therefore stores and acknowledges the job, but keeps it in a separate segment. When A has answered or is accounted for, SettleResent
 // either deletes the job or moves it to the waiting ones. For each job, a note of the segment has the queue.Attempt about which B has to
-// ask.
+// ask. A message for a history waits in the same way, and readers of the history do not see it meanwhile.
 
 // mayBeRepeat reports whether a job has to wait as a resent one. a is nil unless its publisher has sent it before.
 func (m *Manager) mayBeRepeat(a *queue.Attempt) bool {
 	return a != nil && m.cfg.Failover.MayHaveAccepted(a.Session)
 }
 
-func (p *partition) addResent(tx *txn.Tx, it *disklist.Item, a queue.Attempt) {
+func (p *partition) addResent(tx *txn.Tx, c class, it *disklist.Item, a queue.Attempt) {
 	run := p.m.cfg.Txns.Run()
 	var s *segment
-	if i := slices.IndexFunc(p.segments, func(s *segment) bool { return s.resent != nil && s.run == run }); i >= 0 {
+	if i := slices.IndexFunc(p.segments, func(s *segment) bool { return s.resent != nil && s.class == c && s.run == run }); i >= 0 {
 		s = p.segments[i]
 	} else {
-		s = p.addSegment(p.m.cfg.Store, nameSegment(p.key, classReturned, tx.NewID()), msgstore.QueueInfo{})
+		s = p.addSegment(p.m.cfg.Store, nameSegment(p.key, c, tx.NewID()), msgstore.QueueInfo{})
 		s.resent, s.run = map[uint64]queue.Attempt{}, run
 	}
 	it.Entry.To.Cluster = p.m.cfg.Cluster.ClusterID()
@@ -193,7 +193,7 @@ func (p *partition) addResent(tx *txn.Tx, it *disklist.Item, a queue.Attempt) {
 }
 
 func (s *segment) restoreResent() error {
-	if s.class != classReturned || s.Len() == 0 {
+	if s.class != classReturned && !s.isHistory() || s.Len() == 0 {
 		return nil
 	}
 	return s.p.m.cfg.Store.Notes(s.Name, func(seq uint64, r *fields.Reader) {
@@ -268,14 +268,16 @@ func (r resentJob) settle(tx *txn.Tx, isRepeat bool) {
 	switch {
 	case it == nil: // it has expired, was purged, or was dispatched from the replica
 	case !isRepeat:
-		p.addStored(tx, classReturned, &s.take(tx, it).Stored)
+		p.addStored(tx, s.class, &s.take(tx, it).Stored)
 	case p.isDelayed():
 		s.take(tx, it)
 	default: // the other node has counted it
 		s.take(tx, it)
 		counters := p.count(tx)
 		counters.Accepted = cmp.Or(counters.Accepted, 1) - 1
-		p.m.cfg.Queues.CountJobOut()
+		if !s.isHistory() {
+			p.m.cfg.Queues.CountJobOut()
+		}
 	}
 	tx.Sync() // the other node does not keep its answer for long
 }
