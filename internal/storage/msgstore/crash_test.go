@@ -262,6 +262,36 @@ func TestCrash(t *testing.T) {
 	}
 }
 
+// A message that keeps moving is always in a new record, but its body stays in the first one.
+func TestMovingMessageKeepsItsBody(t *testing.T) {
+	fs := vfs.NewCrashableMem()
+	c := testConfig(fs)
+	c.WindowBytes, c.memTable = 8<<10, 16<<10
+	s := open(t, c)
+	defer closeStore(t, s)
+	want := msg(1, 800)
+	mustCommit(t, s, func(b *Batch) { b.Enqueue(sid("q"), 1, want, Entry{QoS: 1}) })
+	for seq := uint64(1); seq < 100; seq++ {
+		mustCommit(t, s, func(b *Batch) { b.Enqueue(sid("other"), seq, msg(seq+1, 2000), Entry{QoS: 1}) })
+		page, err := s.ReadQueue(sid("q"), 0, 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		mustCommit(t, s, func(b *Batch) {
+			b.Dequeue(sid("q"), seq)
+			b.Enqueue(sid("q"), seq+1, page[0].Message, Entry{QoS: 1})
+		})
+		if seq%10 != 0 {
+			continue
+		}
+		crashed := open(t, testConfig(fs.CrashClone(vfs.CrashCloneCfg{})))
+		if page, err = crashed.ReadQueue(sid("q"), 0, 2); err != nil || len(page) != 1 || !slices.Equal(page[0].Message.Payload, want.Payload) {
+			t.Fatalf("after %d moves, the queue has %d messages: %v", seq, len(page), err)
+		}
+		closeStore(t, crashed)
+	}
+}
+
 // Without fsync a power failure may take batches, but only the last ones, and
 // the store opens.
 func TestCrashWithoutSync(t *testing.T) {
