@@ -115,7 +115,7 @@ func (g *guide) newReader(t *testing.T, l language, group, topic string) *reader
 
 func (r *reader) runAdmin(command string) {
 	r.t.Helper()
-	r.pair.runAdmin(r.t, strings.Fields(command)...)
+	r.pair.runAdmin(r.t, strings.Fields(strings.ReplaceAll(command, "'", ""))...) // no quoted word of the guides has a space
 }
 
 // edit is a change to the worker of one language.
