@@ -388,7 +388,7 @@ func (a *acceptance) forwardToNodes(isOwned bool) {
 // Only a subscription with QoS 2 needs it.
 
 func (a *acceptance) chooseOutbox(tx *txn.Tx, t outbox.Target, qos byte) outbox.Target {
-	t.IsResent = a.mayBeRepeat && qos == 2 || a.r.outboxes.FollowsResent(tx, t, a.m, qos)
+	t.IsResent = a.mayBeRepeat && qos == 2 || a.r.outboxes.FollowsResent(tx, t, a.m)
 	return t
 }
 

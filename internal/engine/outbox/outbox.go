@@ -125,6 +125,7 @@ func (m *Manager) Add(tx *txn.Tx, t Target, it *disklist.Item, sharers int) {
 	switch {
 	case t.IsResent:
 		it.Entry.Ticket = tx.Issuer().IssueAside(b.list.Name, tx.WallTime())
+		b.resent.recordFollower(it.Message)
 	case t.Kind == ToSession:
 		it.Entry.Ticket = tx.Issue(t.Session) // the same series as for the queue, when that is on this node
 	default:

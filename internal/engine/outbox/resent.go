@@ -24,14 +24,17 @@ type resent struct {
 	attempts map[uint64]queue.Attempt
 	// first is the lowest key of attempts, or noneWaits if there is none. All entries from first on wait.
 	first uint64
-	// topics has the topics of the resent messages, whose newer QoS 2 messages have to follow them. It is cleared when attempts is empty.
+	// topics has the topics of the entries from first on, whose newer messages have to follow them. It is cleared when attempts is empty.
 	topics map[heldTopic]bool
 	// follows is the last entry of the receiver's first outbox at the time of the last answer, or 0 once that has been delivered. The second
 	// outbox waits for it, because it may be an older message of one of the topics.
 	follows uint64
 }
 
-type heldTopic struct{ mountpoint, name string }
+type heldTopic struct {
+	mountpoint, name string
+	qos              byte // of the PUBLISH
+}
 
 const noneWaits = math.MaxUint64
 
@@ -41,7 +44,15 @@ func newResent() *resent {
 
 func (r *resent) add(seq uint64, a queue.Attempt, topic string) {
 	r.attempts[seq], r.first = a, min(r.first, seq)
-	r.topics[heldTopic{a.Session.Mountpoint, strings.Clone(topic)}] = true
+	r.topics[heldTopic{a.Session.Mountpoint, strings.Clone(topic), 2}] = true
+}
+
+// recordFollower makes newer messages of a topic follow a new entry, if that has to wait for the answer to an attempt.
+func (r *resent) recordFollower(msg *message.Message) {
+	if t := (heldTopic{msg.Mountpoint, msg.Topic, msg.QoS}); r.first != noneWaits && !r.topics[t] {
+		t.name = strings.Clone(t.name)
+		r.topics[t] = true
+	}
 }
 
 // AddResent is Add for a resent message. t.IsResent is set.
@@ -57,9 +68,10 @@ func (m *Manager) AddResent(tx *txn.Tx, t Target, it *disklist.Item, sharers int
 	m.hasResent.Store(true)
 }
 
-// FollowsResent reports whether a new message for a target has to go to its second outbox. When that has its answers, all messages go there
-// until it is empty, so that the two ways do not race.
-func (m *Manager) FollowsResent(_ *txn.Tx, t Target, msg *message.Message, qos byte) bool {
+// FollowsResent reports whether a new message for a target has to go to its second outbox. While that has entries which need no answer any
+// more, all messages go there, so that the two ways do not race. The topics of those entries are not known. This also applies if another
+// resent message has arrived behind them.
+func (m *Manager) FollowsResent(_ *txn.Tx, t Target, msg *message.Message) bool {
 	if len(m.resentBoxes) == 0 {
 		return false
 	}
@@ -68,7 +80,16 @@ func (m *Manager) FollowsResent(_ *txn.Tx, t Target, msg *message.Message, qos b
 	if b == nil || b.list.Len() == 0 {
 		return false
 	}
-	return b.resent.first == noneWaits || qos == 2 && b.resent.topics[heldTopic{msg.Mountpoint, msg.Topic}]
+	hasReleased := b.countWaiting() < int64(b.list.Len())
+	return hasReleased || b.resent.topics[heldTopic{msg.Mountpoint, msg.Topic, msg.QoS}]
+}
+
+// countWaiting returns the number of entries that wait for the answer to an attempt, including those behind them.
+func (b *box) countWaiting() int64 {
+	if b.resent.first == noneWaits {
+		return 0
+	}
+	return min(int64(b.list.Last()-b.resent.first+1), int64(b.list.Len()))
 }
 
 // isWaiting reports whether an entry of the outbox waits for the answer to an attempt, or for the first outbox.
@@ -177,9 +198,7 @@ func (b *box) deleteRepeat(tx *txn.Tx, seq uint64) (isSettled bool) {
 func (m *Manager) CountResent() (n int64) {
 	m.cfg.Txns.Do(func(*txn.Tx) {
 		for b := range m.resentBoxes {
-			if first := b.resent.first; first != noneWaits {
-				n += min(int64(b.list.Last()-first+1), int64(b.list.Len()))
-			}
+			n += b.countWaiting()
 		}
 	})
 	return n
