@@ -31,11 +31,27 @@ func (k *checker) checkTreatment() {
 	}
 	for _, d := range k.Drops { // MQTT 3 and QoS 0 have no packet for a denial, and neither has a withheld message
 		isRefusedNeedlessly := d.Reason == "publish_refused" && !k.HasSmallDisks
-		if d.Reason == "publish_denied" || d.Reason == "not_authorized" || isRefusedNeedlessly {
+		isDenied := d.Reason == "publish_denied" && !k.isRequestForDeadLetter(d)
+		if isDenied || d.Reason == "not_authorized" || isRefusedNeedlessly {
 			k.report(record.KindDenied, d.Client, "%s has counted a message of %s as %s at %.3f", d.Node, d.Client, d.Reason, d.At.Seconds())
 		}
 	}
 	k.checkDrops()
+}
+
+// isRequestForDeadLetter reports whether a denial is that of a request for a retry, whose job had already become a dead letter. A worker
+// that begins its work at PUBREL gets that packet even for an unconfirmed job, and cannot know that it no longer holds the job.
+func (k *checker) isRequestForDeadLetter(denial record.Drop) bool {
+	isLateRequest := func(r record.Receipt) bool {
+		isRequest := r.HasFailed && r.QoS == 2 && r.Completed <= denial.At && denial.At-r.Completed < transit
+		return isRequest && slices.ContainsFunc(k.Drops, func(x record.Drop) bool {
+			isSameJob := x.Client == denial.Client && x.Payload == r.Payload
+			return isSameJob && x.Reason == "dead_letter" && r.At < x.At && x.At < denial.At
+		})
+	}
+	return slices.ContainsFunc(k.Subscribers, func(s *record.Subscriber) bool {
+		return s.ID == denial.Client && slices.ContainsFunc(s.Receipts, isLateRequest)
+	})
 }
 
 // checkDrops accepts no drop of an acknowledged message at a limit, because a strict run sets none. It does not depend on whom the

@@ -28,6 +28,16 @@ func TestTreatmentOfClients(t *testing.T) {
 			}
 		}
 	}
+	deniedRetry := func(after record.Time) func(story) {
+		return func(s story) {
+			r := &s.sub.Receipts[9]
+			r.HasFailed = true
+			s.Drops = append(s.Drops, record.Drop{At: r.Completed + after, Reason: "publish_denied", Client: "sub"})
+		}
+	}
+	buried := func(s story) {
+		s.Drops = append(s.Drops, record.Drop{At: s.sub.Receipts[9].Completed, Reason: "dead_letter", Client: "sub", Payload: "m9"})
+	}
 	var (
 		denial   = func(s story) { s.pub.Denials = []record.Denial{{Packet: "PUBACK 0x87"}} }
 		counted  = func(s story) { s.drop("other", "pub", "publish_denied") }
@@ -42,6 +52,9 @@ func TestTreatmentOfClients(t *testing.T) {
 	}{
 		"a denial in a packet":                {[]func(story){denial}, record.KindDenied},
 		"a denial that is only counted":       {[]func(story){counted}, record.KindDenied},
+		"a denied retry of a job in flight":   {[]func(story){deniedRetry(ms)}, record.KindDenied},
+		"a denied retry of a dead letter":     {[]func(story){buried, deniedRetry(ms)}, ""},
+		"a denial long after such a retry":    {[]func(story){buried, deniedRetry(5 * sec)}, record.KindDenied},
 		"a refusal with room on the disks":    {[]func(story){refused}, record.KindDenied},
 		"a short wait in each minute":         {[]func(story){delay(0, 7)}, ""},
 		"two waits in one minute":             {[]func(story){delay(0, 3)}, record.KindStalled},
