@@ -140,7 +140,10 @@ func (m *Monitor) update(room Room) (count int) {
 	free, share := room.findHistorySize(), room.findShare()
 	inExpendable := m.shrinkClass(Expendable, max(free, share))
 	givingWay += max(inExpendable-2*share, 0) // they exceed their limit until the next measurement
-	givingWay += m.shrinkClass(Leftover, max(free-inExpendable, 0))
+	// Leftovers keep some room too, or each new dead letter would be deleted at once. They keep less, because they stay for days.
+	leftoverShare := share / 2
+	inLeftover := m.shrinkClass(Leftover, max(free-inExpendable, leftoverShare))
+	givingWay += max(inLeftover-2*leftoverShare, 0)
 	if room.isOnlyForHistories {
 		room, largest = Room{}, [classCount]Backlog{}
 	}

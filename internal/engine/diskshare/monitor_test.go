@@ -56,3 +56,34 @@ func TestOnlyLargeBacklogsStop(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyLargeLeftoversGiveWay(t *testing.T) {
+	const mb = 1 << 20
+	full := Disk{Size: 2000 * mb, Free: 160 * mb, MinFree: 64 * mb, Stored: 500 * mb}
+	for name, c := range map[string]struct {
+		expendable, leftover int64
+		mustGiveWay          bool
+	}{
+		"the first dead letter":          {0, 0, false},
+		"a few dead letters":             {0, 3000, false},
+		"beside a clean session's spool": {24 * mb, 3000, false},
+		"a large backlog":                {0, 50 * mb, true},
+	} {
+		var limits Limits
+		backlogs := []Backlog{{Kind: Group, Name: "g", Bytes: 300 * mb}, {Class: Expendable, Bytes: c.expendable}, {Class: Leftover, Bytes: c.leftover}}
+		m := NewMonitor(Config{
+			Limits: &limits, Store: idleStore{}, Backlogs: []iter.Seq[Backlog]{slices.Values(backlogs)},
+			MeasureOwn: func() Disk { return full }, MeasureHolder: func(context.Context) Disk { return Disk{} },
+			ChooseReserve: func(int64) int64 { return 100 * mb }, Metrics: metrics.New(), Logger: slog.New(slog.DiscardHandler),
+		})
+		m.update(m.measureRoom(t.Context()))
+		const newLetter = 1000
+		if got := limits.IsReached(Leftover, c.leftover+newLetter); got != c.mustGiveWay {
+			t.Errorf("%s: the leftovers give way: %v, want %v", name, got, c.mustGiveWay)
+		}
+		// The group may grow only while the leftovers are about to free some room.
+		if isStopped := limits.IsReached(Active, backlogs[0].Bytes); isStopped == c.mustGiveWay {
+			t.Errorf("%s: the large group is stopped: %v", name, isStopped)
+		}
+	}
+}
