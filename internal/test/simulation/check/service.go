@@ -61,7 +61,7 @@ func (k *checker) checkDrops() {
 		if !slices.Contains([]string{"queue_full", "spool_full", "unconfirmed_dropped", "dead_letter_dropped", "not_retained"}, x.Reason) {
 			continue
 		}
-		if k.isGivingWay(x) { // checkLoss still demands that no client continues without the message
+		if k.isGivingWay(x) || k.isGroupGivingWay(x) { // checkLoss still demands that no client continues without the message
 			continue
 		}
 		isLost := func(m *record.Message) bool {
@@ -81,6 +81,27 @@ func (k *checker) checkDrops() {
 // isGivingWay reports whether a small disk has made a node drop a message for the clean sessions of an unreachable one.
 func (k *checker) isGivingWay(x record.Drop) bool {
 	return k.HasSmallDisks && x.Reason == "spool_full" && x.Client == ""
+}
+
+// isGroupGivingWay reports whether a small disk has made a node drop a job from the backlog of an undeclared group with only clean members.
+// Such a backlog can neither grow nor refuse its publishers. It counts as a backlog only if another job was waiting too.
+func (k *checker) isGroupGivingWay(x record.Drop) bool {
+	if !k.HasSmallDisks || x.Reason != "queue_full" || x.Client != "" {
+		return false
+	}
+	isDropped := func(d delivery) bool { return d.Payload == x.Payload }
+	wasWaiting := func(d delivery) bool {
+		isLeaving := func(y record.Dispatch) bool { return y.Payload == d.Payload && y.Dispatcher == x.Node && y.At >= x.At }
+		return !isDropped(d) && d.First().At <= x.At && slices.ContainsFunc(k.Dispatches, isLeaving)
+	}
+	return slices.ContainsFunc(k.listAudiences(), func(to audience) bool {
+		hasDurableMember := slices.ContainsFunc(to, func(s *record.Subscriber) bool { return s.Durable })
+		if !to.isGroup() || k.findGroup(to).IsDeclared || hasDurableMember {
+			return false
+		}
+		jobs := k.listDeliveries(to)
+		return slices.ContainsFunc(jobs, isDropped) && slices.ContainsFunc(jobs, wasWaiting)
+	})
 }
 
 // Clean sessions may delay a publisher for 4 s in any minute. A delay below minDelay has other causes too.

@@ -84,3 +84,27 @@ func TestTreatmentOfClients(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyABacklogOfCleanMembersMayGiveWay(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(story)
+		isLost bool
+	}{
+		"a backlog on a small disk": {func(story) {}, false},
+		"a disk with room":          {func(s story) { s.HasSmallDisks = false }, true},
+		"a declared group":          {func(s story) { s.Groups["g"].IsDeclared = true }, true},
+		"a durable member":          {func(s story) { s.sub.Durable = true }, true},
+		"no other job is waiting":   {func(s story) { s.Drops[0].At = 99 * sec }, true},
+		"a dead letter":             {func(s story) { s.Drops[0].Reason = "dead_letter_dropped" }, true},
+	} {
+		s := newStory().dispatch().lose("m8").drop("m8", "", "queue_full")
+		s.IsStrict, s.HasSmallDisks, s.Groups["g"].IsDeclared = true, true, false
+		s.Drops[0].At, s.Drops[0].Node = 100*sec, "n1"
+		c.change(s)
+		k := newChecker(s.Run)
+		k.checkDrops()
+		if isLost := len(k.result.Findings) > 0; isLost != c.isLost {
+			t.Errorf("%s: found %v", name, k.result.Findings)
+		}
+	}
+}
