@@ -139,7 +139,7 @@ func toTicketTime(d time.Duration) ticket.Time { return ticket.Time(d.Microsecon
 func (a *account) describeCompletion(tx *txn.Tx, job *msgstore.Stored, t queue.JobTiming) dispatch.Completion {
 	return dispatch.Completion{
 		At: tx.Time(), DiskWait: toTicketTime(t.DiskWait), TurnWait: toTicketTime(t.TurnWait), RoundTrip: toTicketTime(t.RoundTrip),
-		IsBound: job.Entry.QoS == 2, AllowsBatches: a.allowsBatches,
+		IsUnanswered: job.Entry.QoS == 0, IsBound: job.Entry.QoS == 2, AllowsBatches: a.allowsBatches,
 		ReceiptWait: toTicketTime(t.ReceiptWait), ReceivedAt: toTicketTime(t.ReceivedAt.Sub(0)),
 	}
 }

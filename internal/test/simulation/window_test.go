@@ -64,6 +64,22 @@ func TestNextJobOfASlowWorkerWaitsUnsent(t *testing.T) {
 	})
 }
 
+func TestQoS0JobsDoNotMakeASlowWorkerLookFast(t *testing.T) {
+	runWorkQueue(t, func(q *workQueue, a, b *simulation.Node) {
+		q.declare(groupRules{BuriesUnconfirmed: true})
+		p := connect(q.Cluster, "mixed", 5, false, a)
+		for i, payload := range numbered("j", 120) {
+			publish(q.Cluster, p, "jobs", payload, []byte{2, 1, 0, 0, 2, 0}[i%6], false)
+		}
+		w := q.join(q.newWorker("slow", true, 500*time.Millisecond), b)
+		for began := time.Now(); len(w.Got()) < 120; time.Sleep(100 * time.Millisecond) {
+			if held := b.Parts().Groups.Reports()[0].Members[0].InFlight; held > 3 || time.Since(began) > 2*time.Minute {
+				q.T.Fatalf("the worker holds %d jobs after %d", held, len(w.Done()))
+			}
+		}
+	})
+}
+
 func TestFixedWindowAppliesOrNamesItsLimit(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {

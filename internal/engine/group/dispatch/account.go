@@ -37,6 +37,8 @@ type Completion struct {
 	At ticket.Time
 	// DiskWait and TurnWait are the times for which the node has delayed its packets: for disks, and for a place in the window.
 	DiskWait, TurnWait ticket.Time
+	// IsUnanswered: the job was sent with QoS 0, and At is the time of that.
+	IsUnanswered bool
 	// IsBound: the job was sent with QoS 2. Only such a job shows the RoundTrip to the client.
 	IsBound   bool
 	RoundTrip ticket.Time
@@ -133,6 +135,9 @@ func (a *Account) Close(id ticket.ID) (Job, bool) {
 
 // RecordCompletion follows Close for a job that the member has completed.
 func (a *Account) RecordCompletion(job Job, c Completion) {
+	if c.IsUnanswered && a.window.skipUnanswered(job) {
+		return
+	}
 	if a.batching.recordCompletion(job, c, a.jobs.count+1, a.window.progressAt) {
 		a.window.progressAt = c.At
 		return

@@ -17,6 +17,8 @@ const (
 	firstRest, maxRest = 2, 512
 	// earlyTrials shortens these rests unless the jobs are slow and bound, because uneven jobs can fail a small trial by chance.
 	earlyTrials = 8
+	// unansweredRun is the number of QoS 0 jobs in a row after which a slow member counts as one that gets no others.
+	unansweredRun = 64
 )
 
 // window is the number of jobs that a member may be sent. It is measured in rounds of one window of completed jobs.
@@ -46,8 +48,11 @@ type window struct {
 	delay ticket.Time
 	// progressAt is the time of the last completion, or of the arrival that has ended an idle period.
 	progressAt ticket.Time
-	round      round
-	overtaking overtaking
+	// hasAnswered: the member has acknowledged a job. toSkip is the rest of the unansweredRun since the last one.
+	hasAnswered bool
+	toSkip      int
+	round       round
+	overtaking  overtaking
 }
 
 type round struct {
@@ -101,6 +106,22 @@ func (w *window) review(inFlight int, now ticket.Time, measureUnanswered func() 
 	}
 }
 
+// skipUnanswered reports whether the end of a QoS 0 job must not be measured. Such a job ends when it is sent, so any member seems
+// fast. That lets the window grow for a stream of them. But among slow jobs, it would fill the member with minutes of work, which
+// a planned stop cannot wait for.
+func (w *window) skipUnanswered(job Job) (isSkipped bool) {
+	switch {
+	case w.hasAnswered && !w.isSlow():
+		return false
+	case job.overtaken > 0: // the member still owes an acknowledgement
+		return true
+	case w.toSkip > 0:
+		w.toSkip--
+		return true
+	}
+	return false
+}
+
 // recordCompletion ends the round after a full window, or as soon as the jobs have become slow.
 func (w *window) recordCompletion(job Job, c Completion, supplyDelay ticket.Time) {
 	r := &w.round
@@ -116,10 +137,9 @@ func (w *window) recordCompletion(job Job, c Completion, supplyDelay ticket.Time
 	r.totalDelay += supplyDelay + c.DiskWait
 	r.wasFull = r.wasFull || c.TurnWait > 0
 	w.progressAt = c.At
-	if c.IsBound {
-		w.overtaking.shown = 0
-	} else {
-		w.overtaking.recordCompletion(job, c.At)
+	if !c.IsUnanswered {
+		w.hasAnswered, w.toSkip = true, unansweredRun
+		w.overtaking.recordCompletion(job, c)
 	}
 	if c.IsBound && job.IsAlone && w.size() == 1 { // otherwise both halves of the exchange may include the work on another job
 		w.networkTime = 2 * c.RoundTrip
@@ -207,6 +227,9 @@ const (
 type overtaking struct {
 	// shown is the largest such number lately, or 0. age counts the completions since it has changed.
 	shown, age int
+	// pause is the number of completions that show nothing, because they follow a QoS 2 job. A client that works on such jobs only
+	// at their PUBREL finishes later QoS 1 jobs first, although it does one job at a time.
+	pause int
 	// run is the number of jobs that were acknowledged together at runAt. formerRunAt is the time of the run before.
 	run                int
 	runAt, formerRunAt ticket.Time
@@ -215,8 +238,16 @@ type overtaking struct {
 // countPlaces leaves room to find further threads.
 func (o *overtaking) countPlaces() int { return 2 * o.shown }
 
-func (o *overtaking) recordCompletion(job Job, at ticket.Time) {
-	atOnce := max(int(job.overtaken)+1, o.endRun(job, at))
+func (o *overtaking) recordCompletion(job Job, c Completion) {
+	if c.IsBound {
+		o.shown, o.pause = 0, forgetAfter
+		return
+	}
+	if o.pause > 0 {
+		o.pause--
+		return
+	}
+	atOnce := max(int(job.overtaken)+1, o.endRun(job, c.At))
 	o.age++
 	switch {
 	case atOnce > 1 && atOnce >= o.shown:
