@@ -18,7 +18,7 @@ func TestSystemKafkaRates(t *testing.T) {
 		t.Fatal(err)
 	case len(rows) == 0:
 		t.Skip("PostgreSQL is not installed")
-	case len(rows) != 4:
+	case len(rows) != 6:
 		t.Errorf("the measurement has the rows %v", rows)
 	}
 }
