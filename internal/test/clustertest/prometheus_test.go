@@ -50,6 +50,7 @@ func TestSystemDashboardAndAlertsInPrometheus(t *testing.T) {
 		"Between nodes": {hasValue}, "Kept for nodes that are away": {0}, "Memory": {isPositive}, "Processor": {hasValue},
 		"Disk space of messages": {isPositive}, "Incoming and completed jobs": {0, 0}, "Backlog": {0, 0, 0}, "Age of the oldest job": {0},
 		"Members": {0, 0}, "Refused and dropped jobs": {0, 0}, "Dead letters": {0},
+		"Waiting time of jobs": {hasValue, hasValue}, "Running time of jobs": {hasValue, hasValue}, "Failed attempts": {0},
 	}
 	set := func(title string, figures ...float64) { want[title] = figures }
 	p.expect(t, "at first", want)
@@ -90,6 +91,8 @@ func TestSystemDashboardAndAlertsInPrometheus(t *testing.T) {
 	set("Backlog", 0, 0, 0)
 	set("Age of the oldest job", 0)
 	set("Members", 1, 0)
+	set("Waiting time of jobs", isPositive, isPositive)
+	set("Running time of jobs", isPositive, isPositive)
 	p.expect(t, "after the work", want)
 }
 
@@ -149,7 +152,9 @@ func (p *prometheusServer) checkFigure(query string, want float64) error {
 	sum, lowest := 0.0, 0.0
 	for _, series := range data.Result {
 		value, _ := strconv.ParseFloat(series.Value[1].(string), 64)
-		sum, lowest = sum+value, math.Min(lowest, value)
+		if !math.IsNaN(value) { // a histogram without recent samples has no quantile
+			sum, lowest = sum+value, math.Min(lowest, value)
+		}
 	}
 	isRight := sum == want || want == hasValue || want == isPositive && sum > 0
 	if len(data.Result) == 0 || lowest < 0 || !isRight {
