@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"testing"
@@ -43,10 +44,7 @@ func newBroker(t testing.TB, logs logging.Options, o Options) *Broker {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = log.Close() })
-	o.Logger = log
-	if o.System == nil {
-		o.System = chooseSystem(t)
-	}
+	o.Logger, o.System = log, cmp.Or(o.System, chooseSystem(t))
 	b, err := New(o)
 	if err != nil {
 		t.Fatal(err)

@@ -10,8 +10,6 @@ import (
 	"testing/synctest"
 
 	"google.golang.org/grpc/test/bufconn"
-
-	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 )
 
 // inVirtualTime runs a test with a clock that advances only while everything waits, so a busy machine cannot fail it. Its brokers have a
@@ -32,26 +30,13 @@ func isVirtual(t testing.TB) bool {
 	return ok
 }
 
-// emptySecret is shared, because deriving it for each broker would take a quarter of the processor time of these tests.
-var emptySecret = sync.OnceValue(func() peer.Secret { return peer.NewSecret("") })
-
-func deriveSecret(cookie string) peer.Secret {
-	if cookie == "" {
-		return emptySecret()
-	}
-	return peer.NewSecret(cookie)
-}
-
-// chooseSystem returns the operating system, unless the test runs in virtual time.
+// chooseSystem returns nil, which stands for the operating system, unless the test runs in virtual time.
 func chooseSystem(t testing.TB) *System {
 	found, ok := networks.Load(t)
 	if !ok {
-		s := operatingSystem()
-		s.Secret = deriveSecret
-		return s
+		return nil
 	}
 	n, s := found.(*network), GuestSystem()
-	s.Secret = deriveSecret
 	s.Listen, s.Dial, s.DialBridge, s.DialProvider = n.listen, n.dial, nil, n.dial
 	s.ListenAdmin = func(path, _ string) (net.Listener, error) { return n.listen("unix", path) }
 	s.AcceptDelay, s.Heap, s.Watch = 0, nil, false
