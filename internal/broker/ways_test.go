@@ -315,9 +315,10 @@ func TestHTTPSListener(t *testing.T) {
 		return resp.StatusCode, string(body)
 	}
 	secure, plain := "https://"+addressOf(t, b, "listener.https.s"), "http://"+addressOf(t, b, "listener.http.default")
-	if code, body := get(secure + "/health"); code != http.StatusOK || !strings.Contains(body, "OK") {
-		t.Errorf("%d %s", code, body)
-	}
+	poll.Until(t, "the health check to pass", func() bool { // the listeners open before the first election ends
+		code, body := get(secure + "/health")
+		return code == http.StatusOK && strings.Contains(body, "OK")
+	})
 	if code, _ := get(secure + "/metrics"); code != http.StatusNotFound {
 		t.Errorf("metrics on a listener for health: %d", code)
 	}
