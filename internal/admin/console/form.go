@@ -105,7 +105,7 @@ func formatHTML(format string, texts ...string) template.HTML {
 	return template.HTML(fmt.Sprintf(format, escaped...)) //nolint:gosec // the texts are escaped
 }
 
-// The rest of this file puts what a user has typed back into the form of a rendered page, so that no template has to.
+// The rest of this file copies the submitted values into the form of a rendered page, so that the templates need no code for that.
 
 // restoreForm fills in the form that was sent, except its secrets, and moves the refusal into it. The page may no longer have that form.
 func (res *result) restoreForm(page *bytes.Buffer, sent url.Values) error {

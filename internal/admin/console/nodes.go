@@ -250,7 +250,7 @@ func (r *request) countDeadJobs() map[groupinfo.Key]uint64 {
 	return counts
 }
 
-// describeRemains returns what a drain has left on a node, or "".
+// describeRemains returns a sentence about the sessions and messages that stay on a drained node, or "".
 func (r *request) describeRemains(node string) string {
 	view, _, _ := r.showCluster() // the drain has succeeded in any case
 	for _, m := range view.GetMembers() {

@@ -50,7 +50,7 @@ type longAction struct {
 	// measure returns the counter of a group that shows the progress of a call without a stream. It may be nil.
 	measure func(*pb.Group) uint64
 	// warnOfRepeats gets the dry run of the rest, and says why continuing may do some work twice. If it returns a warning, the console
-	// asks first. It is nil for an action that removes what it has done from its own selection.
+	// asks first. It is nil if finished jobs leave the selection of the action, as in a purge.
 	warnOfRepeats func(preview any) []string
 }
 
@@ -110,7 +110,7 @@ type operationState struct {
 	IsInterrupted, IsIncomplete bool
 	// A dismissed operation stays in the list, so that another node cannot bring it back.
 	IsStopping, IsDismissed bool
-	// Rest says what continuing would do. It is empty until this node has counted that.
+	// Rest is a sentence about the remaining work of an operation that can be continued. It is empty until this node has counted that work.
 	Rest string `json:"-"`
 }
 

@@ -164,7 +164,7 @@ func (all *Operations) merge(encoded *clusterpb.ConsoleOperations) error {
 	return nil
 }
 
-// findInterrupted marks the operations that no node runs any more, and counts what is left of each that can be continued.
+// findInterrupted marks the operations that no node runs any more, and counts the remaining work of those that can be continued.
 func (all *Operations) findInterrupted(r *request) {
 	isSilent := func(op *operation) bool {
 		return op.IsRunning() && op.stop == nil && time.Since(op.heard) >= maxSilence

@@ -165,7 +165,7 @@ func (s *screen) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 	case tea.WindowSizeMsg:
 		s.width, s.height = msg.Width, msg.Height
 	case measured:
-		if s.err = msg.err; msg.err != nil { // a member that is away for a moment comes back
+		if s.err = msg.err; msg.err != nil { // the member may be unreachable only briefly, so try again
 			return s, tea.Tick(s.o.interval, func(time.Time) tea.Msg { return s.measure() })
 		}
 		if !s.paused {

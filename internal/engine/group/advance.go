@@ -89,7 +89,7 @@ func (s *segment) isWithheld(it *disklist.Item) bool {
 }
 
 // withhold removes a job from the front in memory if isWithheld says so, and reports whether it did. The job is not recorded as taken. It
-// stays in the replica, and is found again when the stand-in becomes trusted and the segments are adopted anew.
+// stays in the replica, and is found again when the stand-in becomes trusted and the segments are adopted again.
 func (s *segment) withhold(it *disklist.Item) (wasWithheld bool) {
 	if !s.isWithheld(it) {
 		return false
