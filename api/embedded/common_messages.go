@@ -69,8 +69,8 @@ func (c *commonRun) deliver(m broker.InlineMessage, to receivers) broker.InlineO
 	}
 	outcome := broker.InlineHandled
 	for _, sub := range to.live {
-		if c.s.callHandler(sub, m) == broker.InlineRefused {
-			outcome = broker.InlineRefused
+		if own := c.s.callHandler(sub, m); own != broker.InlineHandled {
+			outcome = own
 		}
 	}
 	return outcome

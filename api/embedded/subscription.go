@@ -35,9 +35,9 @@ const (
 // The subscription lasts until Unsubscribe. If the node has a data_dir, it keeps its messages while the program does not run,
 // and continues at the next call with the same filter and id.
 //
-// A message is complete when handler returns. After a panic, a group treats its job as rejected, and any other message is lost and
-// counted as handler_failed. A message can be repeated after a failure of the node. On a cordoned node, Subscribe returns at
-// once, and the subscription begins when the cordon ends.
+// A message is complete when handler returns. After a panic, a group treats its job as rejected. Any other message of QoS 1 or 2
+// is kept in a session that "mqadmin doctor" names. A message can be repeated after a failure of the node. On a cordoned node,
+// Subscribe returns at once, and the subscription begins when the cordon ends.
 func (s *Server) Subscribe(filter string, id int, handler mqtt.InlineSubFn) error {
 	if handler == nil {
 		return packets.ErrInlineSubscriptionHandlerInvalid
@@ -214,7 +214,7 @@ func (s *Server) finishSubscription(sub *subscription) {
 
 func (s *Server) callHandler(sub *subscription, in broker.InlineMessage) broker.InlineOutcome {
 	if s.node.isAborted.Load() {
-		return broker.InlineRefused
+		return broker.InlinePostponed
 	}
 	var pk packets.Packet
 	p := in.Packet

@@ -53,10 +53,10 @@ func TestHandlerMayPanicAndChangeItsSubscription(t *testing.T) {
 		}
 		got.add("changed", errors.Join(s.Unsubscribe("a/#", 1), s.Subscribe("a/#", 1, got.handle)))
 	}))
-	must(t, errors.Join(s.Publish("a/panic", nil, false, 1), s.Publish("a/change", nil, false, 1)))
+	must(t, errors.Join(s.Publish("a/panic", nil, false, 0), s.Publish("a/change", nil, false, 1)))
 	got.await(t, "changed")
 	if out := runMqadmin(t, s, "losses", "show"); !strings.Contains(out, "handler_failed") {
-		t.Errorf("the message of the panic is not among the losses:\n%s", out)
+		t.Errorf("the QoS 0 message of the panic is not among the losses:\n%s", out)
 	}
 	must(t, errors.Join(s.Publish("a/end", nil, false, 1), s.Close()))
 	if want := []string{"changed <nil>", "a/end="}; !slices.Equal(got.list(""), want) {
@@ -220,4 +220,29 @@ func TestDoctorNamesASubscriptionUntilUnsubscribe(t *testing.T) {
 		t.Errorf("doctor: %s%v", out, err)
 	}
 	runMqadmin(t, second, "config", "diff")
+}
+
+func TestMessagesOfAPanicAreKept(t *testing.T) {
+	for _, filter := range []string{"a/#", "a/+"} { // the second id of a filter has a session of its own
+		s := newServer(t, quiet())
+		var got journal
+		must(t, s.Subscribe("a/+", 1, func(*mqtt.Client, packets.Subscription, packets.Packet) {}))
+		must(t, s.Subscribe(filter, 2, func(cl *mqtt.Client, sub packets.Subscription, pk packets.Packet) {
+			if pk.TopicName == "a/panic" {
+				panic("a mistake")
+			}
+			got.handle(cl, sub, pk)
+		}))
+		must(t, errors.Join(s.Publish("a/panic", []byte("first"), false, 1), s.Publish("a/panic", []byte("second"), false, 2)))
+		must(t, s.Publish("a/end", nil, false, 1))
+		got.await(t, "a/end")
+		const session = "client-id=$worker/inline/broker@127.0.0.1/failed"
+		if out := runMqadmin(t, s, "queue", "show", session, "--payload", "--no-headers"); !strings.HasPrefix(out, "first\nsecond\nshowing 2 of 2") {
+			t.Errorf("%s: the node has kept %q", filter, out)
+		}
+		if out := runMqadmin(t, s, "losses", "show"); strings.Contains(out, "handler_failed") {
+			t.Errorf("%s: kept messages count as losses:\n%s", filter, out)
+		}
+		must(t, s.Close())
+	}
 }

@@ -107,7 +107,7 @@ func (b *Broker) openServices() error {
 	b.workers.Dial, b.workers.CheckReady = b.local.dial, b.local.checkReady
 	b.inline = &Inline{
 		cfg: b.cfg, metrics: b.metrics, name: b.name, router: b.router, sessions: b.sessions, cluster: b.cluster, local: b.local, queues: b.queues,
-		losses: b.losses,
+		losses: b.losses, log: b.log.Logger,
 	}
 	b.diskGuard = &diskGuard{
 		cfg: b.cfg, log: b.log, disk: b.disk, metrics: b.metrics, id: b.id, port: b.port, meta: b.meta, sessions: b.sessions, cluster: b.cluster,

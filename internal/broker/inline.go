@@ -3,6 +3,8 @@ package broker
 import (
 	"context"
 	"errors"
+	"log/slog"
+	"sync"
 	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
@@ -37,6 +39,9 @@ type Inline struct {
 	local    *localDialer
 	queues   *queue.Manager
 	losses   *loss.Ledger
+	log      *slog.Logger
+
+	failing sync.Mutex // is locked in keepFailed, because two calls of Open would end each other
 }
 
 // Inline returns the client of the program.
@@ -119,6 +124,18 @@ func (in *Inline) Keep(name string, m InlineMessage) error {
 	default:
 	}
 	return nil
+}
+
+// keepFailed adds a message to the session InlineFailed, which exists only after the first such message.
+func (in *Inline) keepFailed(ctx context.Context, m InlineMessage) error {
+	in.failing.Lock()
+	defer in.failing.Unlock()
+	if _, isHere := in.queues.Info(in.nameSession(message.InlineFailed)); !isHere {
+		if err := in.Open(ctx, message.InlineFailed); err != nil {
+			return err
+		}
+	}
+	return in.Keep(message.InlineFailed, m)
 }
 
 // Statistics are some metrics of a node, for the program that embeds it.

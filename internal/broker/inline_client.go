@@ -5,12 +5,15 @@ import (
 	"errors"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 )
+
+const keepAgainPause = 5 * time.Second
 
 var errPostponed = errors.New("the program cannot take the next message at the moment")
 
@@ -110,7 +113,7 @@ func (c *inlineClient) serve(ctx context.Context, waits ...func(context.Context)
 			}
 		})
 	}
-	err := c.handlePackets()
+	err := c.handlePackets(ctx)
 	cancel()
 	waiting.Wait()
 	switch {
@@ -122,7 +125,7 @@ func (c *inlineClient) serve(ctx context.Context, waits ...func(context.Context)
 	return err
 }
 
-func (c *inlineClient) handlePackets() error {
+func (c *inlineClient) handlePackets(ctx context.Context) error {
 	for {
 		p, err := c.receive()
 		if err != nil {
@@ -132,20 +135,24 @@ func (c *inlineClient) handlePackets() error {
 		case *packet.Suback:
 			c.onSubscribed()
 		case *packet.Publish:
-			c.handlePublish(InlineMessage{Packet: p, Original: c.originals.first()})
+			c.handlePublish(ctx, InlineMessage{Packet: p, Original: c.originals.first()})
 			c.originals.dropFirst()
 		}
 	}
 }
 
-func (c *inlineClient) handlePublish(m InlineMessage) {
+func (c *inlineClient) handlePublish(ctx context.Context, m InlineMessage) {
 	c.handling.Lock()
 	defer c.handling.Unlock()
 	if c.isLeaving.Load() {
 		return
 	}
+	outcome := c.Handle(m)
+	if outcome == InlineRefused && !c.isMember {
+		outcome = c.setAside(ctx, m)
+	}
 	ack := &packet.Ack{Kind: packet.TypePuback, PacketID: m.Packet.PacketID}
-	switch c.Handle(m) {
+	switch outcome {
 	case InlinePostponed:
 		c.isPostponed = true
 		c.isLeaving.Store(true)
@@ -153,13 +160,33 @@ func (c *inlineClient) handlePublish(m InlineMessage) {
 		return
 	case InlineRefused:
 		ack.Reason = packet.ImplementationSpecificError
-		if !c.isMember {
-			c.in.losses.Add(loss.Loss{Reason: loss.HandlerFailed, Client: c.in.nameSession(c.Name), Topic: m.Packet.Topic, Message: m.Original})
-		}
 	case InlineHandled:
 	}
 	if m.Packet.QoS > 0 {
 		_ = c.Send(ack) // as above
+	}
+}
+
+// setAside moves a refused message to the session InlineFailed, because repeating it would stop the later ones. While that fails, it
+// waits instead of postponing the message, which the other handlers would get again.
+func (c *inlineClient) setAside(ctx context.Context, m InlineMessage) InlineOutcome {
+	if m.Packet.QoS == 0 {
+		c.in.losses.Add(loss.Loss{Reason: loss.HandlerFailed, Client: c.in.nameSession(c.Name), Topic: m.Packet.Topic, Message: m.Original})
+		return InlineHandled
+	}
+	for {
+		err := c.in.keepFailed(ctx, m)
+		if err == nil {
+			return InlineHandled
+		}
+		c.in.log.Warn("a handler of the program waits, because the message of its panic cannot be kept", "topic", m.Packet.Topic, "error", err)
+		select {
+		case <-time.After(keepAgainPause):
+		case <-c.Closing:
+			return InlinePostponed
+		case <-ctx.Done():
+			return InlinePostponed
+		}
 	}
 }
 

@@ -42,6 +42,7 @@ type InlineOutcome uint8
 // The outcomes.
 const (
 	InlineHandled InlineOutcome = iota
+	// InlineRefused is a failed attempt of a job. Any other message of QoS 1 or 2 moves to the session message.InlineFailed.
 	InlineRefused
 	// InlinePostponed leaves the message and all later ones in the queue, and ends the connection with an error.
 	InlinePostponed

@@ -133,7 +133,8 @@ func (e *examination) addRefusedSubscriptions(node string, list []*pb.RefusedSub
 	}
 }
 
-// checkPrograms reports the stored subscriptions that the programs which embed a node do not make any more. They never expire.
+// checkPrograms reports the stored subscriptions that the programs which embed a node do not make any more, and the messages
+// at which their handlers have panicked. Neither expire.
 func (e *examination) checkPrograms(ctx context.Context, view *pb.ShowClusterResponse) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
@@ -146,7 +147,10 @@ func (e *examination) checkPrograms(ctx context.Context, view *pb.ShowClusterRes
 	})
 	_ = fanout.ReceiveAll(stream, err, func(resp *pb.ShowSessionsResponse) { // the other checks report a node that does not answer
 		for _, row := range resp.GetRows() {
-			if !isProgramAway(view, row.GetClientId()) {
+			switch isForFailed := readProgramSession(row) == message.InlineFailed; {
+			case isForFailed && row.GetQueueSize() > 0:
+				e.add(describeFailedMessages(row))
+			case !isForFailed && !isProgramAway(view, row.GetClientId()):
 				e.add(describeUnusedSubscription(row))
 			}
 		}
@@ -170,10 +174,25 @@ func describeUnusedSubscription(row *pb.SessionRow) *pb.Problem {
 	}
 }
 
+func describeFailedMessages(row *pb.SessionRow) *pb.Problem {
+	session := human.ShellQuote("client-id=" + row.GetClientId())
+	command := "mqadmin queue show " + session
+	return &pb.Problem{
+		Kind: string(finding.HandlerFailed), Manual: remedy.Subscriptions, Check: "programs", Command: command,
+		Text: fmt.Sprintf("%s keeps messages at which a handler of its program has panicked; queued: %d", row.GetNode(), row.GetQueueSize()),
+		Help: "The log has the stack. To see the messages, run: " + command + ". When you have dealt with them, run: mqadmin session delete " + session,
+	}
+}
+
+// readProgramSession returns the part of the client id that follows the name of the node.
+func readProgramSession(row *pb.SessionRow) string {
+	_, name, _ := strings.Cut(strings.TrimPrefix(row.GetClientId(), message.InlinePrefix), "/")
+	return name
+}
+
 // readProgramFilter also knows the sessions that only keep messages, which have the filter in their client id.
 func readProgramFilter(row *pb.SessionRow) string {
-	_, name, _ := strings.Cut(strings.TrimPrefix(row.GetClientId(), message.InlinePrefix), "/")
-	if rest, isKept := strings.CutPrefix(name, message.InlineKept); isKept {
+	if rest, isKept := strings.CutPrefix(readProgramSession(row), message.InlineKept); isKept {
 		_, filter, _ := strings.Cut(rest, "/")
 		return filter
 	}

@@ -116,8 +116,13 @@ const (
 	FilterRefused Kind = "filter_refused"
 )
 
-// SubscriptionUnused is a stored subscription that the program which embeds a node does not make any more.
-const SubscriptionUnused Kind = "subscription_unused"
+// Findings of doctor about the program that embeds a node.
+const (
+	// SubscriptionUnused is a stored subscription that the program does not make any more.
+	SubscriptionUnused Kind = "subscription_unused"
+	// HandlerFailed says that the node keeps messages whose handler has panicked.
+	HandlerFailed Kind = "handler_failed"
+)
 
 // Findings of doctor about limits, which name the largest consumer.
 const (

@@ -21,6 +21,9 @@ const (
 // has not made yet. A number, a slash and the filter follow.
 const InlineKept = "kept/"
 
+// InlineFailed follows the name of the node in the client id of the session that keeps the messages whose handler has panicked.
+const InlineFailed = "failed"
+
 // Trait is a way in which the session of a built-in client differs from others. The engine and the cluster ask for a trait, and not
 // for the kind of client. Traits follow from the client id, so every node knows them, also while the client is offline. The traits of
 // a connection are in session.Traits.
@@ -29,10 +32,10 @@ const InlineKept = "kept/"
 type Trait uint8
 
 const (
-	// BuiltIn marks every session of the broker itself. It counts against no quota, and its connects are not announced.
+	// BuiltIn marks every session of the broker itself. It counts against no quota, cannot be imported, and its connects are not announced.
 	BuiltIn Trait = 1 << iota
 	// Configured means that the configuration creates the session, and decides about its subscriptions and the limits of its queue. No
-	// permissions apply to it, it cannot be imported, and a restore only adds messages to it.
+	// permissions apply to it, and a restore only adds messages to it.
 	Configured
 	// Relays means that the client passes messages on for others. It cannot tell their publisher about a refusal, and it
 	// receives each message at the QoS of its subscription.

@@ -53,7 +53,7 @@ const (
 	PublishRefused
 	// DeadLetterDropped: a group deleted another dead letter, because of a limit or its expiry.
 	DeadLetterDropped
-	// HandlerFailed: the handler of an embedding program panicked.
+	// HandlerFailed: the handler of an embedding program panicked at a message of QoS 0.
 	HandlerFailed
 
 	reasons = iota

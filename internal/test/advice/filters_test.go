@@ -44,6 +44,18 @@ func listFilterRows() []row {
 			a.expectWords("orders/#")
 			a.runCommand()
 		}},
+		{kind: finding.HandlerFailed, runReal: func(h *host) {
+			in, ending := h.broker.Inline(), make(chan struct{})
+			refuse := func(broker.InlineMessage) broker.InlineOutcome { close(ending); return broker.InlineRefused }
+			publish := func() { h.check(in.Publish(h.t.Context(), "shop", &packet.Publish{Topic: "orders/17", QoS: 1})) }
+			h.check(in.Run(h.t.Context(), broker.InlineSubscription{
+				InlineSession: broker.InlineSession{Name: "orders", Handle: refuse}, Filter: "orders/#", OnSubscribed: publish,
+				Ending: ending, OnUnsubscribed: func() {},
+			}))
+			a := h.find()
+			a.look("orders/17")
+			a.do("mqadmin session delete", func() { h.run("mqadmin session delete 'client_id=~/failed$' --yes") })
+		}},
 		{kind: finding.FilterRefused, runReal: func(h *host) {
 			h.check(h.subscribe())
 			h.writeFile("acl", "topic other\n")
