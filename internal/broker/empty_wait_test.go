@@ -11,6 +11,7 @@ import (
 
 func TestEmptyNodeOfAClusterWaitsBeforeItServes(t *testing.T) {
 	const cookie, never = "distributed_cookie = a-cookie-of-some-length", time.Minute
+	const port, wait = "listener.vmq.clustering = 127.0.0.1:44053", "cluster.startup_wait = 20s" // the network is simulated
 	certificate := certtest.SelfSigned("mqadmin CA test")
 	cert, key := certificate.Files(t)
 	for name, c := range map[string]struct {
@@ -18,8 +19,9 @@ func TestEmptyNodeOfAClusterWaitsBeforeItServes(t *testing.T) {
 		want  time.Duration
 	}{
 		"single node":    {nil, 0},
-		"cookie":         {[]string{cookie, "cluster.startup_wait = 20s"}, 20 * time.Second},
-		"of broker init": {[]string{cookie, "admin.certfile = " + cert, "admin.keyfile = " + key, "admin.cafile = " + cert}, never},
+		"cookie":         {[]string{cookie, port, wait}, 20 * time.Second},
+		"any port":       {[]string{cookie, wait}, 0},
+		"of broker init": {[]string{cookie, port, "admin.certfile = " + cert, "admin.keyfile = " + key, "admin.cafile = " + cert}, never},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T) {

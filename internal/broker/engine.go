@@ -129,7 +129,7 @@ func (b *Broker) openServices() error {
 	b.startup = &startup{
 		cfg: b.cfg, log: b.log, waiting: b.waiting, id: b.id, name: b.name, meta: b.meta, router: b.router, cluster: b.cluster, members: b.members,
 		replica: b.replica, listeners: b.listeners, started: b.started, runState: b.runState, plugins: b.plugins, listenerSet: b.listenerSet,
-		health: b.health, hasClusterPort: len(b.clusterPorts) > 0, onServing: onServing,
+		health: b.health, onServing: onServing,
 	}
 	b.consoleLinks = consoleLinks{cfg: b.cfg, console: b.console, name: b.name, listeners: b.listeners}
 	return nil

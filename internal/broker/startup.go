@@ -31,23 +31,22 @@ const maxBridgeWait = 3 * time.Second
 
 // startup decides when a starting node opens its listeners, and opens them.
 type startup struct {
-	cfg            *config.Config
-	log            *logging.Logger
-	waiting        func(text string)
-	id             *identity
-	name           string
-	meta           *meta.Store
-	router         *router.Router
-	cluster        *cluster.Cluster
-	members        *membership.Membership
-	replica        *replica.Primary
-	listeners      *listener.Manager
-	started        time.Time
-	runState       *runState
-	plugins        *pluginHost
-	listenerSet    *ListenerSet
-	health         *nodeHealth
-	hasClusterPort bool
+	cfg         *config.Config
+	log         *logging.Logger
+	waiting     func(text string)
+	id          *identity
+	name        string
+	meta        *meta.Store
+	router      *router.Router
+	cluster     *cluster.Cluster
+	members     *membership.Membership
+	replica     *replica.Primary
+	listeners   *listener.Manager
+	started     time.Time
+	runState    *runState
+	plugins     *pluginHost
+	listenerSet *ListenerSet
+	health      *nodeHealth
 	// onServing is called when the listeners are open. An error ends Run.
 	onServing func() error
 }
@@ -271,8 +270,13 @@ const emptyPoll = 20 * time.Millisecond
 // disk. As a cluster of one it would know no subscription, and so would acknowledge and discard every message.
 func (s *startup) mayHaveLostDisk() bool {
 	cfg := s.cfg
-	isForCluster := cfg.IsSet(config.CookieKey) && s.hasClusterPort
+	isForCluster := cfg.IsSet(config.CookieKey) && slices.ContainsFunc(cfg.Listeners(), isFixedClusterPort)
 	return isForCluster && len(seeds(cfg)) == 0 && !cfg.IsWitness() && s.isUndecided()
+}
+
+// isFixedClusterPort is false if the system chooses the port, as for an embedded node on its own. No former member could dial that.
+func isFixedClusterPort(l config.Listener) bool {
+	return l.Cluster() && !strings.HasSuffix(l.Address, ":0")
 }
 
 // isUndecided is false once the node has a cluster or data, or has learned that it was a member.
