@@ -278,8 +278,8 @@ func (m *Manager) compareDecisions(ctx context.Context, chain *hook.Chain, clien
 // updates a session that was imported before, and does not change one to which a client has
 // connected. With dryRun it only returns the expected result. CONNECTs of the session wait meanwhile.
 func (m *Manager) Import(ctx context.Context, id message.SessionID, subs []message.Subscription, dryRun bool) (message.Import, error) {
-	if id.Has(message.Configured) {
-		return 0, id.CheckReserved()
+	if err := id.CheckReserved(); err != nil {
+		return 0, err
 	}
 	if err := m.requireAvailable(); err != nil {
 		return 0, err

@@ -71,3 +71,12 @@ func TestImportThatFailsLeavesNothing(t *testing.T) {
 		t.Error("there is a session")
 	}
 }
+
+func TestImportRefusesReservedIDs(t *testing.T) {
+	n := newNode(t, durable)
+	for _, id := range []string{message.BridgePrefix + "a", message.WorkerPrefix + "a"} {
+		if _, err := n.m.Import(t.Context(), message.SessionID{ClientID: id}, nil, false); err == nil {
+			t.Errorf("%s was imported", id)
+		}
+	}
+}
