@@ -185,6 +185,5 @@ func (c *Cluster) isExpired(s *state.Session) bool {
 }
 
 func (c *Cluster) isPastExpiry(s *state.Session) bool {
-	canExpire := s.Durable && !s.IsConnected() && s.Expiry != message.NeverExpires
-	return canExpire && c.cfg.Clock.Now().Sub(time.UnixMilli(s.OfflineSince)) > time.Duration(s.Expiry)*time.Second
+	return s.IsPastExpiry(c.cfg.Clock.Now().UnixMilli())
 }

@@ -84,8 +84,8 @@ func (s *Session) IsReservedAgainst(other message.Login) bool {
 	return login != nil && message.Login{User: *login, Proof: s.Proof}.ReservesAgainst(other)
 }
 
-// isPastExpiry reports whether the session has been offline for longer than its expiry. now is in Unix milliseconds.
-func (s *Session) isPastExpiry(now int64) bool {
+// IsPastExpiry reports whether the session has been offline for longer than its expiry. now is in Unix milliseconds.
+func (s *Session) IsPastExpiry(now int64) bool {
 	canExpire := s.Durable && !s.IsConnected() && s.Expiry != message.NeverExpires
 	return canExpire && now-s.OfflineSince > int64(s.Expiry)*1000
 }
@@ -99,7 +99,7 @@ func (s *State) isRefusedByReservation(c *metapb.Command, old *Session) bool {
 	if s.isOverlayMerge(c) && !old.Durable { // the origin has seen that session end with the failure of its node
 		return false
 	}
-	user, isExpired := *userFromPB(r.GetUser()), old.isPastExpiry(c.GetWall())
+	user, isExpired := *userFromPB(r.GetUser()), old.IsPastExpiry(c.GetWall())
 	if s.level >= LevelV10 {
 		return old.IsReservedAgainst(message.Login{User: user, Proof: message.Proof(r.GetProof())}) && !isExpired
 	}
