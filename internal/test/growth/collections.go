@@ -54,7 +54,8 @@ func listCollections() []collection {
 		{"sessions", 300, "sessions", fillSessions, listSessionOperations()},
 		{"queue", 1500, "messages", onDisk(fillQueue), []operation{
 			{kind: listsAll, line: "queue show client-id={site} --no-limit", page: "client?id={site}"},
-			{kind: listsAll, line: "queue show client-id={site} topic=~0$ --topic --payload --format jsonl --no-limit"},
+			// The first page reads the whole queue to count it, and the further ones read it again. So both sizes need many pages.
+			{kind: listsAll, line: "queue show client-id={site} topic=~[02468]$ --topic --payload --format jsonl --no-limit"},
 			{kind: summarizes, line: "queue show client-id={site} --payload_size --order-by=-payload_size"},
 			{kind: listsAll, line: "session show client_id={site} --topic --qos --no-limit --format jsonl"},
 			{kind: summarizes, line: "session inspect client-id={site}"},
