@@ -121,7 +121,7 @@ image: ## Build a container image for amd64 and arm64, dist/mqadmin.oci.tar
 	version=$$(scripts/version.sh) && scripts/programs.sh dist/programs "$$version" && \
 		$(GO) -C scripts/image run . -programs $(CURDIR)/dist/programs -version "$$version" -o $(CURDIR)/dist/mqadmin.oci.tar
 
-release: ## Build archives, packages, the image, the Helm chart, bills of materials and checksums in dist/release
+release: ## Build archives, packages, the image, the Helm chart, the Python wheel, bills of materials and checksums in dist/release
 	scripts/release.sh dist/release
 
 install: build man ## Install the programs, man pages and completions under DESTDIR and PREFIX (/usr/local)

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Builds what a release has into a directory: release.sh DIR
 #
-# Archives with the programs for each system, packages, the container image, the Helm chart, a bill of
-# materials (CycloneDX) for each program, and checksums of them all.
+# Archives with the programs for each system, packages, the container image, the Helm chart, the Python
+# wheel, a bill of materials (CycloneDX) for each program, and checksums of them all.
 set -euo pipefail
 out=$(mkdir -p "$1" && cd "$1" && pwd)
 cd "$(dirname "$0")/.."
@@ -24,6 +24,7 @@ CGO_ENABLED=0 "$go" run ./scripts/man -completion "$work/linux/completion" "$wor
 VERSION=$version PROGRAMS=$work/linux scripts/packages/build.sh "$out"
 "$go" -C scripts/image run . -programs "$work/linux" -version "$version" -o "$out/mqadmin-$version.oci.tar"
 scripts/deploy/package.sh "$out" "$version"
+scripts/python.sh -m pip wheel --quiet --no-index --no-deps --no-build-isolation --wheel-dir "$out" ./api/python
 
 for program in broker mqadmin; do
 	"$go" tool -modfile=scripts/tools/sbom.mod cyclonedx-gomod bin -json -version "$version" -output "$out/$program-$version.cdx.json" "$work/linux/amd64/$program"

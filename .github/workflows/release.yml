@@ -23,6 +23,9 @@ jobs:
           go-version: 1.27.x
           check-latest: true
           cache: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: api/python/.python-version
       - name: Compare the tag with the version in the source
         run: test "$GITHUB_REF_NAME" = "v$(scripts/version.sh)"
       - run: make test
