@@ -52,38 +52,46 @@ func TestReleasedData(t *testing.T) {
 }
 
 // TestReleasedDataOfAPair opens the data of a pair with the netsplit settings, whose nodes were both killed, and restores its backup. A declared
-// group has five QoS 2 jobs from each node, and a session that belongs to the stored user ann has three messages.
+// group has five QoS 2 jobs from each node, and a session that belongs to the stored user ann has three messages. From format 10 on,
+// these are only in the journals, the group has an owner, and each job has its payload as its key.
 func TestReleasedDataOfAPair(t *testing.T) {
 	t.Parallel()
 	skipShort(t)
-	dir := t.TempDir()
-	if err := unpack("testdata/released/format-9-pair.tar.gz", dir); err != nil {
-		t.Fatal(err)
-	}
-	check := func(t *testing.T, nodes []*clustertest.Node) {
-		if _, err := tryConnect(who{Addr: nodes[1].MQTT, ID: "owned", Version: 5, Durable: true, User: "bob"}); err == nil {
-			t.Error("another user has taken the session")
+	for _, format := range []int{9, 10} {
+		dir := t.TempDir()
+		if err := unpack(fmt.Sprintf("testdata/released/format-%d-pair.tar.gz", format), dir); err != nil {
+			t.Fatal(err)
 		}
-		connect(t, who{Addr: nodes[1].MQTT, ID: "owned", Version: 5, Durable: true, User: "ann"}).expect(t, "order 0", "order 1", "order 2")
-		awaitWaitingJobs(t, nodes[0], "billing", 10)
-		worker := connect(t, who{Addr: nodes[0].MQTT, ID: "worker", Version: 4})
-		worker.subscribe(t, "$share/billing/jobs", 2)
-		worker.expectAll(t, "1-0", "1-1", "1-2", "1-3", "1-4", "2-0", "2-1", "2-2", "2-3", "2-4")
+		t.Run(fmt.Sprint("format ", format), func(t *testing.T) {
+			var settings []string
+			for _, key := range setup.NetsplitSettings() {
+				settings = append(settings, key+" = on")
+			}
+			nodes := newArchivedNodes(t, dir, 2, settings...)
+			startTogether(t, nodes...)()
+			checkReleasedPair(t, nodes, format)
+		})
+		t.Run(fmt.Sprint("backup ", format), func(t *testing.T) {
+			nodes := startCluster(t, 2)
+			mustAdmin(t, nodes[0], "restore", filepath.Join(dir, "backup"), "--yes")
+			checkReleasedPair(t, nodes, format)
+		})
 	}
-	t.Run("data", func(t *testing.T) {
-		var settings []string
-		for _, key := range setup.NetsplitSettings() {
-			settings = append(settings, key+" = on")
-		}
-		nodes := newArchivedNodes(t, dir, 2, settings...)
-		startTogether(t, nodes...)()
-		check(t, nodes)
-	})
-	t.Run("backup", func(t *testing.T) {
-		nodes := startCluster(t, 2)
-		mustAdmin(t, nodes[0], "restore", filepath.Join(dir, "backup"), "--yes")
-		check(t, nodes)
-	})
+}
+
+func checkReleasedPair(t *testing.T, nodes []*clustertest.Node, format int) {
+	if _, err := tryConnect(who{Addr: nodes[1].MQTT, ID: "owned", Version: 5, Durable: true, User: "bob"}); err == nil {
+		t.Error("another user has taken the session")
+	}
+	connect(t, who{Addr: nodes[1].MQTT, ID: "owned", Version: 5, Durable: true, User: "ann"}).expect(t, "order 0", "order 1", "order 2")
+	awaitWaitingJobs(t, nodes[0], "billing", 10)
+	if format >= 10 {
+		expectOutput(t, nodes[1], `"accounting"`, "group", "show")
+		expectOutput(t, nodes[1], `"repeat"`, "pub", "topic=jobs", "message=again", "job-key=1-0")
+	}
+	worker := connect(t, who{Addr: nodes[0].MQTT, ID: "worker", Version: 4})
+	worker.subscribe(t, "$share/billing/jobs", 2)
+	worker.expectAll(t, "1-0", "1-1", "1-2", "1-3", "1-4", "2-0", "2-1", "2-2", "2-3", "2-4")
 }
 
 // TestReleasedDataWithALostMember upgrades two of three members from a release before the previous one. They serve nobody until the
