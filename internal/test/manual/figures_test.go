@@ -48,50 +48,48 @@ func findRow(t *testing.T, rows []row, titlesAndValues ...string) row {
 	return nil
 }
 
-// compareWithFlashMQ returns this broker's CPU time as a multiple of that of FlashMQ, or 0 if the row lacks one of them.
-func (r row) compareWithFlashMQ() float64 {
+// divide returns the ratio of two cells with microseconds, or 0 if one of them is not such a time.
+func divide(own, other string) float64 {
 	parse := func(cell string) (float64, error) {
 		return strconv.ParseFloat(strings.NewReplacer(",", "", " µs", "").Replace(cell), 64)
 	}
-	own, errOwn := parse(r["CPU time"])
-	other, errOther := parse(r[flashMQ])
+	a, errOwn := parse(own)
+	b, errOther := parse(other)
 	if errOwn != nil || errOther != nil {
 		return 0
 	}
-	return own / other
+	return a / b
 }
 
-const flashMQ = "FlashMQ 1.27"
-
-// The README quotes the measured performance, including the workload in which this broker is furthest behind.
+// The README's ratios follow from the measured performance. It also names the workload in which this broker is furthest behind.
 func TestReadmeFiguresEqualTheirTable(t *testing.T) {
+	const flashMQ, mosquitto, nats, rabbitMQ = "FlashMQ 1.27", "mosquitto 2.0", "nats-server 2.15.4", "RabbitMQ 4.2.5"
 	_, section, _ := strings.Cut(readFile(t, top+"README.md"), "\n## Speed")
 	section, _, _ = strings.Cut(section, "\n## ")
-	quoted, measured := readRows(strings.ReplaceAll(section, "**", "")), readRows(readFile(t, top+"docs/guides/sizing.md"))
-	findRate := func(name, synced string) string {
-		return findRow(t, measured, "Full load", name, "Synced", synced)["Messages/s"]
+	quoted, measured := readRows(section), readRows(readFile(t, top+"docs/guides/sizing.md"))
+	compareCluster := func(name, synced string) string {
+		own, other := findRow(t, measured, "Full load", "This broker"), findRow(t, measured, "Full load", name, "Synced", synced)
+		return fmt.Sprintf("%.2f ×", divide(own["CPU time"], other["CPU time"]))
 	}
-	want := [][2]string{{findRate("This broker, QoS 2 jobs", "yes"), "Not measured"}}
-	worst := measured[0]
-	for _, r := range measured {
-		if other, isQoS1 := strings.CutSuffix(r["Full load"], ", QoS 1"); isQoS1 && other != "This broker" {
-			want = append(want, [2]string{findRate("This broker, QoS 1", "yes"), fmt.Sprintf("%s: %s", other, r["Messages/s"])})
-		}
-		if r.compareWithFlashMQ() > worst.compareWithFlashMQ() {
-			worst = r
-		}
+	jobs := findRow(t, measured, "Workload", "Jobs of 1 KB, full load")
+	want := map[string]string{
+		nats: compareCluster(nats, "no"), rabbitMQ: compareCluster(rabbitMQ, "yes"),
+		mosquitto: findRow(t, measured, "Scenario", "pair 10→10")["Against "+mosquitto],
+		flashMQ:   fmt.Sprintf("%.1f ×", divide(jobs["CPU time"], jobs[flashMQ])),
 	}
-	for _, r := range []row{findRow(t, measured, "Workload", "Jobs of 1 KB, full load"), worst} {
-		want = append(want, [2]string{r["CPU time"], flashMQ + ": " + r[flashMQ]})
-	}
-	var got [][2]string
+	got := map[string]string{}
 	for _, r := range quoted {
-		own, _, _ := strings.Cut(r["mqadmin"], " (")
-		other, _, _ := strings.Cut(r["Other broker"], " (")
-		got = append(got, [2]string{own, other})
+		got[r["Other broker"]] = r["Ratio"]
 	}
 	if d := cmp.Diff(want, got); d != "" {
 		t.Errorf("-sizing.md +README.md:\n%s", d)
+	}
+	worst := 0.0
+	for _, r := range measured {
+		worst = max(worst, divide(r["CPU time"], r[flashMQ]))
+	}
+	if text := fmt.Sprintf("by up to %.1f ×", worst); !strings.Contains(section, text) {
+		t.Errorf("the README does not say that FlashMQ wins %s", text)
 	}
 }
 
