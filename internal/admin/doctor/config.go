@@ -175,12 +175,11 @@ func describeUnusedSubscription(row *pb.SessionRow) *pb.Problem {
 }
 
 func describeFailedMessages(row *pb.SessionRow) *pb.Problem {
-	session := human.ShellQuote("client-id=" + row.GetClientId())
-	command := "mqadmin queue show " + session
+	command := "mqadmin queue show " + human.ShellQuote("client-id="+row.GetClientId())
 	return &pb.Problem{
 		Kind: string(finding.HandlerFailed), Manual: remedy.Subscriptions, Check: "programs", Command: command,
 		Text: fmt.Sprintf("%s keeps messages at which a handler of its program has panicked; queued: %d", row.GetNode(), row.GetQueueSize()),
-		Help: "The log has the stack. To see the messages, run: " + command + ". When you have dealt with them, run: mqadmin session delete " + session,
+		Help: "The log has the stack. When you have dealt with the messages, delete their session, which counts them as losses. To read them, run: " + command,
 	}
 }
 

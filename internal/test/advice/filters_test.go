@@ -54,7 +54,7 @@ func listFilterRows() []row {
 			}))
 			a := h.find()
 			a.look("orders/17")
-			a.do("mqadmin session delete", func() { h.run("mqadmin session delete 'client_id=~/failed$' --yes") })
+			a.do("delete their session", func() { h.run("mqadmin session delete 'client_id=~/failed$' --yes") })
 		}},
 		{kind: finding.FilterRefused, runReal: func(h *host) {
 			h.check(h.subscribe())
