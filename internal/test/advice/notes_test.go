@@ -43,7 +43,7 @@ func TestDoctorPassesButMentionsTheUndoneWorkOfAllGroups(t *testing.T) {
 		s.run("mqadmin session disconnect careless --cleanup --yes")
 		time.Sleep(16 * time.Minute)
 		out := s.run("mqadmin doctor")
-		if strings.Count(out, "has 1 dead letter") != groups || strings.Count(out, "Subscribe with QoS 1 or 2") != groups {
+		if strings.Count(out, "has 1 dead letter") != groups || strings.Count(out, "1 unconfirmed job may not have been done") != groups {
 			s.fail("doctor prints %s", out)
 		}
 	})
