@@ -30,7 +30,12 @@ const (
 	// run would be one without a garbage collection, which only the smaller size has.
 	maxRuns     = 10
 	repeatedCPU = 200 * time.Millisecond
+	// maxTries is the number of measurements in a row that must exceed the limit. One compaction can double the time of a row, but
+	// a cost that grows too fast exceeds the limit each time.
+	maxTries = 3
 )
+
+var errTooSteep = errors.New("the cost grows too fast")
 
 // Options select the programs and the rows.
 type Options struct {
@@ -92,7 +97,7 @@ func (r result) check() error {
 	case (r.kind == summarizes || r.kind == isConstant) && r.via != viaREST && r.large.output > 3*r.small.output:
 		return errors.New("the output grows with the collection, although it is a summary")
 	case r.measureGrowth() > float64(limit):
-		return fmt.Errorf("%d times the data takes %.0f times the CPU time; the limit is %d", factor, r.measureGrowth(), limit)
+		return fmt.Errorf("%w: %d times the data takes %.0f times the CPU time; the limit is %d", errTooSteep, factor, r.measureGrowth(), limit)
 	}
 	return nil
 }
@@ -117,20 +122,19 @@ func Run(ctx context.Context, o Options, out, progress io.Writer) error {
 	var results []result
 	for _, c := range listCollections() {
 		rows := c.listRows(o.Rows)
-		if len(rows) == 0 {
-			continue
-		}
-		var costs [2][]cost
-		for i, size := range []int{o.scale(c.size), factor * o.scale(c.size)} {
-			fmt.Fprintf(progress, "measuring %s with %d %s\n", c.name, size, c.unit)
-			var err error
-			if costs[i], err = c.measure(ctx, o.Bin, size, rows); err != nil {
-				return fmt.Errorf("preparing %s with %d %s: %w", c.name, size, c.unit, err)
+		for try := 1; len(rows) > 0; try++ {
+			measured, err := c.compareSizes(ctx, o, rows, progress)
+			if err != nil {
+				return err
 			}
-		}
-		for i, r := range rows {
-			if !errors.Is(costs[0][i].err, errNoRoute) {
-				results = append(results, result{r, costs[0][i], costs[1][i]})
+			rows = nil
+			for _, r := range measured {
+				if err := r.check(); errors.Is(err, errTooSteep) && try < maxTries {
+					fmt.Fprintf(progress, "measuring again: %s: %v\n", r.row, err)
+					rows = append(rows, r.row)
+				} else {
+					results = append(results, r)
+				}
 			}
 		}
 	}
@@ -138,6 +142,23 @@ func Run(ctx context.Context, o Options, out, progress io.Writer) error {
 		return fmt.Errorf("no row matches %q", o.Rows)
 	}
 	return report(out, results)
+}
+
+// compareSizes measures rows at both sizes. It leaves out those without a REST route.
+func (c collection) compareSizes(ctx context.Context, o Options, rows []row, progress io.Writer) (results []result, err error) {
+	var costs [2][]cost
+	for i, size := range []int{o.scale(c.size), factor * o.scale(c.size)} {
+		fmt.Fprintf(progress, "measuring %s with %d %s\n", c.name, size, c.unit)
+		if costs[i], err = c.measure(ctx, o.Bin, size, rows); err != nil {
+			return nil, fmt.Errorf("preparing %s with %d %s: %w", c.name, size, c.unit, err)
+		}
+	}
+	for i, r := range rows {
+		if !errors.Is(costs[0][i].err, errNoRoute) {
+			results = append(results, result{r, costs[0][i], costs[1][i]})
+		}
+	}
+	return results, nil
 }
 
 func (o Options) scale(size int) int { return max(int(float64(size)*o.Scale), 1) }
